@@ -29,7 +29,7 @@ struct RightsBench {
 
     static func with(_ names: [String] = ["a"], _ body: (RightsBench) async throws -> Void) async throws {
         var plan = VoterPlan()
-        plan.settle = .seconds(3600)
+        plan.stabilizationTime = .seconds(3600)
         try await ClusterBench.with(names, voterPlan: plan) { bench, voters in
             let rights = RightsBench(bench: bench, voters: voters, worker: try await bench.agent("w", seeds: ["a"]))
             try await ClusterBench.until {

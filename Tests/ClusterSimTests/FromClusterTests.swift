@@ -85,11 +85,11 @@ struct FromClusterTests {
         try table.set("large.maximum=+2")
         let classes = try table.classes().map(\.settings)
         let found = classes.map {
-            "\($0.name) \($0.minimum)-\($0.maximum) \($0.room.millis) \($0.room.wholeGPUs) \($0.boot)"
+            "\($0.name) \($0.minimum)-\($0.maximum) \($0.capacity.milliCPUs) \($0.capacity.wholeGPUs) \($0.boot)"
         }
         #expect(found == ["own 2-2 2000 0 0.0", "own-2 1-1 4000 1 0.0", "large 0-2 8000 0 70.0"])
         let large = classes[2]
-        let values: [Double?] = [large.price, large.idle, large.wake, large.bootLimit, Double(large.room.bytes)]
+        let values: [Double?] = [large.price, large.idle, large.wake, large.bootLimit, Double(large.capacity.memoryBytes)]
         #expect(values == [0.7, 300, 70, nil, 0x1p34])
         #expect(large.budgets.map(\.amount) == [20, 300])
     }

@@ -85,7 +85,7 @@ struct TraceFileTests {
             var table = try ClassTable(text: "class,cpus,maximum,boot\nm,2,3,1m")
             try table.set(change)
             let settings = try table.classes()[0].settings
-            #expect(settings.maximum == 5 || settings.room.bytes == 64 << 30)
+            #expect(settings.maximum == 5 || settings.capacity.memoryBytes == 64 << 30)
         }
         #expect(words.isEmpty ? said.isEmpty : said.contains(words), "\(said)")
     }

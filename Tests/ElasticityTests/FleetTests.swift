@@ -6,141 +6,141 @@ import Testing
 /// How machines go, fail and cost.
 struct FleetTests {
     @Test func idleMachinesGoDownToTheMinimum() {
-        var yard = Yard(Yard.kind("a") { $0.minimum = 1 })
-        for name in ["a-1", "a-2", "a-3"] { yard.adopt(name) }
-        #expect(yard.look(at: 99) == "" && yard.plan.deadline == 100)
-        #expect(yard.look(at: 100) == "destroy a-3, destroy a-2")
+        var fixture = FleetFixture(FleetFixture.machineClass("a") { $0.minimum = 1 })
+        for name in ["a-1", "a-2", "a-3"] { fixture.adopt(name) }
+        #expect(fixture.reconcile(at: 99) == "" && fixture.plan.deadline == 100)
+        #expect(fixture.reconcile(at: 100) == "destroy a-3, destroy a-2")
     }
 
     @Test func anIdleMachineStaysForAJobThatComesBeforeItWouldBeBack() {
         for (time, orders) in [(150.0, ""), (250, "destroy a-1")] {
-            var yard = Yard(Yard.kind("a"))
-            yard.adopt("a-1")
-            let turn = yard.ticket(runs: 10)
-            yard.upcoming = [(turn, time)]
-            #expect(yard.look(at: 100) == orders)
+            var fixture = FleetFixture(FleetFixture.machineClass("a"))
+            fixture.adopt("a-1")
+            let scheduled = fixture.entry(runs: 10)
+            fixture.upcoming = [(scheduled, time)]
+            #expect(fixture.reconcile(at: 100) == orders)
         }
     }
 
     @Test func suspendedMachinesAreWokenAndBrokenOnesMadeAnew() {
-        var yard = Yard(Yard.kind("a", maximum: 1) { ($0.wake, $0.idle) = (10, 5) })
-        yard.adopt("a-1")
-        #expect(yard.look(at: 5) == "suspend a-1")
-        yard.hear(.stopped, "a-1", at: 6)
-        yard.submit()
-        #expect(yard.look(at: 7) == "wake a-1")
-        yard.hear(.joined, "a-1", at: 17)
-        #expect(yard.hear(.lost, "a-1", at: 18) == .destroy)
-        yard.hear(.stopped, "a-1", at: 19)
-        #expect(yard.look(at: 48) == "start a-1")
+        var fixture = FleetFixture(FleetFixture.machineClass("a", maximum: 1) { ($0.wake, $0.idle) = (10, 5) })
+        fixture.adopt("a-1")
+        #expect(fixture.reconcile(at: 5) == "suspend a-1")
+        fixture.receive(.stopped, "a-1", at: 6)
+        fixture.submit()
+        #expect(fixture.reconcile(at: 7) == "wake a-1")
+        fixture.receive(.joined, "a-1", at: 17)
+        #expect(fixture.receive(.lost, "a-1", at: 18) == .destroy)
+        fixture.receive(.stopped, "a-1", at: 19)
+        #expect(fixture.reconcile(at: 48) == "start a-1")
     }
 
     @Test func spareRoomIsKeptBesideTheJobs() {
-        var machines = Yard(Yard.kind("a") { $0.spare = 1 })
+        var machines = FleetFixture(FleetFixture.machineClass("a") { $0.spare = 1 })
         machines.adopt("a-1", busyFor: 1000)
         machines.submit()
-        #expect(machines.look() == "start a-2, start a-3")
-        #expect(machines.look(at: 10) == "")
-        var slots = Yard(Yard.kind("a") { ($0.room.millis, $0.spareMillis) = (4000, 3500) })
+        #expect(machines.reconcile() == "start a-2, start a-3")
+        #expect(machines.reconcile(at: 10) == "")
+        var slots = FleetFixture(FleetFixture.machineClass("a") { ($0.capacity.milliCPUs, $0.spareMilliCPUs) = (4000, 3500) })
         slots.adopt("a-1")
-        #expect(slots.look(at: 500) == "")
-        slots.fleet.hold(Room(millis: 1000), on: 0, now: 500)
-        #expect(slots.look(at: 500) == "start a-2")
+        #expect(slots.reconcile(at: 500) == "")
+        slots.fleet.hold(ResourceVector(milliCPUs: 1000), on: 0, now: 500)
+        #expect(slots.reconcile(at: 500) == "start a-2")
     }
 
     @Test func pausesGrowOnceForEachRoundAndEndWithASuccess() {
-        var yard = Yard(Yard.kind("a") { $0.minimum = 2 })
+        var fixture = FleetFixture(FleetFixture.machineClass("a") { $0.minimum = 2 })
         var (now, pauses) = (0.0, [Double]())
         for _ in 0..<7 {
-            #expect(yard.look(at: now) == "start a-1, start a-2")
-            for name in ["a-1", "a-2"] { yard.hear(.refused, name, at: now) }
-            #expect(yard.look(at: now + 1) == "")
-            pauses.append(yard.plan.deadline - now)
-            now = yard.plan.deadline
+            #expect(fixture.reconcile(at: now) == "start a-1, start a-2")
+            for name in ["a-1", "a-2"] { fixture.receive(.refused, name, at: now) }
+            #expect(fixture.reconcile(at: now + 1) == "")
+            pauses.append(fixture.plan.deadline - now)
+            now = fixture.plan.deadline
         }
         #expect(pauses == [30, 60, 120, 240, 480, 900, 900])
-        _ = yard.look(at: now)
-        yard.hear(.joined, "a-1", at: now + 1)
-        yard.hear(.refused, "a-2", at: now + 2)
-        #expect(yard.look(at: now + 32) == "start a-2")
+        _ = fixture.reconcile(at: now)
+        fixture.receive(.joined, "a-1", at: now + 1)
+        fixture.receive(.refused, "a-2", at: now + 2)
+        #expect(fixture.reconcile(at: now + 32) == "start a-2")
     }
 
     @Test func aMachineThatFlapsComesBackEverLater() {
-        var yard = Yard(Yard.kind("a") { $0.minimum = 1 })
+        var fixture = FleetFixture(FleetFixture.machineClass("a") { $0.minimum = 1 })
         var (now, pauses) = (0.0, [Double]())
         for _ in 0..<3 {
-            #expect(yard.look(at: now) == "start a-1")
-            for news in [Machine.News.joined, .lost, .stopped] { yard.hear(news, "a-1", at: now + 1) }
-            _ = yard.look(at: now + 1)
-            pauses.append(yard.plan.deadline - now - 1)
-            now = yard.plan.deadline
+            #expect(fixture.reconcile(at: now) == "start a-1")
+            for event in [Machine.Event.joined, .lost, .stopped] { fixture.receive(event, "a-1", at: now + 1) }
+            _ = fixture.reconcile(at: now + 1)
+            pauses.append(fixture.plan.deadline - now - 1)
+            now = fixture.plan.deadline
         }
         #expect(pauses == [30, 60, 120])
     }
 
     @Test func aClassThatIsRefusedStopsOnlyItself() {
-        var yard = Yard(Yard.kind("cheap") { $0.price = 1 }, Yard.kind("dear") { $0.price = 2 })
-        yard.submit()
-        #expect(yard.look() == "start cheap-1")
-        yard.hear(.refused, "cheap-1", at: 1)
-        #expect(yard.look(at: 2) == "start dear-1")
+        var fixture = FleetFixture(FleetFixture.machineClass("cheap") { $0.price = 1 }, FleetFixture.machineClass("dear") { $0.price = 2 })
+        fixture.submit()
+        #expect(fixture.reconcile() == "start cheap-1")
+        fixture.receive(.refused, "cheap-1", at: 1)
+        #expect(fixture.reconcile(at: 2) == "start dear-1")
     }
 
     @Test func whatJoinsLateIsStoppedUntilItIs() {
-        var yard = Yard(Yard.kind("a", maximum: 1) { $0.minimum = 1 })
-        #expect(yard.look() == "start a-1")
-        #expect(yard.look(at: 599) == "" && yard.plan.deadline == 600)
-        #expect(yard.look(at: 600) == "destroy a-1")
-        yard.hear(.joined, "a-1", at: 601)
-        #expect(yard.look(at: 899) == "")
-        #expect(yard.look(at: 900) == "destroy a-1")
-        yard.hear(.stopped, "a-1", at: 901)
-        #expect(yard.look(at: 901) == "start a-1")
+        var fixture = FleetFixture(FleetFixture.machineClass("a", maximum: 1) { $0.minimum = 1 })
+        #expect(fixture.reconcile() == "start a-1")
+        #expect(fixture.reconcile(at: 599) == "" && fixture.plan.deadline == 600)
+        #expect(fixture.reconcile(at: 600) == "destroy a-1")
+        fixture.receive(.joined, "a-1", at: 601)
+        #expect(fixture.reconcile(at: 899) == "")
+        #expect(fixture.reconcile(at: 900) == "destroy a-1")
+        fixture.receive(.stopped, "a-1", at: 901)
+        #expect(fixture.reconcile(at: 901) == "start a-1")
         // The answer to the first order, late.
-        yard.hear(.stopped, "a-1", at: 902)
-        #expect(yard.fleet.machines[0].power == .booting)
+        fixture.receive(.stopped, "a-1", at: 902)
+        #expect(fixture.fleet.machines[0].power == .booting)
     }
 
     @Test func aBudgetWarnsThenDrainsAndIsRenewed() {
-        var yard = Yard(Yard.kind("a") { ($0.price, $0.budgets) = (3600, [Budget(amount: 1000, period: 5000)]) })
-        yard.adopt("a-1", busyFor: 9000)
-        #expect(yard.look() == "" && yard.plan.deadline == 800)
-        #expect(yard.look(at: 800) == "" && yard.plan.deadline == 1000)
+        var fixture = FleetFixture(FleetFixture.machineClass("a") { ($0.price, $0.budgets) = (3600, [Budget(amount: 1000, period: 5000)]) })
+        fixture.adopt("a-1", busyFor: 9000)
+        #expect(fixture.reconcile() == "" && fixture.plan.deadline == 800)
+        #expect(fixture.reconcile(at: 800) == "" && fixture.plan.deadline == 1000)
         #expect(
-            yard.plan.warnings.map(\.message) == [
+            fixture.plan.warnings.map(\.message) == [
                 "a has spent 800.00 of its budget of 1000.00, which has to last 1 h 10 min more."
             ]
         )
-        yard.submit()
-        #expect(yard.look(at: 900) == "" && yard.plan.warnings.isEmpty)
-        #expect(yard.look(at: 1000) == "drain a-1")
-        #expect(yard.look(at: 5000) == "undrain a-1, start a-2")
+        fixture.submit()
+        #expect(fixture.reconcile(at: 900) == "" && fixture.plan.warnings.isEmpty)
+        #expect(fixture.reconcile(at: 1000) == "drain a-1")
+        #expect(fixture.reconcile(at: 5000) == "undrain a-1, start a-2")
     }
 
     @Test func aBudgetForAMonthEndsWithTheCalendars() {
         // February 2024, and December of that year.
         for (now, end) in [(1_709_000_000.0, 1_709_251_200.0), (1_735_000_000, 1_735_689_600)] {
-            var yard = Yard(Yard.kind("a") { ($0.price, $0.budgets) = (1, [Budget(amount: 1e6, period: nil)]) })
-            yard.adopt("a-1", busyFor: 2e9)
-            #expect(yard.look(at: now) == "" && yard.plan.deadline == end)
+            var fixture = FleetFixture(FleetFixture.machineClass("a") { ($0.price, $0.budgets) = (1, [Budget(amount: 1e6, period: nil)]) })
+            fixture.adopt("a-1", busyFor: 2e9)
+            #expect(fixture.reconcile(at: now) == "" && fixture.plan.deadline == end)
         }
     }
 
     @Test func aDayWithoutALeaderIsNotLearntAsTheTimeOfABoot() {
-        var yard = Yard(Yard.kind("a") { ($0.minimum, $0.bootLimit) = (1, 400) })
-        #expect(yard.look() == "start a-1")
-        yard.hear(.joined, "a-1", at: 86400)
-        #expect(yard.fleet.lead(of: 0, isSuspended: false) == 200)
+        var fixture = FleetFixture(FleetFixture.machineClass("a") { ($0.minimum, $0.bootLimit) = (1, 400) })
+        #expect(fixture.reconcile() == "start a-1")
+        fixture.receive(.joined, "a-1", at: 86400)
+        #expect(fixture.fleet.startupTime(of: 0, isSuspended: false) == 200)
     }
 
     @Test func aClassThatIsAlwaysOnIsFixedOnlyWhileAllItsMachinesAre() {
-        var yard = Yard(Yard.kind("a", maximum: 2) { $0.minimum = 2 })
-        for name in ["a-1", "a-2"] { yard.adopt(name) }
-        #expect(yard.fleet.isFixed && yard.look(at: 5000) == "")
-        #expect(yard.hear(.lost, "a-2", at: 5001) == .destroy)
-        yard.hear(.stopped, "a-2", at: 5002)
-        #expect(!yard.fleet.isFixed && yard.look(at: 5003) == "start a-2")
-        yard.hear(.joined, "a-2", at: 5100)
-        #expect(yard.fleet.isFixed)
+        var fixture = FleetFixture(FleetFixture.machineClass("a", maximum: 2) { $0.minimum = 2 })
+        for name in ["a-1", "a-2"] { fixture.adopt(name) }
+        #expect(fixture.fleet.isFixed && fixture.reconcile(at: 5000) == "")
+        #expect(fixture.receive(.lost, "a-2", at: 5001) == .destroy)
+        fixture.receive(.stopped, "a-2", at: 5002)
+        #expect(!fixture.fleet.isFixed && fixture.reconcile(at: 5003) == "start a-2")
+        fixture.receive(.joined, "a-2", at: 5100)
+        #expect(fixture.fleet.isFixed)
     }
 }

@@ -50,7 +50,7 @@ struct ChoiceTests {
         bench.plan()
         #expect([1, 2].map(bench.place) == [Bench.node(2), nil])
         let choice = bench.choice { ($0.resources.cpus, $0.container.requiresCPUs) = (28, true) }
-        #expect(choice.node == nil && !choice.mayPass)
+        #expect(choice.node == nil && !choice.isTransient)
         #expect(choice.reason.hasPrefix("Waits for vCPUs: it needs 28.00; the largest node, node2, has 2.00."))
     }
 
@@ -148,7 +148,7 @@ struct ChoiceTests {
             $0.objective = .cpuTime(amount: .seconds(180), frame: .seconds(60))
         }
         #expect(choice.node == Bench.node(2))
-        #expect(choice.keepsDeadline == false)
+        #expect(choice.meetsDeadline == false)
         #expect(choice.reason.contains("none of 2 nodes can meet its deadline"))
     }
 
@@ -165,7 +165,7 @@ struct ChoiceTests {
             $0.resources.cpus = 1
             $0.objective = .cpuTime(amount: .seconds(60), frame: .seconds(90))
         }
-        #expect(choice.keepsDeadline == true)
+        #expect(choice.meetsDeadline == true)
         #expect(
             choice.reason
                 == "Goes to node1, the only node that can run it now (0.50 of 1.00 vCPUs committed)."
@@ -181,7 +181,7 @@ struct ChoiceTests {
             $0.resources.cpus = 4
             $0.objective = .cpuTime(amount: .seconds(180), frame: .seconds(60))
         }
-        #expect(choice.keepsDeadline == true)
+        #expect(choice.meetsDeadline == true)
     }
 
     // MARK: What is best

@@ -95,7 +95,7 @@ struct Cloud {
         if job.array != nil {
             submission.admission = nil
             submission.admission =
-                Placement.admission(ofArray: submission, mayPromise: true, in: state, suspects: [], now: time)
+                Placement.admission(ofArray: submission, mayGuarantee: true, in: state, suspects: [], now: time)
             offer = submission.admission?.reason
         }
         if isOfFlow { submission.admission = AdmissionSummary(verdict: .bestEffort, reason: "") }
@@ -150,7 +150,7 @@ struct Cloud {
             work()
             endAllocations()
             for turn in state.dueRuns(at: time) { bench.apply(turn, location: location) }
-            scheduler.look(at: state, now: time)
+            scheduler.sync(at: state, now: time)
             for command in scheduler.plan() { bench.apply(command, location: location) }
             look(location)
         }
@@ -160,11 +160,11 @@ struct Cloud {
     private mutating func look(_ location: SourceLocation) {
         observation.silences = running.compactMapValues { $0 == nil ? .zero : nil }
         var count = drawn
-        let outcome = plan.look(at: state, observation, now: time) {
+        let outcome = plan.reconcile(at: state, observation, now: time) {
             count += 1
             return "t\(count)"
         }
-        (drawn, estimator) = (count, outcome.estimator.joined(separator: " "))
+        (drawn, estimator) = (count, outcome.explanations.joined(separator: " "))
         for command in outcome.commands {
             bench.apply(command, location: location)
             if case .job(.note(let told)) = command { notes += told.map(\.sentence) }

@@ -95,8 +95,8 @@ struct ExtremeJobTests {
         var rescue = RescuePlan()
         for job in try Self.jobs(5, &random) {
             var scheduler = Scheduler()
-            scheduler.look(at: cloud.state, now: cloud.time)
-            #expect(scheduler.prospect(of: job, by: Bench.user, limit: 8).end ?? cloud.time >= cloud.time)
+            scheduler.sync(at: cloud.state, now: cloud.time)
+            #expect(scheduler.dryRun(of: job, by: Bench.user, limit: 8).end ?? cloud.time >= cloud.time)
             // The agents of a `Cloud` do not run gangs.
             guard job.gang == nil else { continue }
             cloud.submit { $0 = job }

@@ -183,13 +183,13 @@ struct GPUSharingTests {
         due.resources.gpuOptions.runTime = .seconds(1000)
         due.objective = .cpuTime(amount: .seconds(1000), frame: .seconds(3600))
         var scheduler = Scheduler()
-        scheduler.look(at: bench.state, now: Bench.at(2))
-        let prospect = scheduler.prospect(of: due, by: Bench.user, limit: 10)
+        scheduler.sync(at: bench.state, now: Bench.at(2))
+        let prospect = scheduler.dryRun(of: due, by: Bench.user, limit: 10)
         var forecast = SubmissionForecast(AdmissionSummary(verdict: .feasible, reason: ""), prospect)
         forecast.complete(for: due, by: Bench.user, in: bench.state, suspects: [], now: Bench.at(2))
         #expect(forecast.admission.verdict.isAdmitted == isAdmitted, "\(forecast.admission.reason)")
         bench.job(2, at: 2) { $0 = due }
-        var rescue = RescuePlan(patience: .zero)
+        var rescue = RescuePlan(gracePeriod: .zero)
         let preempted: [JobID] = rescue.steps(bench.state, now: Bench.at(70)).map(\.job)
         #expect(preempted == (checkpoints ? [Bench.id(1)] : []))
     }
@@ -235,7 +235,7 @@ struct GPUSharingTests {
                 bench.apply(.job(.requestCancel(job: Bench.id(step - 15), grace: .zero, by: Bench.user, time: time)))
             }
             guard step % 3 == 0 else { continue }
-            scheduler.look(at: bench.state, now: time)
+            scheduler.sync(at: bench.state, now: time)
             for command in scheduler.plan() { bench.apply(command) }
             for job in bench.state.waitingJobs {
                 for node in [Bench.node(1), Bench.node(2)] {

@@ -59,7 +59,7 @@ struct BlockingServiceTests {
 
     private func scheduler() -> Scheduler {
         var scheduler = Scheduler()
-        scheduler.look(at: bench.state, now: Bench.at(3))
+        scheduler.sync(at: bench.state, now: Bench.at(3))
         return scheduler
     }
 
@@ -75,7 +75,7 @@ struct BlockingServiceTests {
         #expect(bench.place(of: 2) != nil)
         var scheduler = scheduler()
         #expect(scheduler.reasons(for: [Bench.id(1)])[0]?.reason.names["services"] == "shop")
-        let forecast = Forecast(scheduler.rehearsal())
+        let forecast = Forecast(scheduler.makeSimulator())
         #expect(try #require(forecast[Bench.id(1)]).start == nil)
     }
 
@@ -95,7 +95,7 @@ struct BlockingServiceTests {
         for command in scheduler.plan() { bench.apply(command) }
         #expect(bench.nodes(ofGang: 1).isEmpty)
         bench.scale(guarantee: .zero)
-        scheduler.look(at: bench.state, now: Bench.at(4))
+        scheduler.sync(at: bench.state, now: Bench.at(4))
         for command in scheduler.plan() { bench.apply(command) }
         #expect(bench.nodes(ofGang: 1).sorted() == [1, 2])
     }
@@ -105,7 +105,7 @@ struct BlockingServiceTests {
         var job = JobSpecification(name: "alone", kind: .batch, image: .rootFolder(path: "/r"))
         job.container.isExclusive = true
         var scheduler = scheduler()
-        let prospect = scheduler.prospect(of: job, by: UserID(rawValue: "bob"), limit: 10)
+        let prospect = scheduler.dryRun(of: job, by: UserID(rawValue: "bob"), limit: 10)
         let wait = try #require(prospect.reason)
         #expect(wait.message.contains("that it needs: 1 of other users."))
         #expect(wait.reason.names["services"] == nil)
@@ -132,7 +132,7 @@ struct InstancePlacementTests {
         bench.addInstance()
         bench.scale(guarantee: 0.75)
         let view = NodeView.all(of: bench.state, suspects: [], now: Bench.start)[0]
-        #expect(view.promised == 0.75 && view.bestEffortCount == 0)
+        #expect(view.committedVCPUs == 0.75 && view.bestEffortCount == 0)
     }
 
     @Test func `An instance that would only share an exhausted node waits until that changes`() {
@@ -145,9 +145,9 @@ struct InstancePlacementTests {
         #expect(bench.shop?.instances.last?.message.hasPrefix("Waits for vCPUs") == true)
 
         var scheduler = Scheduler()
-        scheduler.look(at: bench.state, now: Bench.start)
+        scheduler.sync(at: bench.state, now: Bench.start)
         bench.scale(guarantee: 1)
-        scheduler.look(at: bench.state, now: Bench.start)
+        scheduler.sync(at: bench.state, now: Bench.start)
         for command in scheduler.plan() { bench.apply(command) }
         #expect(bench.shop?.instances.last?.assignedNode == Bench.node(1))
     }

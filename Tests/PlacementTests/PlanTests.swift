@@ -304,7 +304,7 @@ struct PlanTests {
                 #expect(choice.node == expected, "seed \(seed), job \(number): \(choice.reason)")
             } else {
                 #expect(
-                    choice.node == nil || choice.keepsDeadline != nil,
+                    choice.node == nil || choice.meetsDeadline != nil,
                     "seed \(seed), job \(number): \(choice.reason)"
                 )
             }

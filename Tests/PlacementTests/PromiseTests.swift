@@ -51,8 +51,8 @@ struct PromiseTests {
     private func cause(_ command: Command) -> JobID? {
         var (scheduler, tried) = (Scheduler(), bench)
         tried.apply(command)
-        scheduler.look(at: bench.state, now: Bench.at(4))
-        guard let broken = scheduler.promise(brokenBy: [command]) else { return nil }
+        scheduler.sync(at: bench.state, now: Bench.at(4))
+        guard let broken = scheduler.admittedJob(brokenBy: [command]) else { return nil }
         #expect(broken.promise.id == due)
         return broken.cause.id
     }

@@ -40,8 +40,8 @@ extension ScalingPlanTests {
         func verdict(work: Double) -> AdmissionSummary {
             var (job, scheduler) = (task.specification, Scheduler())
             (job.name, job.objective) = ("later", .cpuTime(amount: .seconds(work), frame: .seconds(300)))
-            scheduler.look(at: cloud.state, now: cloud.time)
-            let prospect = scheduler.prospect(of: job, by: Bench.user, limit: 0)
+            scheduler.sync(at: cloud.state, now: cloud.time)
+            let prospect = scheduler.dryRun(of: job, by: Bench.user, limit: 0)
             // Its node has nothing to spare.
             var forecast = SubmissionForecast(AdmissionSummary(verdict: .infeasible, reason: ""), prospect)
             forecast.complete(for: job, by: Bench.user, in: cloud.state, suspects: [], now: cloud.time)

@@ -70,8 +70,8 @@ struct SchedulerTests {
             .job(.exited(job: task, incarnation: first, exit: .exited(code: 1), consumed: nil, time: Bench.at(1)))
         )
         var scheduler = Scheduler()
-        scheduler.look(at: bench.state, now: Bench.at(1))
-        #expect(scheduler.prospect(of: large, by: UserID(rawValue: "bob"), limit: 8).estimate != nil)
+        scheduler.sync(at: bench.state, now: Bench.at(1))
+        #expect(scheduler.dryRun(of: large, by: UserID(rawValue: "bob"), limit: 8).estimate != nil)
     }
 
     @Test mutating func onlyJobsWithTermsWaitForCPU() {
@@ -133,7 +133,7 @@ struct SchedulerTests {
         bench.job(2) {
             ($0.resources.memory, $0.objective) = (.gibibytes(1), .cpuTime(amount: .seconds(10), frame: .seconds(600)))
         }
-        var plan = RescuePlan(patience: .zero)
+        var plan = RescuePlan(gracePeriod: .zero)
         #expect(plan.steps(bench.state, now: Bench.at(100)).count == steps)
     }
 
@@ -148,8 +148,8 @@ struct SchedulerTests {
         bench.queued(2, cpus: 0.5)
         bench.plan()
         var scheduler = Scheduler()
-        scheduler.look(at: bench.state, now: Bench.at(1))
-        let forecast = Forecast(scheduler.rehearsal())
+        scheduler.sync(at: bench.state, now: Bench.at(1))
+        let forecast = Forecast(scheduler.makeSimulator())
         let starts = [1, 2].map { forecast[Bench.id($0)]?.start.map { ($0 - Bench.start.seconds).rounded() } }
         #expect(bench.state.activeJobs.count == started && starts == [101, start], "\(starts)")
     }
@@ -190,7 +190,7 @@ struct SchedulerTests {
                 )
             }
             let suspects: Set = below(8) == 0 ? [node] : []
-            scheduler.look(at: bench.state, suspects: suspects, now: now)
+            scheduler.sync(at: bench.state, suspects: suspects, now: now)
             let plan = scheduler.plan()
             try #require(
                 starts(plan) == starts(Placement.plan(bench.state, suspects: suspects, now: now)),

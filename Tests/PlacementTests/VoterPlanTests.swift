@@ -4,7 +4,7 @@ import Testing
 
 private func member(
     _ number: UInt64,
-    _ standing: VoterMember.Standing = .live(.seconds(600)),
+    _ standing: VoterMember.Health = .live(.seconds(600)),
     site: String = "north",
     role: NodeRole = .worker,
     isVoter: Bool = false,
@@ -16,7 +16,7 @@ private func member(
         site: SiteID(rawValue: site),
         role: role,
         isVoter: isVoter,
-        standing: standing,
+        health: standing,
         isCaughtUp: isCaughtUp
     )
 }
@@ -73,7 +73,7 @@ struct VoterPlanTests {
             VoterPlan().next(members, leader: 1).reason
                 == "One node has answered for less than 1 min; a node may become a voter after that time."
         )
-        members.change(2) { $0.standing = .live(.seconds(60)) }
+        members.change(2) { $0.health = .live(.seconds(60)) }
         #expect(members.settle() == [.promote([2, 3])])
     }
 
@@ -99,7 +99,7 @@ struct VoterPlanTests {
         members = (1...3).map { member($0, isVoter: true) }
         members.change(2) { $0.mayVote = false }
         #expect(VoterPlan().next(members, leader: 1).step == .demote([2, 3]))
-        members.change(3) { $0.standing = .silent(.seconds(10)) }
+        members.change(3) { $0.health = .silent(.seconds(10)) }
         #expect(members.settle() == [.demote([3]), .demote([2])])
     }
 
@@ -112,71 +112,71 @@ struct VoterPlanTests {
     @Test func aFlapChangesNothing() {
         var members = (1...6).map { member($0, isVoter: $0 <= 5) }
         for silence in [1, 60, 299] {
-            members.change(3) { $0.standing = .silent(.seconds(silence)) }
+            members.change(3) { $0.health = .silent(.seconds(silence)) }
             #expect(members.settle() == [])
         }
-        members.change(3) { $0.standing = .live(.seconds(1)) }
+        members.change(3) { $0.health = .live(.seconds(1)) }
         #expect(members.settle() == [])
     }
 
     @Test func aVoterThatIsSilentForLongIsReplaced() {
         var members = (1...6).map { member($0, isVoter: $0 <= 5) }
-        members.change(3) { $0.standing = .silent(.seconds(300)) }
+        members.change(3) { $0.health = .silent(.seconds(300)) }
         #expect(
             VoterPlan().next(members, leader: 1).reason
                 == "Node node3 does not vote any more: it has not answered for 5 min."
         )
         #expect(members.settle() == [.demote([3]), .promote([6])])
         // It comes back: it may listen.
-        members.change(3) { $0.standing = .live(.seconds(1000)) }
+        members.change(3) { $0.health = .live(.seconds(1000)) }
         #expect(members.settle() == [])
     }
 
     @Test func whoIsShutOutLosesHisVoteAtOnceAndNeverGetsAnother() {
         var members = (1...6).map { member($0, isVoter: $0 <= 5) }
-        members.change(3) { $0.standing = .shutOut }
+        members.change(3) { $0.health = .revoked }
         #expect(
             VoterPlan().next(members, leader: 1).reason
                 == "Node node3 does not vote any more: its certificate is revoked."
         )
         #expect(members.settle() == [.demote([3]), .promote([6])])
-        members.change(6) { $0.standing = .shutOut }
+        members.change(6) { $0.health = .revoked }
         #expect(members.settle() == [.demote([6]), .demote([5])])
         // As long as it answers, its vote counts for taking it away.
         var pair = [member(1, isVoter: true), member(2, isVoter: true)]
-        pair.change(2) { ($0.standing, $0.isAnswering) = (.shutOut, true) }
+        pair.change(2) { ($0.health, $0.isAnswering) = (.revoked, true) }
         #expect(pair.settle() == [.demote([2])])
         var oneDead = [member(1, isVoter: true), member(2, isVoter: true), member(3, isVoter: true)]
-        oneDead.change(2) { ($0.standing, $0.isAnswering) = (.shutOut, true) }
-        oneDead.change(3) { $0.standing = .silent(.seconds(3)) }
+        oneDead.change(2) { ($0.health, $0.isAnswering) = (.revoked, true) }
+        oneDead.change(3) { $0.health = .silent(.seconds(3)) }
         #expect(VoterPlan().next(oneDead, leader: 1).step == nil)
         // Not where the others could not decide without it: then only they can.
         var two = [member(1, isVoter: true), member(2, isVoter: true), member(3)]
-        two.change(2) { $0.standing = .shutOut }
-        two.change(3) { $0.standing = .shutOut }
+        two.change(2) { $0.health = .revoked }
+        two.change(3) { $0.health = .revoked }
         #expect(VoterPlan().next(two, leader: 1).step == nil)
     }
 
     @Test func aNewLeaderDoesNotShrinkTheVotersBeforeItHasHeardTheOthersForLong() {
         var members = (1...5).map { member($0, .live(.seconds(1)), isVoter: $0 <= 3) }
-        members.change(3) { $0.standing = .left }
+        members.change(3) { $0.health = .left }
         // One voter would be right for two, but two others answer already.
         #expect(members.settle() == [.demote([3]), .remove(3)])
-        for number in [4, 5] as [UInt64] { members.change(number) { $0.standing = .live(.seconds(60)) } }
+        for number in [4, 5] as [UInt64] { members.change(number) { $0.health = .live(.seconds(60)) } }
         #expect(members.settle() == [.promote([4])])
         #expect(members.voters.map(\.member) == [1, 2, 4])
     }
 
     @Test func whoLeftIsRemoved() {
         var members = (1...5).map { member($0, isVoter: true) }
-        members.change(4) { $0.standing = .left }
+        members.change(4) { $0.health = .left }
         #expect(members.settle() == [.demote([4]), .remove(4), .demote([5])])
         #expect(members.voters.map(\.member) == [1, 2, 3])
     }
 
     @Test func withoutAQuorumNothingIsTouched() {
         var members = (1...5).map { member($0, isVoter: true) }
-        for number in [3, 4, 5] as [UInt64] { members.change(number) { $0.standing = .silent(.seconds(9000)) } }
+        for number in [3, 4, 5] as [UInt64] { members.change(number) { $0.health = .silent(.seconds(9000)) } }
         let advice = VoterPlan().next(members, leader: 1)
         #expect(advice.step == nil)
         #expect(advice.reason == "Only 2 of 5 voters answer; nothing can be changed safely.")
@@ -207,7 +207,7 @@ struct VoterPlanTests {
         // But not while some voter is silent: it may be back in a moment.
         members.append(member(5, site: "west"))
         members.append(member(6, .silent(.seconds(20))))
-        members.change(4) { $0.standing = .silent(.seconds(10)) }
+        members.change(4) { $0.health = .silent(.seconds(10)) }
         members.removeAll { $0.member == 3 }
         #expect(members.settle() == [])
     }
@@ -233,10 +233,10 @@ struct VoterPlanTests {
         /// Time passes, and something may happen to somebody.
         mutating func happen(after seconds: Int) {
             for index in members.indices {
-                switch members[index].standing {
-                case .live(let time): members[index].standing = .live(time + .seconds(seconds))
-                case .silent(let time): members[index].standing = .silent(time + .seconds(seconds))
-                case .left, .shutOut: break
+                switch members[index].health {
+                case .live(let time): members[index].health = .live(time + .seconds(seconds))
+                case .silent(let time): members[index].health = .silent(time + .seconds(seconds))
+                case .left, .revoked: break
                 }
             }
             let index = below(members.count)
@@ -253,15 +253,15 @@ struct VoterPlanTests {
                         isCaughtUp: below(3) > 0
                     )
                 )
-            case 2, 3: if members[index].standing != .left { members[index].standing = .silent(.zero) }
+            case 2, 3: if members[index].health != .left { members[index].health = .silent(.zero) }
             case 4, 5, 6:
-                for index in members.indices where members[index].standing != .left && below(2) == 0 {
-                    if case .silent = members[index].standing { members[index].standing = .live(.zero) }
+                for index in members.indices where members[index].health != .left && below(2) == 0 {
+                    if case .silent = members[index].health { members[index].health = .live(.zero) }
                 }
             case 7:
                 // Nobody can be removed without a leader.
                 guard hasQuorum, members[index].member != leader, below(4) == 0 else { break }
-                members[index].standing = .left
+                members[index].health = .left
             default: for index in members.indices { members[index].isCaughtUp = below(4) > 0 || members[index].isVoter }
             }
             elect()
@@ -313,7 +313,7 @@ struct VoterPlanTests {
 
         // Calm: everybody is there for long.
         for index in history.members.indices {
-            if history.members[index].standing != .left { history.members[index].standing = .live(.seconds(10_000)) }
+            if history.members[index].health != .left { history.members[index].health = .live(.seconds(10_000)) }
             history.members[index].isCaughtUp = true
         }
         history.elect()
@@ -324,7 +324,7 @@ struct VoterPlanTests {
         #expect(taken.count <= 2 * history.members.count, "seed \(seed): does not come to rest: \(taken)")
         let stable = members.filter(\.isLiveNow).map(\.site)
         #expect(members.voters.count == VoterPlan.wantedCount(at: stable), "seed \(seed): \(taken)")
-        #expect(members.allSatisfy { $0.standing != .left })
+        #expect(members.allSatisfy { $0.health != .left })
         // Sites are as even as they can be, one more or less for the leader's own.
         let sites = Dictionary(grouping: members.voters, by: \.site).mapValues(\.count)
         let most = sites.values.max() ?? 0
@@ -345,7 +345,7 @@ struct VoterPlanTests {
             let number = 2 + generator.next() % 7
             let seconds = Int64(generator.next() % 300)
             members.change(number) {
-                $0.standing = generator.next() % 2 == 0 ? .silent(.seconds(seconds)) : .live(.seconds(seconds))
+                $0.health = generator.next() % 2 == 0 ? .silent(.seconds(seconds)) : .live(.seconds(seconds))
             }
             // A learner that settles may be promoted only where a vote is free: none is.
             let advice = VoterPlan().next(members, leader: 1)
@@ -355,5 +355,5 @@ struct VoterPlanTests {
 }
 
 extension VoterMember {
-    fileprivate var isLiveNow: Bool { if case .live = standing { true } else { false } }
+    fileprivate var isLiveNow: Bool { if case .live = health { true } else { false } }
 }

@@ -109,7 +109,7 @@ struct WaitingReasonTests {
     @Test func anArrayHasTheReasonOfItsFirstWaitingTask() {
         var (cloud, scheduler) = (Cloud(vcpus: 4), Scheduler())
         let array = cloud.submit { ($0.array, $0.resources.memory) = (.init(indices: .init(count: 3)), .gibibytes(16)) }
-        scheduler.look(at: cloud.state, now: cloud.time)
+        scheduler.sync(at: cloud.state, now: cloud.time)
         #expect(scheduler.reasons(for: [array]).map { $0?.reason.code } == [.nodesTooSmall])
     }
 
@@ -137,9 +137,9 @@ struct WaitingReasonTests {
                 JobSpecification(name: "new", kind: .batch, image: .rootFolder(path: "/r")), Scheduler()
             )
             change(&job)
-            scheduler.look(at: bench.state, now: Bench.at(1))
-            let dryRun = scheduler.prospect(of: job, by: Bench.user, limit: 0)
-            #expect(dryRun.later == nil)
+            scheduler.sync(at: bench.state, now: Bench.at(1))
+            let dryRun = scheduler.dryRun(of: job, by: Bench.user, limit: 0)
+            #expect(dryRun.laterNode == nil)
             return dryRun.reason?.refusal
         }
         #expect(

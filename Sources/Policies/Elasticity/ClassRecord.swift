@@ -14,25 +14,25 @@ struct ClassRecord: Sendable {
     }
 
     /// Seconds; pauses grow no further, unless the class's first one is longer.
-    static var pauseLimit: Double { 900 }
+    static var backoffLimit: Double { 900 }
     /// A machine that is lost within so many seconds of joining flaps.
-    static var probation: Double { 3600 }
+    static var flapWindow: Double { 3600 }
 
     /// The numbers of its machines.
     let machines: Range<Int>
     var boot: Double
     var wake: Double
     /// What the jobs on its machines hold, in thousandths of a vCPU.
-    var heldMillis: Int64 = 0
+    var heldMilliCPUs: Int64 = 0
     private(set) var paidCount = 0
     /// Of those, how many are on, and how many boot or stop.
     private(set) var (onCount, changingCount) = (0, 0)
     /// Of those, how many are pilots that wait in their queue.
     private var queuedCount = 0
     private let hasPilots: Bool
-    var barredCount = 0
+    var scaleUpDisabledCount = 0
     var spendings: [Spending]
-    var pausedUntil = -Double.infinity
+    var backoffUntil = -Double.infinity
     /// Rounds of failed starts since a machine last joined.
     var failureCount = 0
     /// Rounds of machines lost on probation since one last went in order.
@@ -54,9 +54,9 @@ struct ClassRecord: Sendable {
     var billedCount: Int { paidCount - queuedCount }
 
     /// Goes on from what was stored.
-    mutating func take(_ history: ClassHistory) {
+    mutating func restore(_ history: ClassHistory) {
         (boot, wake) = (history.boot ?? boot, history.wake ?? history.boot ?? wake)
-        pausedUntil = history.pausedUntil
+        backoffUntil = history.pausedUntil
         lastFailure = history.lastFailure
         failureCount = history.failureCount
         flapCount = history.flapCount
@@ -71,7 +71,7 @@ struct ClassRecord: Sendable {
     func write(into history: inout ClassHistory) {
         if isTimed.boot { history.boot = boot }
         if isTimed.wake { history.wake = wake }
-        history.pausedUntil = max(0, pausedUntil)
+        history.pausedUntil = max(0, backoffUntil)
         history.lastFailure = max(0, lastFailure)
         history.failureCount = failureCount
         history.flapCount = flapCount
@@ -111,11 +111,11 @@ struct ClassRecord: Sendable {
         if isFlap { flapCount += 1 } else { failureCount += 1 }
         let doublings = min(failureCount + flapCount - 1, 30)
         lastFailure = now
-        pausedUntil = now + min(pause * Double(1 << doublings), max(pause, Self.pauseLimit))
+        backoffUntil = now + min(pause * Double(1 << doublings), max(pause, Self.backoffLimit))
     }
 
     /// Takes the time of a start: the newest counts for a third.
-    mutating func learn(_ seconds: Double, wasSuspended: Bool) {
+    mutating func recordBootTime(_ seconds: Double, wasSuspended: Bool) {
         if wasSuspended { wake += (seconds - wake) / 3 } else { boot += (seconds - boot) / 3 }
         if wasSuspended { isTimed.wake = true } else { isTimed.boot = true }
         failureCount = 0

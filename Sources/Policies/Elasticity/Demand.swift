@@ -3,7 +3,7 @@ package import Queueing
 /// The work that machines are there for.
 package struct Demand: Sendable {
     /// Where a machine stands in the line.
-    package struct Seat: Sendable {
+    package struct QueueNode: Sendable {
         /// The number of its node.
         package var node: Int
         /// The pools whose jobs may run on it, as an index of ``Demand/pools``.
@@ -16,27 +16,27 @@ package struct Demand: Sendable {
     }
 
     /// It has a node for each machine of the fleet, open while that is on, and it `packs`.
-    package var line: Line
+    package var queue: SchedulingQueue
     /// For each group of machines: the pools whose jobs may run on them.
     package var pools: [[Int]]
     /// By machine; nil where a machine's number is that of its node, and its class is its group.
-    package var seats: [Seat]?
+    package var queueNodes: [QueueNode]?
     /// Tasks of arrays that are not in the line yet: see `Rehearsal.expect(_:like:allowed:)`.
-    package var rests: [(ticket: Ticket, count: Int, allowed: Int)] = []
+    package var backlogs: [(entry: QueueEntry, count: Int, allowed: Int)] = []
     /// Jobs that are known to come, such as the turns of schedules.
-    package var upcoming: [(ticket: Ticket, time: Double)]
+    package var upcoming: [(entry: QueueEntry, time: Double)]
 
-    package init(line: Line, pools: [[Int]], upcoming: [(ticket: Ticket, time: Double)] = []) {
-        self.line = line
+    package init(queue: SchedulingQueue, pools: [[Int]], upcoming: [(entry: QueueEntry, time: Double)] = []) {
+        self.queue = queue
         self.pools = pools
         self.upcoming = upcoming
     }
 
-    func seat(of machine: Int, kind: Int) -> Seat { seats?[machine] ?? Seat(node: machine, group: kind) }
+    func queueNode(of machine: Int, classIndex: Int) -> QueueNode { queueNodes?[machine] ?? QueueNode(node: machine, group: classIndex) }
 
     /// Whether any job could want a machine of a group.
-    func concerns(_ group: Int) -> Bool {
-        line.hasWaiting(in: pools[group]) || upcoming.contains { pools[group].contains($0.ticket.pool) }
-            || rests.contains { pools[group].contains($0.ticket.pool) }
+    func hasJobs(_ group: Int) -> Bool {
+        queue.hasWaiting(in: pools[group]) || upcoming.contains { pools[group].contains($0.entry.pool) }
+            || backlogs.contains { pools[group].contains($0.entry.pool) }
     }
 }

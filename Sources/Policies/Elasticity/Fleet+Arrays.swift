@@ -5,7 +5,7 @@ import Queueing
 // When arrays end.
 extension Fleet {
     /// How an array fares on the machines that are on or boot.
-    package struct Course: Sendable {
+    package struct Projection: Sendable {
         /// Of the last task; infinity when one never starts.
         package var end = 0.0
         /// When that task starts.
@@ -15,42 +15,42 @@ extension Fleet {
     }
 
     /// Starts that are rehearsed for one array, those of other jobs included; about a fifth of a second.
-    package static var courseLimit: Int { 20_000 }
+    package static var projectionLimit: Int { 20_000 }
 
     /// Rehearses the queue until so many more tasks of an array have started, or one job by itself.
     ///
     /// Nil when more than ``courseLimit`` starts come first although the tasks of large arrays are bundled.
-    package func course(of array: JobID, tasks: Int, _ whole: Demand, now: Double) -> Course? {
-        let demand = whole.bundled(into: Self.courseLimit * 3 / 4)
-        let saved = zip(whole.rests, demand.rests).first { $0.0.ticket.array == array }.map { $0.count - $1.count }
-        let seats = machines.indices.map { demand.seat(of: $0, kind: machines[$0].kind) }
-        var coming = machines.indices.filter { machines[$0].power == .booting }.map {
-            (seat: seats[$0], time: max(readiness(of: $0, now: now), now + pace))
+    package func projection(of array: JobID, tasks: Int, _ whole: Demand, now: Double) -> Projection? {
+        let demand = whole.bundled(into: Self.projectionLimit * 3 / 4)
+        let saved = zip(whole.backlogs, demand.backlogs).first { $0.0.entry.array == array }.map { $0.count - $1.count }
+        let queueNodes = machines.indices.map { demand.queueNode(of: $0, classIndex: machines[$0].classIndex) }
+        var booting = machines.indices.filter { machines[$0].power == .booting }.map {
+            (queueNode: queueNodes[$0], time: max(readyTime(of: $0, now: now), now + passInterval))
         }.sorted { $0.time > $1.time }
-        var rehearsal = rehearsal(of: demand, now: now)
+        var simulator = makeSimulator(of: demand, now: now)
         var left = tasks - (saved ?? 0)
         var count = 0
         var last = now
         var end = now
         var ends = [Int: Double]()
-        for arrival in coming { rehearsal.wake(at: arrival.time) }
-        while left > 0, let starts = rehearsal.step() {
+        for arrival in booting { simulator.schedulePass(at: arrival.time) }
+        while left > 0, let starts = simulator.step() {
             count += starts.count
-            guard count <= Self.courseLimit else { return nil }
-            for start in starts where start.ticket.array ?? start.ticket.id == array {
-                let done = start.time + rehearsal.line.expected(of: start.ticket)
+            guard count <= Self.projectionLimit else { return nil }
+            for start in starts where start.entry.array ?? start.entry.id == array {
+                let done = start.time + simulator.queue.expectedDuration(of: start.entry)
                 if start.member == 0 { left -= 1 }
                 (last, end, ends[start.node]) = (start.time, max(end, done), done)
             }
-            while let (seat, time) = coming.last, time <= rehearsal.now {
-                coming.removeLast()
-                rehearsal.line.open(seat.node, to: demand.pools[seat.group])
-                rehearsal.wake(at: time)
+            while let (queueNode, time) = booting.last, time <= simulator.now {
+                booting.removeLast()
+                simulator.queue.open(queueNode.node, to: demand.pools[queueNode.group])
+                simulator.schedulePass(at: time)
             }
         }
-        var course = left > 0 ? Course(end: .infinity) : Course(end: end, start: last)
-        for (number, seat) in seats.enumerated() { course.lastUse[number] = ends[seat.node] }
-        return course
+        var projection = left > 0 ? Projection(end: .infinity) : Projection(end: end, start: last)
+        for (number, queueNode) in queueNodes.enumerated() { projection.lastUse[number] = ends[queueNode.node] }
+        return projection
     }
 }
 
@@ -60,17 +60,17 @@ extension Demand {
     /// An array then ends later than it will, by less than one bundle, unless more tasks run at once than there are
     /// bundles.
     fileprivate func bundled(into limit: Int) -> Demand {
-        let total = rests.reduce(0) { $0 + $1.count }
+        let total = backlogs.reduce(0) { $0 + $1.count }
         guard total > limit else { return self }
         var demand = self
-        for (index, rest) in rests.enumerated() {
-            let share = max(100, limit * rest.count / total)
-            let size = (rest.count + share - 1) / share
+        for (index, backlog) in backlogs.enumerated() {
+            let share = max(100, limit * backlog.count / total)
+            let size = (backlog.count + share - 1) / share
             guard size > 1 else { continue }
-            var ticket = rest.ticket
-            ticket.expected = line.expected(of: ticket) * Double(size)
-            ticket.length = max(ticket.length, ticket.expected)
-            demand.rests[index] = (ticket, (rest.count + size - 1) / size, rest.allowed)
+            var entry = backlog.entry
+            entry.expectedDuration = queue.expectedDuration(of: entry) * Double(size)
+            entry.duration = max(entry.duration, entry.expectedDuration)
+            demand.backlogs[index] = (entry, (backlog.count + size - 1) / size, backlog.allowed)
         }
         return demand
     }

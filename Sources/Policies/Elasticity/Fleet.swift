@@ -15,56 +15,56 @@ package struct Fleet: Sendable {
     package init(_ classes: [MachineClass], now: Double) {
         self.classes = classes
         var ranges = classes.map { _ in 0..<0 }
-        func price(_ kind: Int) -> Double { classes[kind].price / Double(classes[kind].room.millis) }
-        for kind in classes.indices.sorted(by: { (price($0), $0) < (price($1), $1) }) {
-            let names = classes[kind].names ?? (0..<classes[kind].maximum).map { "\(classes[kind].name)-\($0 + 1)" }
-            ranges[kind] = machines.count..<machines.count + names.count
+        func price(_ classIndex: Int) -> Double { classes[classIndex].price / Double(classes[classIndex].capacity.milliCPUs) }
+        for classIndex in classes.indices.sorted(by: { (price($0), $0) < (price($1), $1) }) {
+            let names = classes[classIndex].names ?? (0..<classes[classIndex].maximum).map { "\(classes[classIndex].name)-\($0 + 1)" }
+            ranges[classIndex] = machines.count..<machines.count + names.count
             machines += names.map {
-                Machine(name: $0, kind: kind, power: classes[kind].wake == nil ? .off : .suspended)
+                Machine(name: $0, classIndex: classIndex, power: classes[classIndex].wake == nil ? .off : .suspended)
             }
         }
         records = zip(classes, ranges).map { ClassRecord($0, machines: $1, now: now) }
     }
 
     /// Goes on with a class from what was stored of it.
-    package mutating func restore(_ history: ClassHistory, of kind: Int) { records[kind].take(history) }
+    package mutating func restore(_ history: ClassHistory, of classIndex: Int) { records[classIndex].restore(history) }
 
     /// Goes on with a machine from its record; before anything else is done to the fleet.
     package mutating func restore(
         _ record: MachineRecord,
         as number: Int,
         lastUsed: Double,
-        isKept: Bool,
-        isBarred: Bool
+        isScaleDownDisabled: Bool,
+        isScaleUpDisabled: Bool
     ) {
-        records[machines[number].kind].count(record.power)
-        records[machines[number].kind].barredCount += isBarred ? 1 : 0
+        records[machines[number].classIndex].count(record.power)
+        records[machines[number].classIndex].scaleUpDisabledCount += isScaleUpDisabled ? 1 : 0
         machines[number].power = record.power
         machines[number].since = record.since.seconds
         machines[number].suspends = record.suspends
         machines[number].lastUsed = lastUsed
-        machines[number].isKept = isKept
-        machines[number].isBarred = isBarred
+        machines[number].isScaleDownDisabled = isScaleDownDisabled
+        machines[number].isScaleUpDisabled = isScaleUpDisabled
     }
 
     /// Writes down what was learnt about a class and spent on it until now.
-    package func write(_ kind: Int, into history: inout ClassHistory, now: Double) {
-        var record = records[kind]
-        record.charge(price: classes[kind].price, until: now)
+    package func write(_ classIndex: Int, into history: inout ClassHistory, now: Double) {
+        var record = records[classIndex]
+        record.charge(price: classes[classIndex].price, until: now)
         record.write(into: &history)
     }
 
     /// The numbers of a class's machines.
-    package func machines(of kind: Int) -> Range<Int> { records[kind].machines }
+    package func machines(of classIndex: Int) -> Range<Int> { records[classIndex].machines }
 
     /// Seconds that should lie between two looks; a large fleet gathers more news for one.
-    package var pace: Double { max(1, Double(machines.count) / 500) }
+    package var passInterval: Double { max(1, Double(machines.count) / 500) }
 
     /// Whether a class starts no machine now, since one has failed.
-    package func isPaused(_ kind: Int, now: Double) -> Bool { records[kind].pausedUntil > now }
+    package func isBackingOff(_ classIndex: Int, now: Double) -> Bool { records[classIndex].backoffUntil > now }
 
     /// When that pause is over.
-    package func pauseEnd(of kind: Int) -> Double { records[kind].pausedUntil }
+    package func backoffEnd(of classIndex: Int) -> Double { records[classIndex].backoffUntil }
 
     /// Takes a machine that was on before anybody asked for it.
     package mutating func adopt(_ machine: Int, now: Double) {
@@ -73,38 +73,38 @@ package struct Fleet: Sendable {
     }
 
     /// Takes note that a job has begun on a machine, or with `count` -1 that it has ended.
-    package mutating func hold(_ size: Room, count: Int = 1, on machine: Int, now: Double) {
-        let kind = machines[machine].kind
-        records[kind].heldMillis += Int64(count) * min(size.millis, classes[kind].room.millis)
+    package mutating func hold(_ size: ResourceVector, count: Int = 1, on machine: Int, now: Double) {
+        let classIndex = machines[machine].classIndex
+        records[classIndex].heldMilliCPUs += Int64(count) * min(size.milliCPUs, classes[classIndex].capacity.milliCPUs)
         machines[machine].jobCount += count
         machines[machine].lastUsed = now
     }
 
     /// Takes note that a job counts on a machine, which keeps that from going.
-    package mutating func want(_ machine: Int, now: Double) { machines[machine].lastUsed = now }
+    package mutating func markNeeded(_ machine: Int, now: Double) { machines[machine].lastUsed = now }
 
     /// Takes news, and says what follows at once; news that comes late or twice changes nothing.
-    package mutating func receive(_ news: Machine.News, of number: Int, now: Double) -> Order? {
+    package mutating func receive(_ event: Machine.Event, of number: Int, now: Double) -> Order? {
         let machine = machines[number]
-        let kind = machine.kind
-        let pause = classes[machine.kind].pause
-        switch (news, machine.power) {
+        let classIndex = machine.classIndex
+        let pause = classes[machine.classIndex].pause
+        switch (event, machine.power) {
         case (.joined, .booting):
             // More than the limit is the time for which nobody looked.
-            let seconds = min(now - machine.since, classes[kind].effectiveBootLimit)
-            records[kind].learn(seconds, wasSuspended: machine.suspends)
+            let seconds = min(now - machine.since, classes[classIndex].effectiveBootLimit)
+            records[classIndex].recordBootTime(seconds, wasSuspended: machine.suspends)
             adopt(number, now: now)
         case (.refused, .booting):
-            records[kind].fail(isFlap: false, since: machine.since, pause: pause, now: now)
+            records[classIndex].fail(isFlap: false, since: machine.since, pause: pause, now: now)
             change(number, to: machine.suspends ? .suspended : .off, now: now)
         case (.failed, .booting):
-            records[kind].fail(isFlap: false, since: machine.since, pause: pause, now: now)
+            records[classIndex].fail(isFlap: false, since: machine.since, pause: pause, now: now)
             return destroy(number, because: .failed, now: now)
         case (.lost, .on), (.lost, .draining):
-            if now - machine.since < ClassRecord.probation {
-                records[kind].fail(isFlap: true, since: machine.since, pause: pause, now: now)
+            if now - machine.since < ClassRecord.flapWindow {
+                records[classIndex].fail(isFlap: true, since: machine.since, pause: pause, now: now)
             } else {
-                records[kind].flapCount = 0
+                records[classIndex].flapCount = 0
             }
             return destroy(number, because: .lost, now: now)
         case (.stopped, .stopping): change(number, to: machine.suspends ? .suspended : .off, now: now)
@@ -124,9 +124,9 @@ package struct Fleet: Sendable {
     /// Stops a machine that has no job, in the way of its class.
     package mutating func stop(_ machine: Int, because reason: Order.Reason, now: Double) -> Order {
         precondition(machines[machine].jobCount == 0, "\(machines[machine]) has jobs")
-        let kind = machines[machine].kind
-        records[kind].flapCount = 0
-        return end(machine, suspends: classes[kind].wake != nil, because: reason, now: now)
+        let classIndex = machines[machine].classIndex
+        records[classIndex].flapCount = 0
+        return end(machine, suspends: classes[classIndex].wake != nil, because: reason, now: now)
     }
 
     /// Gives up the machines that have not joined in time, and repeats orders to stop that were not carried out.
@@ -134,14 +134,14 @@ package struct Fleet: Sendable {
         guard records.contains(where: { $0.changingCount > 0 }) else { return }
         for number in machines.indices where machines[number].power == .booting || machines[number].power == .stopping {
             let machine = machines[number]
-            let settings = classes[machines[number].kind]
+            let settings = classes[machines[number].classIndex]
             let limit = machine.power == .booting ? settings.effectiveBootLimit : settings.shutdownLimit
             if now < machine.since + limit {
                 plan.deadline = min(plan.deadline, machine.since + limit)
                 continue
             }
             if machine.power == .booting {
-                records[machine.kind].fail(isFlap: false, since: machine.since, pause: settings.pause, now: now)
+                records[machine.classIndex].fail(isFlap: false, since: machine.since, pause: settings.pause, now: now)
                 plan.orders.append(destroy(number, because: .notJoined(limit), now: now))
             } else {
                 plan.orders.append(end(number, suspends: machine.suspends, because: .notStopped(limit), now: now))
@@ -150,8 +150,8 @@ package struct Fleet: Sendable {
     }
 
     /// Seconds until a machine that is started now takes jobs, by what was learnt.
-    package func lead(of kind: Int, isSuspended: Bool) -> Double {
-        isSuspended ? records[kind].wake : records[kind].boot
+    package func startupTime(of classIndex: Int, isSuspended: Bool) -> Double {
+        isSuspended ? records[classIndex].wake : records[classIndex].boot
     }
 
     /// What has failed is not suspended: it would wake as it is.
@@ -167,10 +167,10 @@ package struct Fleet: Sendable {
 
     /// Takes note of what has happened to a machine without an order.
     package mutating func change(_ machine: Int, to power: Power, now: Double) {
-        let kind = machines[machine].kind
-        records[kind].charge(price: classes[kind].price, until: now)
-        records[kind].count(machines[machine].power, times: -1)
-        records[kind].count(power)
+        let classIndex = machines[machine].classIndex
+        records[classIndex].charge(price: classes[classIndex].price, until: now)
+        records[classIndex].count(machines[machine].power, times: -1)
+        records[classIndex].count(power)
         machines[machine].power = power
         machines[machine].since = now
     }

@@ -3,7 +3,7 @@ package import MachineRules
 /// A place for one machine of a class; it has its name before anybody is asked for it.
 package struct Machine: Sendable {
     /// What becomes known of a machine.
-    package enum News: Sendable {
+    package enum Event: Sendable {
         /// Its agent is a member.
         case joined
         /// Its provider will not start it, and has made nothing.
@@ -19,7 +19,7 @@ package struct Machine: Sendable {
     /// Of its node.
     package let name: String
     /// The number of its class.
-    package let kind: Int
+    package let classIndex: Int
     package internal(set) var power = Power.off
     /// That run on it.
     package internal(set) var jobCount = 0
@@ -30,7 +30,7 @@ package struct Machine: Sendable {
     /// While it boots, whether it was suspended; while it stops, whether it will be.
     package internal(set) var suspends = false
     /// Whether it stays on whatever the jobs and the budgets say.
-    package internal(set) var isKept = false
+    package internal(set) var isScaleDownDisabled = false
     /// Whether only somebody else starts it.
-    package internal(set) var isBarred = false
+    package internal(set) var isScaleUpDisabled = false
 }

@@ -16,7 +16,7 @@ package struct MachineClass: Sendable, Equatable {
     /// Whether its machines are pilots, whose boot is a wait in a queue and costs nothing.
     package var hasPilots = false
     /// What one machine has; it has some vCPUs.
-    package var room: Room
+    package var capacity: ResourceVector
     /// The memory of each of its GPUs, for replays of shares.
     package var gpuMemory: ByteCount?
     /// So many are on, whatever that costs.
@@ -26,7 +26,7 @@ package struct MachineClass: Sendable, Equatable {
     /// So many more than the jobs need are kept on.
     package var spare = 0
     /// So many vCPUs more than the jobs need are kept on, in thousandths.
-    package var spareMillis: Int64 = 0
+    package var spareMilliCPUs: Int64 = 0
     /// A machine goes after so long without a job; nil: after as long as it takes to come back, a minute at least.
     package var idle: Double?
     /// From the order until a new machine takes jobs; holds until one has been timed.
@@ -46,9 +46,9 @@ package struct MachineClass: Sendable, Equatable {
     /// What all its machines may cost together.
     package var budgets: [Budget] = []
 
-    package init(name: String, room: Room, maximum: Int, boot: Double) {
+    package init(name: String, capacity: ResourceVector, maximum: Int, boot: Double) {
         self.name = name
-        self.room = room
+        self.capacity = capacity
         self.maximum = maximum
         self.boot = boot
     }
@@ -57,7 +57,7 @@ package struct MachineClass: Sendable, Equatable {
     package var effectiveBootLimit: Double { bootLimit ?? max(600, 3 * boot) }
 
     /// Whether a job of this size can run on one of its machines, if need be on fewer vCPUs than it can use.
-    package func holds(_ size: Room) -> Bool { Room(bytes: size.bytes, gpus: size.gpus).fits(room) }
+    package func fits(_ size: ResourceVector) -> Bool { ResourceVector(memoryBytes: size.memoryBytes, gpus: size.gpus).fits(capacity) }
 }
 
 /// So much money for each period.

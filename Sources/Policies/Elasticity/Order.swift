@@ -64,9 +64,9 @@ package struct Plan: Sendable {
 
 extension Fleet {
     /// An order with its reason and its price, as one sentence.
-    package func sentence(for order: Order) -> String {
+    package func message(for order: Order) -> String {
         let machine = machines[order.machine]
-        let settings = classes[machines[order.machine].kind]
+        let settings = classes[machines[order.machine].classIndex]
         let why =
             switch order.reason {
             case .jobs(let first, let count, let ready):

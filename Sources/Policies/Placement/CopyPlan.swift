@@ -12,9 +12,9 @@ package struct CopyPlan: Sendable {
     package var repairDelay: Duration
     /// How long a node that declined a generation is not asked for it again; twice as long each time it declines it
     /// once more, up to `declinePauseLimit`.
-    package var declinePause: Duration = .seconds(60)
+    package var declineBackoff: Duration = .seconds(60)
     /// The longest of these pauses; what one question costs is the copy's index at most, where there is no room.
-    package var declinePauseLimit: Duration = .seconds(600)
+    package var declineBackoffLimit: Duration = .seconds(600)
     /// The label by which a node says that it has no room for copies of others.
     package static let fullLabel = Label(key: "godwit-checkpoints", value: "full")
 
@@ -85,7 +85,7 @@ package struct CopyPlan: Sendable {
         for entry in job.catalog.reversed() where entry.state == .complete && entry.seal != nil {
             let live = entry.holders.filter(view.isLive)
             guard !live.isEmpty else { continue }
-            let kept = entry.holders.filter(view.counts)
+            let kept = entry.holders.filter(view.countsAsReplica)
             let pending = entry.wantedCopies.filter(view.canFetch)
             let missing = count - kept.count - pending.count
             if missing <= 0 || isBusy {
@@ -112,7 +112,7 @@ package struct CopyPlan: Sendable {
     private func surplus(_ entry: CatalogEntry, of job: JobRecord, count: Int, _ view: View) -> [Command] {
         let live = entry.holders.filter(view.isLive)
         guard live.count >= count else { return [] }
-        var gone = entry.holders.filter { !view.counts($0) && !view.isLive($0) }
+        var gone = entry.holders.filter { !view.countsAsReplica($0) && !view.isLive($0) }
         let spare = live.filter { $0 != job.node && $0 != job.assignedNode }
             .sorted { view.rank(toDrop: $0) > view.rank(toDrop: $1) }
         gone += spare.prefix(live.count - count)
@@ -148,7 +148,7 @@ package struct CopyPlan: Sendable {
         func isLive(_ node: NodeID) -> Bool { nodes[node]?.state.isLive == true }
 
         /// Whether a copy there counts as one: on a node that is there and stays, or that was lost only a moment ago.
-        func counts(_ node: NodeID) -> Bool {
+        func countsAsReplica(_ node: NodeID) -> Bool {
             guard let record = nodes[node] else { return false }
             return record.state.isLive ? !record.isDraining : now < record.since + plan.repairDelay
         }
@@ -163,7 +163,7 @@ package struct CopyPlan: Sendable {
         func mayAsk(_ node: NodeID, for entry: CatalogEntry) -> Bool {
             guard let decline = entry.copies?.decline(of: node) else { return true }
             return now >= decline.last
-                + Backoff(first: plan.declinePause, maximum: plan.declinePauseLimit).delay(attempt: decline.count)
+                + Backoff(first: plan.declineBackoff, maximum: plan.declineBackoffLimit).delay(attempt: decline.count)
         }
 
         /// Which copy is given up first: of a node that is being drained, then of the one that keeps most.
@@ -177,7 +177,7 @@ package struct CopyPlan: Sendable {
 
         /// As the job says; else yes, unless it names where it may run: there its memory is to stay too.
         func prefersOtherSite(_ job: JobRecord) -> Bool {
-            if let wish = job.specification.checkpoint.otherSite { return wish }
+            if let setting = job.specification.checkpoint.otherSite { return setting }
             let constraints = job.specification.constraints
             return constraints.sites.isEmpty && constraints.nodes.isEmpty && job.specification.volumes.isEmpty
                 && job.specification.allowedSites == nil

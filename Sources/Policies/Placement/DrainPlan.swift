@@ -29,15 +29,15 @@ package struct DrainPlan: Sendable {
         var commands: [Command] = []
         for record in draining {
             let jobs = state.activeJobs(on: record.node).filter { $0.state.mayHaveContainer && $0.node == record.node }
-            var room = limitForNode - jobs.count { $0.request?.isEviction == true }
-            for job in jobs where room > 0 && job.canEvictWithCheckpoint(at: now) {
+            var freeSlots = limitForNode - jobs.count { $0.request?.isEviction == true }
+            for job in jobs where freeSlots > 0 && job.canEvictWithCheckpoint(at: now) {
                 let views = nodes ?? NodeView.all(of: state, suspects: suspects, now: now)
                 nodes = views
-                if state.has(.migrations), migration.movesLive(job, among: views, now: now) { continue }
+                if state.has(.migrations), migration.migratesLive(job, among: views, now: now) { continue }
                 let candidate = PlacementCandidate(job, now: now).leaving(record)
                 guard Self.canResume(candidate, from: record.site, among: views) else { continue }
                 commands.append(.migration(.moveAway(job: job.id, time: now)))
-                room -= 1
+                freeSlots -= 1
             }
         }
         return commands

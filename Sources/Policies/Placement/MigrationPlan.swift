@@ -56,7 +56,7 @@ package struct MigrationPlan: Sendable {
     /// - Returns: a node, or a sentence that says why there is none.
     package func choose(
         _ job: JobRecord,
-        to wish: String = "",
+        to requested: String = "",
         among nodes: [NodeView],
         sites: SiteRanking? = nil,
         now: Timestamp
@@ -66,8 +66,8 @@ package struct MigrationPlan: Sendable {
         let origin = nodes.first { $0.record.node == source }?.record
         let site = job.specification.memberCount > 1 && job.specification.gang?.spansSites == false ? origin?.site : nil
         let views = nodes.filter { $0.record.node != source && (site == nil || $0.record.site == site) }
-        let wished = nodes.filter { $0.record.node.rawValue == wish || $0.record.site.rawValue == wish }
-        if let site, !wished.isEmpty, !wished.contains(where: { $0.record.site == site }) {
+        let matching = nodes.filter { $0.record.node.rawValue == requested || $0.record.site.rawValue == requested }
+        if let site, !matching.isEmpty, !matching.contains(where: { $0.record.site == site }) {
             return Choice(reason: "Without `nodes.severalSites` all members stay in site \(site); choose a node there.")
         }
         if let platform = origin?.platform, platform.criu == nil {
@@ -81,35 +81,35 @@ package struct MigrationPlan: Sendable {
             )
         }
         var candidate = PlacementCandidate(job, now: now).leaving(origin)
-        if wish.isEmpty, site == nil { candidate.siteRanking = sites }
-        if wish == source.rawValue {
+        if requested.isEmpty, site == nil { candidate.siteRanking = sites }
+        if requested == source.rawValue {
             return Choice(reason: "It runs on node \(source) already; choose another node.")
         }
-        if let view = views.first(where: { $0.record.node.rawValue == wish }) {
+        if let view = views.first(where: { $0.record.node.rawValue == requested }) {
             guard let obstacle = UnschedulableReason.first(to: candidate, on: view) else {
                 return Choice(
                     to: view.record.node,
-                    reason: "Node \(wish) was asked for." + Self.warning(for: candidate, on: view)
+                    reason: "Node \(requested) was asked for." + Self.warning(for: candidate, on: view)
                 )
             }
-            return Choice(reason: "Node \(wish) cannot take it: it \(obstacle.text).")
+            return Choice(reason: "Node \(requested) cannot take it: it \(obstacle.text).")
         }
-        guard wish.isEmpty || nodes.contains(where: { $0.record.site.rawValue == wish }) else {
+        guard requested.isEmpty || nodes.contains(where: { $0.record.site.rawValue == requested }) else {
             let known = nodes.flatMap { [$0.record.node.rawValue, $0.record.site.rawValue] }
-            let closest = closestText(to: wish, among: known).map { " Did you mean '\($0)'?" } ?? ""
-            return Choice(reason: "There is no node and no site '\(wish)'.\(closest) `godwit node list` shows them.")
+            let closest = closestText(to: requested, among: known).map { " Did you mean '\($0)'?" } ?? ""
+            return Choice(reason: "There is no node and no site '\(requested)'.\(closest) `godwit node list` shows them.")
         }
-        let there = wish.isEmpty ? views : views.filter { $0.record.site.rawValue == wish }
+        let candidates = requested.isEmpty ? views : views.filter { $0.record.site.rawValue == requested }
         // What declined it lately comes last: it may have had its reasons.
         let declined = Set(job.failedMigrations?.nodes ?? [])
-        let fresh = there.filter { !declined.contains($0.record.node) }
+        let fresh = candidates.filter { !declined.contains($0.record.node) }
         // Members share a node only if no other one can take them.
         let apart = job.gangID.map { gang in fresh.filter { !$0.gangs.contains(gang) } } ?? []
-        if let choice = Self.best(for: candidate, among: [apart, fresh, there]) { return choice }
-        let others = there.compactMap { view in
+        if let choice = Self.best(for: candidate, among: [apart, fresh, candidates]) { return choice }
+        let others = candidates.compactMap { view in
             UnschedulableReason.first(to: candidate, on: view).map { "\(view.record.node) \($0.text)" }
         }
-        let place = wish.isEmpty ? "other node" + (site.map { " of site \($0)" } ?? "") : "node of site \(wish)"
+        let place = requested.isEmpty ? "other node" + (site.map { " of site \($0)" } ?? "") : "node of site \(requested)"
         return Choice(
             reason:
                 "No \(place) can take it\(others.isEmpty ? ": there is none" : ": " + others.joined(separator: "; "))."
@@ -129,7 +129,7 @@ package struct MigrationPlan: Sendable {
 
     private static func overcommits(_ job: PlacementCandidate, _ node: NodeView) -> Bool {
         job.specification.type.requiresAllCPUs
-            && node.promised.rawValue + job.rate > node.record.vcpus.rawValue + 1e-9
+            && node.committedVCPUs.rawValue + job.rate > node.record.vcpus.rawValue + 1e-9
     }
 
     private static func warning(for job: PlacementCandidate, on node: NodeView) -> String {
@@ -139,11 +139,11 @@ package struct MigrationPlan: Sendable {
 
     /// Whether a node takes part in as many moves as it may.
     package func isBusy(_ node: NodeID, _ state: ClusterState) -> Bool {
-        Self.moves(of: node, in: state.activeJobs) >= limitForNode
+        Self.migrationCount(of: node, in: state.activeJobs) >= limitForNode
     }
 
     /// Moves that a node takes part in.
-    private static func moves(of node: NodeID, in jobs: [JobRecord]) -> Int {
+    private static func migrationCount(of node: NodeID, in jobs: [JobRecord]) -> Int {
         jobs.count { $0.migration?.source == node || $0.migration?.destination == node }
     }
 
@@ -175,12 +175,12 @@ package struct MigrationPlan: Sendable {
         for record in state.nodes
         where record.state == .active && record.isDraining && !suspects.contains(record.node) {
             for index in jobs.indices where jobs[index].node == record.node && jobs[index].mayMigrate(at: now) {
-                guard Self.moves(of: record.node, in: jobs) < limitForNode else { break }
+                guard Self.migrationCount(of: record.node, in: jobs) < limitForNode else { break }
                 var nodes = views ?? NodeView.all(of: state, suspects: suspects, now: now)
                 defer { views = nodes }
                 let sites = SiteRanking(for: jobs[index], in: state, now: now)
                 let choice = choose(jobs[index], among: nodes, sites: sites, now: now)
-                guard let to = choice.to, Self.moves(of: to, in: jobs) < limitForNode else { continue }
+                guard let to = choice.to, Self.migrationCount(of: to, in: jobs) < limitForNode else { continue }
                 let reason = "Node \(record.node) is being drained. \(choice.reason)"
                 let order = MigrationOrder(job: jobs[index].id, to: to, by: nil, reason: reason, time: now)
                 commands.append(.migration(.beginMigration(order)))
@@ -196,7 +196,7 @@ package struct MigrationPlan: Sendable {
 
     /// Whether a job leaves its node by moving, rather than with a last checkpoint: it can, and has not failed to
     /// twice.
-    package func movesLive(_ job: JobRecord, among nodes: [NodeView], now: Timestamp) -> Bool {
+    package func migratesLive(_ job: JobRecord, among nodes: [NodeView], now: Timestamp) -> Bool {
         (job.failedMigrations?.count ?? 0) < 2 && choose(job, among: nodes, now: now).to != nil
     }
 
@@ -223,7 +223,7 @@ package struct MigrationPlan: Sendable {
             return (nil, "is a mirrored job, and stays until it ends or is cancelled", true)
         }
         guard job.state == .running else { return (nil, "is \(job.state.rawValue)", false) }
-        if job.isReplaceable, job.request == nil, !movesLive(job, among: nodes, now: now) {
+        if job.isReplaceable, job.request == nil, !migratesLive(job, among: nodes, now: now) {
             return (nil, "cannot be migrated; its service replaces it, or stops it if it runs on every node", false)
         }
         let choice = choose(job, among: nodes, now: now)

@@ -24,7 +24,7 @@ package struct NodeObstacles: Sendable {
         guard all.allSatisfy({ $0.resource == all[0].resource }) else { return }
         // Of equal ones the first by name.
         shortage =
-            all.filter(\.isPassing).min { (-$0.free, $0.node) < (-$1.free, $1.node) }
+            all.filter(\.isTransient).min { (-$0.free, $0.node) < (-$1.free, $1.node) }
             ?? all.min { (-$0.total, $0.node) < (-$1.total, $1.node) }
     }
 
@@ -43,7 +43,7 @@ package struct NodeObstacles: Sendable {
         }
         let unit = shortage.resource.unit
         return Reason(
-            shortage.isPassing ? shortage.resource.code : .nodesTooSmall,
+            shortage.isTransient ? shortage.resource.code : .nodesTooSmall,
             node: shortage.node,
             numbers: ["needed\(unit)": shortage.needed, "free\(unit)": shortage.free, "total\(unit)": shortage.total],
             lists: lists
@@ -59,7 +59,7 @@ package struct NodeObstacles: Sendable {
         if let only = found.first, found.count == 1 { return "\(only.node) \(only.obstacle.text).\(hint ?? "")" }
         let obstacles = others
         let remedy =
-            obstacles.contains(where: \.isPassing)
+            obstacles.contains(where: \.isTransient)
             ? ""
             : obstacles.allSatisfy { $0 == .bridge }
                 ? " Run `godwit network enable`, or set network.bridge on a node."
@@ -79,16 +79,16 @@ package struct NodeObstacles: Sendable {
         if found.contains(where: { if case .gpu(.memory(_, _, _, true)) = $0.obstacle { true } else { false } }) {
             rest = " It may not share the GPUs that other accounts use." + rest
         }
-        if best.isPassing {
+        if best.isTransient {
             let has = "\(text(best.free)) of \(text(best.total))"
-            let isOnly = shortages.count(where: \.isPassing) == 1
+            let isOnly = shortages.count(where: \.isTransient) == 1
             return head + (isOnly ? "\(best.node) has \(has) free." : "\(best.node) has the most free, \(has).") + rest
         }
         let largest =
             !others.isEmpty
             ? "the largest node that may run it, \(best.node),"
             : found.count == 1 ? "\(best.node)" : "the largest node, \(best.node),"
-        let advice = others.contains(where: \.isPassing) ? "" : " Ask for less, or add a node that has more."
+        let advice = others.contains(where: \.isTransient) ? "" : " Ask for less, or add a node that has more."
         return head + (best.total > 0 ? "\(largest) has \(text(best.total))." : "no node has any.") + rest + advice
     }
 
@@ -144,7 +144,7 @@ struct Shortage {
     let needed: Double
 
     /// Whether the node has enough once other jobs have ended.
-    var isPassing: Bool { total >= needed }
+    var isTransient: Bool { total >= needed }
 
     /// Nil if the obstacle is something else.
     init?(_ obstacle: UnschedulableReason, on node: NodeID) {

@@ -8,7 +8,7 @@ package struct NodeView: Sendable {
     /// Whether gossip suspects it, or the leader does not hear from it: nothing new is placed there.
     package let isSuspect: Bool
     /// Its means, and what of them is promised.
-    private(set) var means: NodeMeans
+    private(set) var capacity: NodeCapacity
     /// Its best-effort jobs.
     package private(set) var bestEffortCount = 0
     /// All its jobs.
@@ -16,14 +16,14 @@ package struct NodeView: Sendable {
     /// The work promised, by deadline.
     private(set) var demands: [FluidDemand] = []
     /// That part of it whose deadlines were admitted.
-    private var promises: [FluidDemand] = []
+    private var admittedDemands: [FluidDemand] = []
     private(set) var pinned = 0.0
     /// Whether an admitted deadline counts on vCPUs that are held for it, or on its memory limit.
-    private var isPromised = (vcpus: false, memory: false)
+    private var isGuaranteed = (vcpus: false, memory: false)
     /// What of its disk its jobs are promised.
     private(set) var disk = ByteCount.zero
     /// Jobs by their labels.
-    private(set) var likenesses: [String: Int] = [:]
+    private(set) var spreadCounts: [String: Int] = [:]
     /// The gangs that have a member there.
     private(set) var gangs: Set<JobID> = []
     /// What its jobs hold of the GPUs that it lists.
@@ -36,30 +36,30 @@ package struct NodeView: Sendable {
     private(set) var freeAddresses = 0
 
     /// Memory limits of its jobs.
-    package var memory: ByteCount { ByteCount(rawValue: means.memory) }
+    package var memory: ByteCount { ByteCount(rawValue: capacity.memory) }
     /// Devices of its jobs.
-    package var deviceCount: Int { means.devices + Set(gpuClaims.filter { $0.share != nil }.map(\.device)).count }
+    package var deviceCount: Int { capacity.devices + Set(gpuClaims.filter { $0.share != nil }.map(\.device)).count }
     /// vCPUs, as means until the deadlines, that its jobs with deadlines and pinned allocations must have.
-    package var promised: VCPUCount { VCPUCount(means.promised) }
+    package var committedVCPUs: VCPUCount { VCPUCount(capacity.committedVCPUs) }
     /// vCPUs that its best-effort jobs could use.
-    package var unpromised: VCPUCount { VCPUCount(means.unpromised) }
+    package var bestEffortVCPUs: VCPUCount { VCPUCount(capacity.bestEffortVCPUs) }
 
     /// A node without jobs.
     package init(_ record: NodeRecord, isSuspect: Bool = false) {
         self.record = record
         self.isSuspect = isSuspect
-        means = NodeMeans(
+        capacity = NodeCapacity(
             vcpus: record.vcpus.rawValue,
             memoryLimit: record.memory.rawValue,
             deviceLimit: record.deviceCount,
-            isOpen: record.acceptsAssignments && !isSuspect && record.vcpus > .zero,
+            isSchedulable: record.acceptsAssignments && !isSuspect && record.vcpus > .zero,
             takesJobs: record.takesJobs,
             hasAllFeatures: record.missingFeatures.isEmpty && record.owner == nil
                 && MountKey.unavailable(by: record.labels).isEmpty,
             machineRank: record.machineRank,
             seed: stableHash(record.node.rawValue)
         )
-        means.isPilot = Allocation.ends(record)
+        capacity.isPilot = PilotAllocation.isPilot(record)
         countAddresses(except: [])
     }
 
@@ -70,12 +70,12 @@ package struct NodeView: Sendable {
         }
         let used = views.contains { $0.record.network != nil } ? state.usedAddresses : []
         for index in views.indices { views[index].countAddresses(except: used) }
-        var places: [NodeID: Int] = [:]
-        for (index, view) in views.enumerated() { places[view.record.node] = index }
+        var indices: [NodeID: Int] = [:]
+        for (index, view) in views.enumerated() { indices[view.record.node] = index }
         for reservation in state.shares.reservations
         where reservation.end > now && reservation.start - now <= ReservationPlan.horizon {
             for node in reservation.nodes {
-                if let index = places[node] { views[index].reservations.append(reservation) }
+                if let index = indices[node] { views[index].reservations.append(reservation) }
             }
         }
         for job in state.jobs(in: .active) {
@@ -83,13 +83,13 @@ package struct NodeView: Sendable {
             let nodes = job.occupiedNodes
             guard !nodes.isEmpty else { continue }
             let candidate = PlacementCandidate(job, in: state, now: now)
-            for node in nodes { if let index = places[node] { views[index].add(candidate) } }
+            for node in nodes { if let index = indices[node] { views[index].add(candidate) } }
         }
         return views
     }
 
     /// The same node without its jobs.
-    var emptied: NodeView {
+    var withoutJobs: NodeView {
         var view = NodeView(record, isSuspect: isSuspect)
         view.reservations = reservations
         view.freeAddresses = freeAddresses
@@ -99,25 +99,25 @@ package struct NodeView: Sendable {
     /// Promises the node's means to a job.
     package mutating func add(_ job: PlacementCandidate) {
         jobCount += 1
-        means.add(job)
+        capacity.add(job)
         if job.devices > 0, record.gpuDevices != nil { gpuClaims += claims(of: job) }
         if let wanted = job.specification.container.disk { disk = min(disk + wanted, .bytes(1 << 61)) }
         if let demand = job.demand {
             let place = demands.firstIndex { $0.deadline > demand.deadline } ?? demands.endIndex
             demands.insert(demand, at: place)
-            if job.hasAdmittedDeadline { promises.append(demand) }
+            if job.hasAdmittedDeadline { admittedDemands.append(demand) }
         } else if let vcpus = job.pinned {
             pinned += vcpus.rawValue
         } else if job.isBestEffort {
             bestEffortCount += 1
         }
         if job.hasAdmittedDeadline, job.work != nil {
-            isPromised = (isPromised.vcpus || job.pinned != nil, isPromised.memory || job.memory > .zero)
+            isGuaranteed = (isGuaranteed.vcpus || job.pinned != nil, isGuaranteed.memory || job.memory > .zero)
         }
         // It gets one when it begins.
         if let wanted = job.specification.network, wanted.address == nil, job.address == nil { freeAddresses -= 1 }
         if job.specification.gang != nil, let gang = job.id.lineage?.parent { gangs.insert(gang) }
-        if !job.likeness.isEmpty { likenesses[job.likeness, default: 0] += 1 }
+        if !job.spreadKey.isEmpty { spreadCounts[job.spreadKey, default: 0] += 1 }
     }
 
     mutating func countAddresses(except used: Set<IPv4Address>) {
@@ -127,45 +127,45 @@ package struct NodeView: Sendable {
     }
 
     /// The exact answer, in O(n^2 log n) of the node's jobs with deadlines.
-    func keepsDeadline(of job: PlacementCandidate) -> Bool {
+    func meetsDeadline(of job: PlacementCandidate) -> Bool {
         guard let demand = job.demand else { return true }
-        let capacity = record.vcpus.rawValue
-        let free = capacity - pinned
-        guard free > 0, demand.work <= min(demand.limit, capacity) * demand.deadline else { return false }
+        let totalVCPUs = record.vcpus.rawValue
+        let free = totalVCPUs - pinned
+        guard free > 0, demand.work <= min(demand.limit, totalVCPUs) * demand.deadline else { return false }
         var all = demands
         all.insert(demand, at: all.firstIndex { $0.deadline > demand.deadline } ?? all.endIndex)
-        for index in all.indices { all[index].limit = min(all[index].limit, capacity) }
+        for index in all.indices { all[index].limit = min(all[index].limit, totalVCPUs) }
         return FluidSchedule.latest(all, capacity: free).isFeasible
     }
 
     /// Whether the admitted deadlines here lack more than they did on the same node before something changed.
-    func breaksPromises(since before: NodeView) -> Bool {
-        if isPromised.vcpus, pinned > max(before.pinned, means.vcpus) + 1e-9 { return true }
-        if isPromised.memory, means.memory > max(before.means.memory, means.memoryLimit) { return true }
-        return excess(of: promises, beside: pinned) > before.excess(of: before.promises, beside: before.pinned) + 1e-6
+    func breaksGuarantees(since before: NodeView) -> Bool {
+        if isGuaranteed.vcpus, pinned > max(before.pinned, capacity.vcpus) + 1e-9 { return true }
+        if isGuaranteed.memory, capacity.memory > max(before.capacity.memory, capacity.memoryLimit) { return true }
+        return excess(of: admittedDemands, beside: pinned) > before.excess(of: before.admittedDemands, beside: before.pinned) + 1e-6
     }
 
     /// CPU seconds of this work for which the node has no room beside so many pinned vCPUs.
     ///
     /// What is out of reach even alone counts for nothing, since no change of others helps it.
     func excess(of work: [FluidDemand], beside pinned: Double) -> Double {
-        let capacity = record.vcpus.rawValue
-        var demands = work.map { FluidDemand(work: $0.work, deadline: $0.deadline, limit: min($0.limit, capacity)) }
+        let totalVCPUs = record.vcpus.rawValue
+        var demands = work.map { FluidDemand(work: $0.work, deadline: $0.deadline, limit: min($0.limit, totalVCPUs)) }
         demands.removeAll { $0.work > $0.limit * $0.deadline }
-        guard !demands.isEmpty, capacity > 0 else { return 0 }
+        guard !demands.isEmpty, totalVCPUs > 0 else { return 0 }
         demands.sort { $0.deadline < $1.deadline }
-        return FluidSchedule.latest(demands, capacity: max(capacity - pinned, 0.05 * capacity)).excess
+        return FluidSchedule.latest(demands, capacity: max(totalVCPUs - pinned, 0.05 * totalVCPUs)).excess
     }
 }
 
 /// The numbers of a node that every choice looks at: small, so that looking at many nodes copies nothing else.
-struct NodeMeans: Sendable {
+struct NodeCapacity: Sendable {
     let vcpus: Double
     /// Bytes.
     let memoryLimit: Int64
     let deviceLimit: Int
     /// Whether it takes new jobs at all at the moment.
-    let isOpen: Bool
+    let isSchedulable: Bool
     let takesJobs: Bool
     /// False for an owned node too, and for one with an unavailable mount.
     let hasAllFeatures: Bool
@@ -179,14 +179,14 @@ struct NodeMeans: Sendable {
     private(set) var memory: Int64 = 0
     /// GPUs that are held whole.
     private(set) var devices = 0
-    private(set) var promised = 0.0
-    private(set) var unpromised = 0.0
+    private(set) var committedVCPUs = 0.0
+    private(set) var bestEffortVCPUs = 0.0
 
     init(
         vcpus: Double,
         memoryLimit: Int64,
         deviceLimit: Int,
-        isOpen: Bool,
+        isSchedulable: Bool,
         takesJobs: Bool,
         hasAllFeatures: Bool = true,
         machineRank: Int?,
@@ -195,7 +195,7 @@ struct NodeMeans: Sendable {
         self.vcpus = vcpus
         self.memoryLimit = memoryLimit
         self.deviceLimit = deviceLimit
-        self.isOpen = isOpen
+        self.isSchedulable = isSchedulable
         self.takesJobs = takesJobs
         self.hasAllFeatures = hasAllFeatures
         self.machineRank = machineRank
@@ -206,13 +206,13 @@ struct NodeMeans: Sendable {
         memory = memory.saturatingAdding(job.memory.rawValue)
         if job.gpuRequest?.share == nil { devices += job.devices }
         isExclusive = isExclusive || job.specification.isExclusive
-        promised += job.rate
-        if job.isBestEffort { unpromised += min(job.width, vcpus) }
+        committedVCPUs += job.rate
+        if job.isBestEffort { bestEffortVCPUs += min(job.parallelism, vcpus) }
     }
 
     /// Whether it is open and has room, whatever the job's constraints say.
-    func hasRoom(for job: PlacementCandidate) -> Bool {
-        isOpen && !isExclusive && (job.memory == .zero || job.memory.rawValue <= memoryLimit - memory)
+    func hasCapacity(for job: PlacementCandidate) -> Bool {
+        isSchedulable && !isExclusive && (job.memory == .zero || job.memory.rawValue <= memoryLimit - memory)
             && (job.devices == 0 || job.devices <= deviceLimit - devices)
             && (job.pinned.map { $0.rawValue <= vcpus } ?? true)
     }
@@ -223,15 +223,15 @@ struct NodeMeans: Sendable {
     /// more node full of work, so that they stay free as long as others have room.
     func load(for job: PlacementCandidate) -> Double {
         guard vcpus > 0 else { return .infinity }
-        let cpu = (promised + unpromised * (job.isBestEffort ? 1 : 0.1)) / vcpus
+        let cpu = (committedVCPUs + bestEffortVCPUs * (job.isBestEffort ? 1 : 0.1)) / vcpus
         let bytes = memoryLimit > 0 ? Double(memory) / Double(memoryLimit) : 0
         return max(cpu, bytes) + (job.devices == 0 && deviceLimit > 0 ? 1 : 0)
     }
 
     /// Whether the job's deadline and all promised here can surely be kept: mean rates add up to less than there is.
-    func keepsDeadlineSurely(of job: PlacementCandidate) -> Bool {
+    func meetsDeadlineByRates(of job: PlacementCandidate) -> Bool {
         guard let demand = job.demand else { return true }
         return demand.work <= min(demand.limit, vcpus) * demand.deadline
-            && promised + job.rate <= vcpus * (1 + 1e-9)
+            && committedVCPUs + job.rate <= vcpus * (1 + 1e-9)
     }
 }

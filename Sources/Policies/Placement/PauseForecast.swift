@@ -17,7 +17,7 @@ struct PauseForecast: Sendable {
     /// What a full move would take by assumption: seconds whatever the size, and seconds for each byte.
     private let assumed: (base: Double, perByte: Double)
     /// Full moves: what went across, and how long they took as part of what was assumed.
-    private let moves: [(bytes: Double, part: Double)]
+    private let samples: [(bytes: Double, ratio: Double)]
     /// The median of moves that left memory behind; nil when the newest move took everything along, or there was none.
     private let lazy: Duration?
     /// Moves that are known, one of each job.
@@ -36,7 +36,7 @@ struct PauseForecast: Sendable {
         let alike = known.filter { $0.isLazy == isLazy }
         count = alike.count
         lazy = isLazy ? alike.map(\.stoodStill).sorted()[alike.count / 2] : nil
-        moves = (isLazy ? [] : alike).map { move in
+        samples = (isLazy ? [] : alike).map { move in
             let bytes = Double(move.bytes.rawValue)
             return (bytes, move.stoodStill.inSeconds / max(0.001, assumed.base + bytes * assumed.perByte))
         }
@@ -51,7 +51,7 @@ struct PauseForecast: Sendable {
         let bytes = Double(size.rawValue)
         if let own = job.lastMove, own.isLazy == (lazy != nil) {
             // More than it had then takes longer, unless it need not come along.
-            let more = own.isLazy ? 0 : max(0, full(bytes) - full(Double(own.bytes.rawValue)))
+            let more = own.isLazy ? 0 : max(0, fullCopySeconds(bytes) - fullCopySeconds(Double(own.bytes.rawValue)))
             return Pause(
                 duration: own.stoodStill + .seconds(saturating: more),
                 source: ", judging by its last migration,"
@@ -61,22 +61,22 @@ struct PauseForecast: Sendable {
         if let lazy { return Pause(duration: lazy, source: by) }
         guard count > 0 else {
             return Pause(
-                duration: .seconds(saturating: full(bytes)) + (job.newestGoodCheckpoint?.frozen ?? .zero),
+                duration: .seconds(saturating: fullCopySeconds(bytes)) + (job.newestGoodCheckpoint?.frozen ?? .zero),
                 source: ""
             )
         }
-        return Pause(duration: .seconds(saturating: full(bytes)), source: by)
+        return Pause(duration: .seconds(saturating: fullCopySeconds(bytes)), source: by)
     }
 
     /// Seconds of a full move: what is assumed, corrected by how far that was wrong, for moves of about this size above
     /// all.
-    private func full(_ bytes: Double) -> Double {
+    private func fullCopySeconds(_ bytes: Double) -> Double {
         // The assumption counts like half a move of this size, so that one odd measurement does not decide.
         var sum = 0.5
         var weights = 0.5
-        for move in moves {
+        for move in samples {
             let weight = min(max(1, bytes), max(1, move.bytes)) / max(1, bytes, move.bytes)
-            sum += weight * move.part
+            sum += weight * move.ratio
             weights += weight
         }
         return sum / weights * (assumed.base + bytes * assumed.perByte)

@@ -20,13 +20,13 @@ package struct PlacementChoice: Sendable, Equatable {
     /// nil when no node can take the job now.
     package var node: NodeID?
     /// Whether the deadline is expected to hold there; nil without one, and without a node.
-    package var keepsDeadline: Bool?
+    package var meetsDeadline: Bool?
     /// One sentence: why this node, or why none.
     package var reason: String
     /// The nodes that cannot take it, by name.
     package var refusals: [Refusal]
     /// Whether some node may be able to take it later without anybody's help.
-    package var mayPass: Bool { refusals.contains(where: \.obstacle.isPassing) }
+    package var isTransient: Bool { refusals.contains(where: \.obstacle.isTransient) }
 }
 
 extension Placement {
@@ -46,8 +46,8 @@ extension Placement {
         }
         return PlacementChoice(
             node: selection.map { nodes[$0.index].record.node },
-            keepsDeadline: job.deadline == nil ? nil : selection?.keepsDeadline,
-            reason: selection.map { sentence(job, $0, among: nodes) }
+            meetsDeadline: job.deadline == nil ? nil : selection?.meetsDeadline,
+            reason: selection.map { message(job, $0, among: nodes) }
                 ?? WaitReason.obstacles(NodeObstacles(to: job, among: nodes)).message,
             refusals: refusals.sorted { $0.node < $1.node }
         )
@@ -57,11 +57,11 @@ extension Placement {
     struct Selection {
         var index: Int
         /// Whether the deadline is expected to hold there; true without one.
-        var keepsDeadline: Bool
+        var meetsDeadline: Bool
         /// Nodes that could take the job.
-        var possibleCount: Int
+        var feasibleCount: Int
         /// Of them, those that keep its deadline as far as was asked.
-        var keepingCount: Int
+        var onTimeCount: Int
     }
 
     static func select(
@@ -70,76 +70,76 @@ extension Placement {
         only allowed: [Int]? = nil,
         exactBudget: inout Int
     ) -> Selection? {
-        var best: Ranked?
-        var possible: [Int] = []
-        var keepingCount = 0
+        var best: NodeScore?
+        var feasible: [Int] = []
+        var onTimeCount = 0
         let sites = job.spread == .sites ? counts(like: job, among: nodes) : [:]
         let isLate = job.deadline != nil && job.pinned == nil && job.demand == nil
-        let asked = allowed ?? Array(nodes.indices)
-        let packs = (job.spread != .sites || job.isInstance) && asked.contains { nodes[$0].means.machineRank != nil }
-        let size = preferredSize(for: job, among: asked.lazy.map { nodes[$0].means })
-        for index in asked where canTake(job, index, of: nodes) {
-            possible.append(index)
-            guard !isLate, nodes[index].means.keepsDeadlineSurely(of: job) else { continue }
-            keepingCount += 1
-            let ranked = Ranked(job, index, of: nodes, sites: sites, packs: packs, size: size)
+        let candidates = allowed ?? Array(nodes.indices)
+        let packs = (job.spread != .sites || job.isInstance) && candidates.contains { nodes[$0].capacity.machineRank != nil }
+        let size = preferredSize(for: job, among: candidates.lazy.map { nodes[$0].capacity })
+        for index in candidates where canTake(job, index, of: nodes) {
+            feasible.append(index)
+            guard !isLate, nodes[index].capacity.meetsDeadlineByRates(of: job) else { continue }
+            onTimeCount += 1
+            let ranked = NodeScore(job, index, of: nodes, sites: sites, packs: packs, size: size)
             if best.map({ ranked.isBetter(than: $0) }) ?? true { best = ranked }
         }
-        guard !possible.isEmpty else { return nil }
+        guard !feasible.isEmpty else { return nil }
         if let best {
             return Selection(
                 index: best.index,
-                keepsDeadline: true,
-                possibleCount: possible.count,
-                keepingCount: keepingCount
+                meetsDeadline: true,
+                feasibleCount: feasible.count,
+                onTimeCount: onTimeCount
             )
         }
         // No node keeps it surely. Where the schedule can be tight it is asked exactly, in the order of preference.
-        let ranked = possible.map { Ranked(job, $0, of: nodes, sites: sites, packs: packs, size: size) }.sorted {
+        let ranked = feasible.map { NodeScore(job, $0, of: nodes, sites: sites, packs: packs, size: size) }.sorted {
             $0.isBetter(than: $1)
         }
         if !isLate {
             for candidate in ranked.prefix(exactLimit) where exactBudget > 0 {
                 exactBudget -= 1
-                if nodes[candidate.index].keepsDeadline(of: job) {
+                if nodes[candidate.index].meetsDeadline(of: job) {
                     return Selection(
                         index: candidate.index,
-                        keepsDeadline: true,
-                        possibleCount: possible.count,
-                        keepingCount: 1
+                        meetsDeadline: true,
+                        feasibleCount: feasible.count,
+                        onTimeCount: 1
                     )
                 }
             }
         }
         // It will be late wherever it is: where it disturbs least it is least late.
         let least = ranked.min { ($0.load, $0.tie) < ($1.load, $1.tie) } ?? ranked[0]
-        return Selection(index: least.index, keepsDeadline: false, possibleCount: possible.count, keepingCount: 0)
+        return Selection(index: least.index, meetsDeadline: false, feasibleCount: feasible.count, onTimeCount: 0)
     }
 
     /// The vCPUs that a job asks for, or those of the largest node; nil when no node is smaller than that.
-    private static func preferredSize(for job: PlacementCandidate, among nodes: some Sequence<NodeMeans>) -> Double? {
-        var least = job.width
+    private static func preferredSize(for job: PlacementCandidate, among nodes: some Sequence<NodeCapacity>) -> Double? {
+        var least = job.parallelism
         var most = 0.0
-        for node in nodes where node.isOpen && node.takesJobs {
+        for node in nodes where node.isSchedulable && node.takesJobs {
             (least, most) = (min(least, node.vcpus), max(most, node.vcpus))
         }
-        return least < min(job.width, most) ? min(job.width, most) : nil
+        return least < min(job.parallelism, most) ? min(job.parallelism, most) : nil
     }
 
     /// The same as having no obstacle, but quick where there is one of the node's own or the job asks for nothing
     /// particular.
     private static func canTake(_ job: PlacementCandidate, _ index: Int, of nodes: [NodeView]) -> Bool {
-        let means = nodes[index].means
-        guard means.hasRoom(for: job) else { return false }
-        return job.isUnconstrained && !means.isPilot && nodes[index].reservations.isEmpty && means.hasAllFeatures
-            ? means.takesJobs : UnschedulableReason.first(to: job, on: nodes[index]) == nil
+        let capacity = nodes[index].capacity
+        guard capacity.hasCapacity(for: job) else { return false }
+        return job.isUnconstrained && !capacity.isPilot && nodes[index].reservations.isEmpty && capacity.hasAllFeatures
+            ? capacity.takesJobs : UnschedulableReason.first(to: job, on: nodes[index]) == nil
     }
 
     private static func counts(like job: PlacementCandidate, among nodes: [NodeView]) -> [SiteID: Int] {
-        guard !job.likeness.isEmpty else { return [:] }
+        guard !job.spreadKey.isEmpty else { return [:] }
         var counts: [SiteID: Int] = [:]
         for index in nodes.indices {
-            if let count = nodes[index].likenesses[job.likeness] {
+            if let count = nodes[index].spreadCounts[job.spreadKey] {
                 counts[nodes[index].record.site, default: 0] += count
             }
         }
@@ -148,7 +148,7 @@ extension Placement {
 }
 
 /// How good a node is for a job.
-private struct Ranked {
+private struct NodeScore {
     let index: Int
     let load: Double
     let tie: UInt64
@@ -157,7 +157,7 @@ private struct Ranked {
     /// Where sites differ: like jobs there if it spreads over sites, then the site's rank while the node has capacity.
     private var site = (0, 0)
     /// Where machines come and go: nodes that stay, then machines in their order, as long as they have room.
-    private let turn: Int
+    private let packingRank: Int
     /// Where nodes differ in what they can give the job: whether this one gives the most, and has room.
     private let isLargeEnough: Bool
     /// Smaller is better; compared from the first.
@@ -172,22 +172,22 @@ private struct Ranked {
         size: Double?
     ) {
         self.index = index
-        let means = nodes[index].means
-        load = means.load(for: job)
+        let capacity = nodes[index].capacity
+        load = capacity.load(for: job)
         // The first of equals, as a rehearsal chooses.
-        tie = job.holdsCPU ? 0 : TieBreak.mix(job.seed, means.seed)
+        tie = job.holdsCPU ? 0 : TieBreak.mix(job.seed, capacity.seed)
         distance = job.checkpoint?.distance(to: nodes[index].record) ?? 0
-        let alike = job.likeness.isEmpty ? 0 : Double(nodes[index].likenesses[job.likeness] ?? 0)
-        let wanted = job.isBestEffort ? job.width : job.rate
-        let capacity = max(0.01, means.vcpus)
-        let hasRoom = load + min(wanted, capacity) / capacity <= 1 + 1e-9
+        let alike = job.spreadKey.isEmpty ? 0 : Double(nodes[index].spreadCounts[job.spreadKey] ?? 0)
+        let wanted = job.isBestEffort ? job.parallelism : job.rate
+        let vcpus = max(0.01, capacity.vcpus)
+        let hasCapacity = load + min(wanted, vcpus) / vcpus <= 1 + 1e-9
         // Instances prefer permanent nodes too, but spread over machines instead of filling them.
-        let rank = job.isInstance ? means.machineRank.map { _ in 0 } : means.machineRank
-        turn = !packs ? 0 : hasRoom || job.holdsCPU ? rank ?? -1 : .max
-        isLargeEnough = means.vcpus >= size ?? .infinity && hasRoom
+        let rank = job.isInstance ? capacity.machineRank.map { _ in 0 } : capacity.machineRank
+        packingRank = !packs ? 0 : hasCapacity || job.holdsCPU ? rank ?? -1 : .max
+        isLargeEnough = capacity.vcpus >= size ?? .infinity && hasCapacity
         if let ranking = job.siteRanking, ranking.hasPreference {
             let name = nodes[index].record.site
-            site = (sites[name] ?? 0, hasRoom || job.holdsCPU ? ranking.rank(of: name) : .max)
+            site = (sites[name] ?? 0, hasCapacity || job.holdsCPU ? ranking.rank(of: name) : .max)
         }
         // A share goes to a GPU that is already in use, so that whole ones stay free.
         let split: Double = job.devices > 0 && nodes[index].splitsGPU(for: job) ? 1e6 : 0
@@ -196,14 +196,14 @@ private struct Ranked {
         case .sites: keys = (sites.isEmpty ? 0 : Double(sites[nodes[index].record.site] ?? 0), alike, load + split)
         case .pack:
             // The fullest that has room; of those that have none, the emptiest.
-            keys = hasRoom ? (0, split - load, 0) : (1, load + split, 0)
+            keys = hasCapacity ? (0, split - load, 0) : (1, load + split, 0)
         }
     }
 
-    func isBetter(than other: Ranked) -> Bool {
+    func isBetter(than other: NodeScore) -> Bool {
         if distance != other.distance { return distance < other.distance }
         if site != other.site { return site < other.site }
-        if turn != other.turn { return turn < other.turn }
+        if packingRank != other.packingRank { return packingRank < other.packingRank }
         if isLargeEnough != other.isLargeEnough { return isLargeEnough }
         if keys != other.keys { return keys < other.keys }
         return (tie, UInt64(index)) < (other.tie, UInt64(other.index))
@@ -213,24 +213,24 @@ private struct Ranked {
 // MARK: Words
 
 extension Placement {
-    static func sentence(_ job: PlacementCandidate, _ selection: Selection, among nodes: [NodeView]) -> String {
+    static func message(_ job: PlacementCandidate, _ selection: Selection, among nodes: [NodeView]) -> String {
         let node = nodes[selection.index]
         let record = node.record
-        var promise = "\(node.promised) of \(record.vcpus) vCPUs"
-        if job.memory > .zero { promise += " and \(node.memory) of \(record.memory) of memory" }
-        let count = selection.possibleCount
-        let keeping = selection.keepingCount
+        var committed = "\(node.committedVCPUs) of \(record.vcpus) vCPUs"
+        if job.memory > .zero { committed += " and \(node.memory) of \(record.memory) of memory" }
+        let count = selection.feasibleCount
+        let onTime = selection.onTimeCount
         let why: String
         if let checkpoint = job.checkpoint, checkpoint.holders == [record.node] {
             why = "the only node that has its checkpoint"
-        } else if let checkpoint = job.checkpoint, selection.keepsDeadline {
+        } else if let checkpoint = job.checkpoint, selection.meetsDeadline {
             why =
                 checkpoint.holders.contains(record.node)
                 ? "which has its checkpoint"
                 : "which fetches its checkpoint, since no node that has it can take the job"
         } else if count == 1 {
             why = "the only node that can run it now"
-        } else if !selection.keepsDeadline {
+        } else if !selection.meetsDeadline {
             why = "where it will be least late: none of \(count) nodes can meet its deadline"
         } else if let ranking = job.siteRanking, ranking.hasPreference, job.spread != .sites {
             let isBest = ranking.rank(of: record.site) == 0
@@ -239,17 +239,17 @@ extension Placement {
             why = "where its share fits on a GPU that is already in use"
         } else if record.machineRank != nil, job.spread != .sites {
             why = "since permanent nodes are filled first, then autoscaled machines in order"
-        } else if let size = preferredSize(for: job, among: nodes.lazy.map(\.means)), node.means.vcpus >= size {
+        } else if let size = preferredSize(for: job, among: nodes.lazy.map(\.capacity)), node.capacity.vcpus >= size {
             why = "which has more of the vCPUs that it asks for than some other nodes"
         } else {
             let what = job.deadline == nil || job.pinned != nil ? "can run it" : "can meet its deadline"
             switch job.spread {
-            case .nodes: why = "the least busy of \(keeping) nodes that \(what)"
-            case .sites: why = "the least busy of \(keeping) nodes that \(what), at the site with the fewest such jobs"
-            case .pack: why = "the fullest of \(keeping) nodes that \(what)"
+            case .nodes: why = "the least busy of \(onTime) nodes that \(what)"
+            case .sites: why = "the least busy of \(onTime) nodes that \(what), at the site with the fewest such jobs"
+            case .pack: why = "the fullest of \(onTime) nodes that \(what)"
             }
         }
-        let late = count == 1 && !selection.keepsDeadline ? " It will probably miss its deadline." : ""
-        return "Goes to \(record.node), \(why) (\(promise) committed).\(late)" + job.explanation(ofSite: record.site)
+        let late = count == 1 && !selection.meetsDeadline ? " It will probably miss its deadline." : ""
+        return "Goes to \(record.node), \(why) (\(committed) committed).\(late)" + job.explanation(ofSite: record.site)
     }
 }

@@ -26,7 +26,7 @@ package struct PlacementCandidate: Sendable {
     /// Whether its deadline was admitted.
     private(set) var hasAdmittedDeadline = false
     /// Where the checkpoint is that it goes on from; nil when it starts from the beginning.
-    package let checkpoint: CheckpointWay?
+    package let checkpoint: CheckpointLocation?
     /// Where its memory is from, when it goes on with that.
     private(set) var platform: NodePlatform?
     /// Whether it runs well where it is, so that it leaves only for what is surely no worse.
@@ -34,7 +34,7 @@ package struct PlacementCandidate: Sendable {
     /// The address of its own that it has already.
     package let address: IPv4Prefix?
     /// Equal for jobs with the same labels, and for the instances of one service; empty otherwise.
-    private(set) var likeness: String
+    private(set) var spreadKey: String
     /// Whether it is an instance of a service.
     private(set) var isInstance = false
     /// Drawn from the identity, for ties.
@@ -42,7 +42,7 @@ package struct PlacementCandidate: Sendable {
     /// Mean vCPUs that it must have from now to its deadline, or for ever when they are pinned.
     private(set) var rate: Double
     /// vCPUs that it can use at once.
-    let width: Double
+    let parallelism: Double
     /// Whether it waits for them.
     private(set) var holdsCPU = false
     /// The number of its GPUs, whole or shared.
@@ -76,7 +76,7 @@ package struct PlacementCandidate: Sendable {
             record.specification,
             memory: record.memoryLimit,
             checkpoint: record.resumption.flatMap { record.checkpoint($0.generation) }.map {
-                CheckpointWay($0, lastNode: record.node)
+                CheckpointLocation($0, lastNode: record.node)
             },
             address: record.address,
             now: now
@@ -91,7 +91,7 @@ package struct PlacementCandidate: Sendable {
         }
         guard record.instance != nil, let service = record.parent else { return }
         isInstance = true
-        likeness = service.rawValue
+        spreadKey = service.rawValue
         if spread == .nodes { spread = .sites }
     }
 
@@ -112,7 +112,7 @@ package struct PlacementCandidate: Sendable {
         _ view: JobView,
         _ specification: JobSpecification,
         memory: ByteCount?,
-        checkpoint: CheckpointWay?,
+        checkpoint: CheckpointLocation?,
         address: IPv4Prefix?,
         now: Timestamp
     ) {
@@ -130,10 +130,10 @@ package struct PlacementCandidate: Sendable {
         self.checkpoint = checkpoint
         platform = checkpoint?.platform
         self.address = address
-        likeness = specification.labels.map { $0.key + "\u{1F}" + $0.value }.joined(separator: "\u{1E}")
+        spreadKey = specification.labels.map { $0.key + "\u{1F}" + $0.value }.joined(separator: "\u{1E}")
         seed = stableHash(view.id.rawValue)
         rate = pinned?.rawValue ?? demand.map { min($0.limit, $0.work / $0.deadline) } ?? 0
-        width = specification.execution.usesClusterResources ? specification.resources.cpus.rawValue : 0
+        parallelism = specification.execution.usesClusterResources ? specification.resources.cpus.rawValue : 0
         devices = specification.resources.gpus
         _gpuRequest = Rare(wrappedValue: specification.resources.gpuRequest)
         spread = specification.spread
@@ -194,11 +194,11 @@ package struct PlacementCandidate: Sendable {
 }
 
 /// How a job comes by the checkpoint that it goes on from.
-package struct CheckpointWay: Sendable, Equatable {
+package struct CheckpointLocation: Sendable, Equatable {
     /// Nodes that have its files, first the one that had them first.
     package let holders: [NodeID]
     /// Whether another node can fetch them: only those that are sealed leave their node.
-    package let travels: Bool
+    package let isTransferable: Bool
     /// The node that ran the job last.
     let lastNode: NodeID?
     /// Of the node that took it.
@@ -206,7 +206,7 @@ package struct CheckpointWay: Sendable, Equatable {
 
     init(_ entry: CatalogEntry, lastNode: NodeID?) {
         holders = entry.holders
-        travels = entry.seal != nil
+        isTransferable = entry.seal != nil
         self.lastNode = lastNode
         platform = entry.platform
     }

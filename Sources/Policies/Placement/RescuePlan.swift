@@ -13,7 +13,7 @@ package struct RescuePlan: Sendable {
     /// One thing to be done.
     package struct Step: Sendable, Equatable {
         /// What becomes of the job.
-        package enum Way: Sendable, Equatable {
+        package enum Action: Sendable, Equatable {
             /// It goes on at this node.
             case move(to: NodeID)
             /// It ends with a checkpoint and waits; another job gets its place.
@@ -21,23 +21,23 @@ package struct RescuePlan: Sendable {
         }
 
         package var job: JobID
-        package var way: Way
+        package var action: Action
         /// One sentence: what is the trouble, what is done, and what it costs.
         package var reason: String
 
         /// Takes the values as they are.
-        package init(job: JobID, way: Way, reason: String) {
+        package init(job: JobID, action: Action, reason: String) {
             self.job = job
-            self.way = way
+            self.action = action
             self.reason = reason
         }
     }
 
     /// How long there must be trouble before something is done; default 5 s, since a forecast may be wrong for a
     /// moment.
-    package var patience: Duration
+    package var gracePeriod: Duration
     /// How long a job has run at least before it is disturbed; default 60 s, so that none is sent to and fro.
-    package var stay: Duration
+    package var minimumRunTime: Duration
     /// The part of a move's pause that does not depend on size, as long as no move was measured; default 1 s.
     package var pause: Duration
     /// What dump, transfer and restore of a job manage together, as long as no move was measured; default 100 MiB/s.
@@ -49,28 +49,28 @@ package struct RescuePlan: Sendable {
     private static let waitingLimit = 16
 
     private let migrations = MigrationPlan()
-    private var troubleSince: [Trouble: Timestamp] = [:]
+    private var problemSince: [Problem: Timestamp] = [:]
     /// Of the present call, when something is to be done.
     private var forecast: PauseForecast?
 
-    private enum Trouble: Hashable {
+    private enum Problem: Hashable {
         case node(NodeID)
         case job(JobID)
     }
 
     /// A node with what can be done about its jobs.
-    private struct Scene {
+    private struct NodeJobs {
         var view: NodeView
         var jobs: [(record: JobRecord, candidate: PlacementCandidate)] = []
         /// Whether a job is about to leave it already.
-        var isBeingHelped = false
+        var hasLeavingJob = false
     }
 
     /// What one call looks at.
-    private struct Situation {
+    private struct Context {
         @Boxed private(set) var state: ClusterState
         let now: Timestamp
-        var scenes: [Scene]
+        var hosts: [NodeJobs]
     }
 
     /// A way with what decides about it, smaller is better.
@@ -92,14 +92,14 @@ package struct RescuePlan: Sendable {
 
     /// Takes the values as they are.
     package init(
-        patience: Duration = .seconds(5),
-        stay: Duration = .seconds(60),
+        gracePeriod: Duration = .seconds(5),
+        minimumRunTime: Duration = .seconds(60),
         pause: Duration = .seconds(1),
         bytesPerSecond: Int64 = 100 << 20,
         assumedSize: ByteCount = .gibibytes(1)
     ) {
-        self.patience = patience
-        self.stay = stay
+        self.gracePeriod = gracePeriod
+        self.minimumRunTime = minimumRunTime
         self.pause = pause
         self.bytesPerSecond = max(1, bytesPerSecond)
         self.assumedSize = assumedSize
@@ -115,26 +115,26 @@ package struct RescuePlan: Sendable {
     ///   carried out there.
     package mutating func steps(_ state: ClusterState, suspects: Set<NodeID> = [], now: Timestamp) -> [Step] {
         forecast = nil
-        var situation = Situation(
+        var context = Context(
             state: state,
             now: now,
-            scenes: Self.scenes(of: state, suspects: suspects, now: now)
+            hosts: Self.hosts(of: state, suspects: suspects, now: now)
         )
         var steps: [Step] = []
-        var inTrouble: Set<Trouble> = []
-        for index in situation.scenes.indices {
-            let excess = Self.excess(situation.scenes[index].jobs.map(\.candidate), on: situation.scenes[index].view)
+        var problems: Set<Problem> = []
+        for index in context.hosts.indices {
+            let excess = Self.excess(context.hosts[index].jobs.map(\.candidate), on: context.hosts[index].view)
             guard excess > 0 else { continue }
-            let trouble = Trouble.node(situation.scenes[index].view.record.node)
-            inTrouble.insert(trouble)
-            guard isDue(trouble, at: now), !situation.scenes[index].isBeingHelped else { continue }
-            learn(from: state)
+            let problem = Problem.node(context.hosts[index].view.record.node)
+            problems.insert(problem)
+            guard isDue(problem, at: now), !context.hosts[index].hasLeavingJob else { continue }
+            loadForecast(from: state)
             let option =
-                relief(of: index, excess: excess, situation)
-                ?? situation.scenes[index].jobs.lazy.compactMap { [situation] in
-                    Self.preemption(for: $0.record, on: index, situation)
+                bestMigration(of: index, excess: excess, context)
+                ?? context.hosts[index].jobs.lazy.compactMap { [context] in
+                    Self.preemption(for: $0.record, on: index, context)
                 }.first
-            if let option { take(option, &steps, &situation.scenes) }
+            if let option { take(option, &steps, &context.hosts) }
         }
         let waiting = (state.activeJobs + state.jobs(in: .waitingDeadline).prefix(1000)).filter { record in
             record.state == .queued && record.assignment == nil && record.deadline.map { $0 > now } == true
@@ -142,22 +142,22 @@ package struct RescuePlan: Sendable {
         }.sorted { ($0.deadline ?? now, $0.id) < ($1.deadline ?? now, $1.id) }
         for record in waiting.prefix(Self.waitingLimit) {
             let job = PlacementCandidate(record, now: now).withRunTimeAsDemand
-            guard job.demand != nil, Self.lacksOnlyRoom(record, state, now: now) else { continue }
-            guard !situation.scenes.contains(where: { UnschedulableReason.first(to: job, on: $0.view) == nil }) else {
+            guard job.demand != nil, Self.lacksOnlyCapacity(record, state, now: now) else { continue }
+            guard !context.hosts.contains(where: { UnschedulableReason.first(to: job, on: $0.view) == nil }) else {
                 continue
             }
-            let trouble = Trouble.job(record.id)
-            inTrouble.insert(trouble)
-            guard isDue(trouble, at: now) else { continue }
-            learn(from: state)
-            if let option = room(for: record, job, situation) { take(option, &steps, &situation.scenes) }
+            let problem = Problem.job(record.id)
+            problems.insert(problem)
+            guard isDue(problem, at: now) else { continue }
+            loadForecast(from: state)
+            if let option = freeCapacity(for: record, job, context) { take(option, &steps, &context.hosts) }
         }
-        troubleSince = troubleSince.filter { inTrouble.contains($0.key) }
+        problemSince = problemSince.filter { problems.contains($0.key) }
         return steps
     }
 
     /// Nobody makes way for a job that could not take the place.
-    static func lacksOnlyRoom(_ job: JobRecord, _ state: ClusterState, now: Timestamp) -> Bool {
+    static func lacksOnlyCapacity(_ job: JobRecord, _ state: ClusterState, now: Timestamp) -> Bool {
         let terms = job.specification.scheduling
         let account = job.shareAccount
         return !job.isOnHold && !job.isGated && terms.queue.flatMap(state.shares.queue)?.isStopped != true
@@ -167,41 +167,41 @@ package struct RescuePlan: Sendable {
             ) == nil
     }
 
-    private static func scenes(of state: ClusterState, suspects: Set<NodeID>, now: Timestamp) -> [Scene] {
-        var scenes = NodeView.all(of: state, suspects: suspects, now: now).map { Scene(view: $0) }
-        let places = Dictionary(scenes.enumerated().map { ($1.view.record.node, $0) }) { first, _ in first }
+    private static func hosts(of state: ClusterState, suspects: Set<NodeID>, now: Timestamp) -> [NodeJobs] {
+        var hosts = NodeView.all(of: state, suspects: suspects, now: now).map { NodeJobs(view: $0) }
+        let places = Dictionary(hosts.enumerated().map { ($1.view.record.node, $0) }) { first, _ in first }
         for record in state.activeJobs {
             guard let node = record.state.mayHaveContainer ? record.node : record.assignedNode, let index = places[node]
             else { continue }
             let candidate = PlacementCandidate(record, now: now)
-            let origin = scenes[index].view.record
-            scenes[index].jobs.append((record, record.state.mayHaveContainer ? candidate.leaving(origin) : candidate))
+            let origin = hosts[index].view.record
+            hosts[index].jobs.append((record, record.state.mayHaveContainer ? candidate.leaving(origin) : candidate))
             let isLeaving =
                 record.migration != nil || record.request?.isEviction == true || record.state == .stopping
                 || state.gang(of: record)?.request?.isEviction == true
-            if isLeaving { scenes[index].isBeingHelped = true }
+            if isLeaving { hosts[index].hasLeavingJob = true }
         }
-        return scenes
+        return hosts
     }
 
-    private mutating func isDue(_ trouble: Trouble, at now: Timestamp) -> Bool {
-        let since = min(troubleSince[trouble] ?? now, now)
-        troubleSince[trouble] = since
-        return now - since >= patience
+    private mutating func isDue(_ problem: Problem, at now: Timestamp) -> Bool {
+        let since = min(problemSince[problem] ?? now, now)
+        problemSince[problem] = since
+        return now - since >= gracePeriod
     }
 
-    private func take(_ option: Option, _ steps: inout [Step], _ scenes: inout [Scene]) {
+    private func take(_ option: Option, _ steps: inout [Step], _ hosts: inout [NodeJobs]) {
         steps += option.steps
         for step in option.steps {
-            for index in scenes.indices
-            where scenes[index].jobs.contains(where: { $0.record.id == step.job || $0.record.parent == step.job }) {
-                scenes[index].isBeingHelped = true
+            for index in hosts.indices
+            where hosts[index].jobs.contains(where: { $0.record.id == step.job || $0.record.parent == step.job }) {
+                hosts[index].hasLeavingJob = true
                 // Another node's trouble must not count on the same room.
-                if case .move(let node) = step.way,
-                    let candidate = scenes[index].jobs.first(where: { $0.record.id == step.job })?.candidate,
-                    let target = scenes.firstIndex(where: { $0.view.record.node == node })
+                if case .move(let node) = step.action,
+                    let candidate = hosts[index].jobs.first(where: { $0.record.id == step.job })?.candidate,
+                    let target = hosts.firstIndex(where: { $0.view.record.node == node })
                 {
-                    scenes[target].view.add(candidate)
+                    hosts[target].view.add(candidate)
                 }
             }
         }
@@ -216,23 +216,23 @@ package struct RescuePlan: Sendable {
 
     /// The best move of one of its jobs to a node that keeps its deadline, pause included; nil when none makes it
     /// better.
-    private func relief(of index: Int, excess: Double, _ situation: Situation) -> Option? {
-        let scene = situation.scenes[index]
+    private func bestMigration(of index: Int, excess: Double, _ context: Context) -> Option? {
+        let host = context.hosts[index]
         var best: Option?
-        for (place, job) in scene.jobs.enumerated()
-        where job.candidate.demand != nil && mayMove(job.record, situation.now) {
-            var others = scene.jobs.map(\.candidate)
+        for (place, job) in host.jobs.enumerated()
+        where job.candidate.demand != nil && mayMigrate(job.record, context.now) {
+            var others = host.jobs.map(\.candidate)
             others.remove(at: place)
-            let left = Self.excess(others, on: scene.view)
-            guard left < excess, let (target, pause) = move(of: job.record, job.candidate, from: index, situation)
+            let left = Self.excess(others, on: host.view)
+            guard left < excess, let (target, pause) = move(of: job.record, job.candidate, from: index, context)
             else { continue }
             let size = size(of: job.record)
             let option = Option(
                 steps: [
                     Step(
                         job: job.record.id,
-                        way: .move(to: target),
-                        reason: "Node \(scene.view.record.node) cannot meet all its deadlines: "
+                        action: .move(to: target),
+                        reason: "Node \(host.view.record.node) cannot meet all its deadlines: "
                             + "it lacks \(excess.text(decimals: 0)) s of CPU time. This job "
                             + "is the cheapest to migrate. It meets its deadline on node \(target), after a pause of about "
                             + "\(pause.duration.text)\(pause.source) for \(size)."
@@ -255,13 +255,13 @@ package struct RescuePlan: Sendable {
         of record: JobRecord,
         _ job: PlacementCandidate,
         from index: Int,
-        _ situation: Situation
+        _ context: Context
     ) -> (to: NodeID, pause: PauseForecast.Pause)? {
-        var views = situation.scenes.map(\.view)
+        var views = context.hosts.map(\.view)
         let home = views.remove(at: index).record.site
         if let declined = record.failedMigrations?.nodes { views.removeAll { declined.contains($0.record.node) } }
         let away = Dictionary(grouping: views.filter { $0.record.site != home }) {
-            situation.state.sites.linkLimit(between: home, and: $0.record.site)
+            context.state.sites.linkLimit(between: home, and: $0.record.site)
         }
         var groups = away.sorted { $0.key ?? .max > $1.key ?? .max }
         groups.insert((nil, views.filter { $0.record.site == home }), at: 0)
@@ -269,10 +269,10 @@ package struct RescuePlan: Sendable {
         for (limit, views) in groups where !views.isEmpty {
             let pause = pause(of: record, megabits: limit)
             guard let delayed = job.demand == nil ? job : job.paused(for: pause.duration),
-                let selection = Placement.select(delayed, among: views, exactBudget: &budget), selection.keepsDeadline
+                let selection = Placement.select(delayed, among: views, exactBudget: &budget), selection.meetsDeadline
             else { continue }
             let node = views[selection.index].record.node
-            return migrations.isBusy(node, situation.state) ? nil : (node, pause)
+            return migrations.isBusy(node, context.state) ? nil : (node, pause)
         }
         return nil
     }
@@ -280,19 +280,19 @@ package struct RescuePlan: Sendable {
     // MARK: A job with a deadline that waits
 
     /// The cheapest way to make room for a job on one node where only memory or devices are missing.
-    private func room(for record: JobRecord, _ job: PlacementCandidate, _ situation: Situation) -> Option? {
-        let scenes = situation.scenes
+    private func freeCapacity(for record: JobRecord, _ job: PlacementCandidate, _ context: Context) -> Option? {
+        let hosts = context.hosts
         var best: Option?
-        for index in scenes.indices where !scenes[index].view.isSuspect {
-            switch UnschedulableReason.first(to: job, on: scenes[index].view) {
+        for index in hosts.indices where !hosts[index].view.isSuspect {
+            switch UnschedulableReason.first(to: job, on: hosts[index].view) {
             case .memory, .devices, .gpu(.memory), .exclusive: break
             default: continue
             }
             // Somebody is leaving: perhaps for this job.
-            if scenes[index].isBeingHelped || freesInTime(scenes[index], for: job, now: situation.now) { return nil }
-            let isExclusive = scenes[index].view.means.isExclusive || job.specification.isExclusive
-            let single = isExclusive ? nil : room(for: record, job, on: index, situation)
-            guard let option = single ?? Self.preemption(for: record, on: index, situation) else { continue }
+            if hosts[index].hasLeavingJob || freesInTime(hosts[index], for: job, now: context.now) { return nil }
+            let isExclusive = hosts[index].view.capacity.isExclusive || job.specification.isExclusive
+            let single = isExclusive ? nil : freeCapacity(for: record, job, on: index, context)
+            guard let option = single ?? Self.preemption(for: record, on: index, context) else { continue }
             if best.map({ option.isBetter(than: $0) }) ?? true { best = option }
         }
         return best
@@ -307,10 +307,10 @@ package struct RescuePlan: Sendable {
         let now = record.submitted
         let usual = RescuePlan()
         // A job that has just started is preempted later.
-        let delay = usual.stay + usual.patience * 2
-        let situation = Situation(state: state, now: now, scenes: scenes(of: state, suspects: suspects, now: now))
+        let delay = usual.minimumRunTime + usual.gracePeriod * 2
+        let context = Context(state: state, now: now, hosts: hosts(of: state, suspects: suspects, now: now))
         guard let job = PlacementCandidate(record, now: now).withRunTimeAsDemand.paused(for: delay),
-            let option = RescuePlan(stay: .zero).room(for: record, job, situation),
+            let option = RescuePlan(minimumRunTime: .zero).freeCapacity(for: record, job, context),
             let victim = option.steps.first.flatMap({ state.job($0.job) }), let node = victim.node,
             state.node(node)?.canCheckpoint(victim.specification) == true
         else { return nil }
@@ -318,40 +318,40 @@ package struct RescuePlan: Sendable {
     }
 
     /// Whether jobs reach their longest runs early enough, with half as much work again: waiting costs nothing.
-    private func freesInTime(_ scene: Scene, for job: PlacementCandidate, now: Timestamp) -> Bool {
+    private func freesInTime(_ host: NodeJobs, for job: PlacementCandidate, now: Timestamp) -> Bool {
         guard let demand = job.demand else { return false }
-        let width = min(demand.limit, scene.view.record.vcpus.rawValue - scene.view.promised.rawValue)
+        let width = min(demand.limit, host.view.record.vcpus.rawValue - host.view.committedVCPUs.rawValue)
         let latest = now.seconds + demand.deadline - 1.5 * demand.work / max(width, 1e-6)
-        var then = NodeView(scene.view.record)
-        for other in scene.jobs where other.record.latestEnd?.seconds ?? .infinity > latest {
+        var then = NodeView(host.view.record)
+        for other in host.jobs where other.record.latestEnd?.seconds ?? .infinity > latest {
             then.add(other.candidate)
         }
-        return then.means.hasRoom(for: job) && then.gpuShortage(for: job) == nil
+        return then.capacity.hasCapacity(for: job) && then.gpuShortage(for: job) == nil
             && (!job.specification.isExclusive || then.jobCount == 0)
     }
 
-    private func room(
+    private func freeCapacity(
         for record: JobRecord,
         _ job: PlacementCandidate,
         on index: Int,
-        _ situation: Situation
+        _ context: Context
     ) -> Option? {
-        let scene = situation.scenes[index]
-        let now = situation.now
-        let node = scene.view.record
-        var missingMemory = job.memory.rawValue - (node.memory.rawValue - scene.view.memory.rawValue)
+        let host = context.hosts[index]
+        let now = context.now
+        let node = host.view.record
+        var missingMemory = job.memory.rawValue - (node.memory.rawValue - host.view.memory.rawValue)
         // One that would stand before it in line would only take its own place again.
-        func standsBehind(_ other: JobRecord) -> Bool {
-            let shares = situation.state.shares
+        func ranksLower(_ other: JobRecord) -> Bool {
+            let shares = context.state.shares
             let lead = shares.priority(of: record.specification) - shares.priority(of: other.specification)
             return record.hasAdmittedDeadline || lead > 0
                 || lead == 0 && other.shareAccount == record.shareAccount
         }
         // The least weight first, then who frees most, so that few are disturbed.
-        let candidates = scene.jobs.filter {
+        let candidates = host.jobs.filter {
             $0.candidate.isBestEffort && $0.record.specification.weight <= record.specification.weight
-                && $0.record.specification.scheduling.reservation.flatMap(situation.state.shares.reservation) == nil
-                && standsBehind($0.record) && (mayMove($0.record, now) || mayYield($0.record, now))
+                && $0.record.specification.scheduling.reservation.flatMap(context.state.shares.reservation) == nil
+                && ranksLower($0.record) && (mayMigrate($0.record, now) || mayPreempt($0.record, now))
         }.sorted { left, right in
             let first = left.record.specification.weight
             let second = right.record.specification.weight
@@ -360,8 +360,8 @@ package struct RescuePlan: Sendable {
             return left.record.id < right.record.id
         }
         var option = Option(steps: [], excess: 0, preemptions: 0, pause: .zero)
-        var left = scene.jobs.map(\.candidate)
-        guard var holders = scene.view.holders(ofGPUsFor: job, among: candidates.map(\.record.id), of: left) else {
+        var left = host.jobs.map(\.candidate)
+        guard var holders = host.view.holders(ofGPUsFor: job, among: candidates.map(\.record.id), of: left) else {
             return nil
         }
         // Those that must give up GPUs come first, since they free memory too.
@@ -369,19 +369,19 @@ package struct RescuePlan: Sendable {
         let rest = candidates.filter { !holders.contains($0.record.id) && $0.candidate.memory > .zero }
         for victim in first + rest where missingMemory > 0 || holders.contains(victim.record.id) {
             let move =
-                mayMove(victim.record, now) ? move(of: victim.record, victim.candidate, from: index, situation) : nil
+                mayMigrate(victim.record, now) ? move(of: victim.record, victim.candidate, from: index, context) : nil
             let target = move?.to
-            guard target != nil || mayYield(victim.record, now) else { continue }
+            guard target != nil || mayPreempt(victim.record, now) else { continue }
             missingMemory -= victim.candidate.memory.rawValue
             holders.remove(victim.record.id)
             left.removeAll { $0.id == victim.record.id }
             let pause = move?.pause ?? pause(of: victim.record)
-            let isNamed = situation.state.mayName(record, to: victim.record)
+            let isNamed = context.state.mayName(record, to: victim.record)
             let cause = isNamed ? "\(record.specification.name) (\(record.id))" : "Another job"
             option.steps.append(
                 Step(
                     job: victim.record.id,
-                    way: target.map { .move(to: $0) } ?? .preempt(for: record.id),
+                    action: target.map { .move(to: $0) } ?? .preempt(for: record.id),
                     reason: "\(cause) has a deadline and needs the capacity that "
                         + "this job, which has none, uses on node \(node.node). "
                         + (target.map { "It migrates to node \($0), with a pause of about \(pause.duration.text)." }
@@ -393,8 +393,8 @@ package struct RescuePlan: Sendable {
         }
         guard missingMemory <= 0, holders.isEmpty, !option.steps.isEmpty else { return nil }
         if job.specification.hasFixedCPUs {
-            let held: Double = left.reduce(0) { $0 + ($1.holdsCPU ? $1.width : $1.rate) }
-            guard held + min(job.width, node.vcpus.rawValue) <= node.vcpus.rawValue + 1e-9 else { return nil }
+            let held: Double = left.reduce(0) { $0 + ($1.holdsCPU ? $1.parallelism : $1.rate) }
+            guard held + min(job.parallelism, node.vcpus.rawValue) <= node.vcpus.rawValue + 1e-9 else { return nil }
         }
         // What is freed must be worth it.
         guard let delayed = job.paused(for: option.pause) else { return nil }
@@ -402,17 +402,17 @@ package struct RescuePlan: Sendable {
         else {
             return nil
         }
-        guard Self.excess(left + [delayed], on: scene.view) <= Self.excess(left, on: scene.view) else { return nil }
+        guard Self.excess(left + [delayed], on: host.view) <= Self.excess(left, on: host.view) else { return nil }
         return option
     }
 
     /// The gangs to preempt on a node, so that an admitted deadline is kept there.
-    private static func preemption(for record: JobRecord, on index: Int, _ situation: Situation) -> Option? {
-        let view = situation.scenes[index].view
-        let state = situation.state
+    private static func preemption(for record: JobRecord, on index: Int, _ context: Context) -> Option? {
+        let view = context.hosts[index].view
+        let state = context.state
         guard record.hasAdmittedDeadline,
             let found = GangPreemption(
-                for: PlacementCandidate(record, now: situation.now),
+                for: PlacementCandidate(record, now: context.now),
                 on: view,
                 in: state,
                 isUnderWay: true
@@ -427,7 +427,7 @@ package struct RescuePlan: Sendable {
     /// The commands that carry steps out: `beginMigration` and `preempt`, in the order of the steps.
     package static func commands(_ steps: [Step], now: Timestamp) -> [Command] {
         steps.map { step in
-            switch step.way {
+            switch step.action {
             case .move(let node):
                 .migration(
                     .beginMigration(MigrationOrder(job: step.job, to: node, by: nil, reason: step.reason, time: now))
@@ -438,17 +438,17 @@ package struct RescuePlan: Sendable {
         }
     }
 
-    private func mayMove(_ record: JobRecord, _ now: Timestamp) -> Bool {
-        hasStayed(record, now) && MigrationPlan.obstacle(to: record) == nil && record.mayMigrate(at: now)
+    private func mayMigrate(_ record: JobRecord, _ now: Timestamp) -> Bool {
+        hasRunLongEnough(record, now) && MigrationPlan.obstacle(to: record) == nil && record.mayMigrate(at: now)
     }
 
-    private func mayYield(_ record: JobRecord, _ now: Timestamp) -> Bool {
-        hasStayed(record, now) && record.migration == nil && record.canEvictWithCheckpoint(at: now)
+    private func mayPreempt(_ record: JobRecord, _ now: Timestamp) -> Bool {
+        hasRunLongEnough(record, now) && record.migration == nil && record.canEvictWithCheckpoint(at: now)
             && !record.specification.resources.hasUnsavableGPUs
     }
 
-    private func hasStayed(_ record: JobRecord, _ now: Timestamp) -> Bool {
-        record.incarnationStarted.map { now - $0 >= stay } ?? false
+    private func hasRunLongEnough(_ record: JobRecord, _ now: Timestamp) -> Bool {
+        record.incarnationStarted.map { now - $0 >= minimumRunTime } ?? false
     }
 
     private func size(of record: JobRecord) -> ByteCount {
@@ -457,7 +457,7 @@ package struct RescuePlan: Sendable {
         return record.newestGoodCheckpoint?.raw ?? moved ?? limit
     }
 
-    private mutating func learn(from state: ClusterState) {
+    private mutating func loadForecast(from state: ClusterState) {
         guard forecast == nil else { return }
         forecast = PauseForecast(state.activeJobs + state.jobs(in: .ended), base: pause, bytesPerSecond: bytesPerSecond)
     }

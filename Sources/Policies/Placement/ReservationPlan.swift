@@ -29,10 +29,10 @@ package enum ReservationPlan {
         var commands = [Command]()
         var instances = Set<JobID>()
         var views: [NodeView]?
-        var asked: Set<JobID> = []
+        var handled: Set<JobID> = []
         for reservation in state.shares.reservations where reservation.end > now && reservation.start - now <= horizon {
             for node in reservation.nodes.compactMap(state.node) where node.state.isLive {
-                let jobs = jobs(inTheWayOf: reservation, on: node, state, now: now)
+                let jobs = jobs(conflictingWith: reservation, on: node, state, now: now)
                 // Time for all their memory at 50 MiB/s, and for a second try.
                 let bytes = jobs.reduce(0) {
                     $0 + Double(($1.newestGoodCheckpoint?.raw ?? $1.memoryLimit ?? .gibibytes(1)).rawValue)
@@ -41,13 +41,13 @@ package enum ReservationPlan {
                 guard left <= 30 + bytes / Double(50 << 20) else { continue }
                 let why =
                     "Reservation '\(reservation.name)' needs its capacity on node \(node.node) from \(reservation.start.secondsText) on."
-                for job in jobs where asked.insert(job.id).inserted {
+                for job in jobs where handled.insert(job.id).inserted {
                     if job.state == .queued { commands.append(.job(.unassign(job: job.id, reason: why, time: now))) }
                     guard job.state == .running, job.request == nil, job.migration == nil,
                         job.instance?.retirement == nil
                     else { continue }
                     var others = views ?? NodeView.all(of: state, suspects: suspects, now: now)
-                    if let command = way(of: job, why: why, isDue: left <= 0, &others, state, now: now) {
+                    if let command = migrationOrEviction(of: job, why: why, isDue: left <= 0, &others, state, now: now) {
                         commands.append(command)
                     } else if job.role.isReplacedByParent {
                         instances.insert(job.id)
@@ -59,7 +59,7 @@ package enum ReservationPlan {
         return (commands, instances)
     }
 
-    private static func way(
+    private static func migrationOrEviction(
         of job: JobRecord,
         why: String,
         isDue: Bool,
@@ -70,7 +70,7 @@ package enum ReservationPlan {
         let plan = MigrationPlan()
         let free = views.filter { view in
             view.record.node == job.node || !job.holdsCPU
-                || view.unpromised + min(job.specification.resources.cpus, view.record.vcpus) <= view.record.vcpus
+                || view.bestEffortVCPUs + min(job.specification.resources.cpus, view.record.vcpus) <= view.record.vcpus
         }
         if job.failedMigrations == nil, job.mayMigrate(at: now), let to = plan.choose(job, among: free, now: now).to,
             !plan.isBusy(to, state), let target = views.firstIndex(where: { $0.record.node == to })
@@ -98,7 +98,7 @@ package enum ReservationPlan {
 
     /// Of a part of a node, those that do not fit beside it: deadlines stay first, then priorities, then the old.
     private static func jobs(
-        inTheWayOf reservation: Reservation,
+        conflictingWith reservation: Reservation,
         on node: NodeRecord,
         _ state: ClusterState,
         now: Timestamp
@@ -121,14 +121,14 @@ package enum ReservationPlan {
                 && !together.contains { $0.name == job.specification.scheduling.reservation }
         }.sorted { rank($0) < rank($1) }
         guard reservation.each != nil else { return jobs }
-        var left = Room(together.reduce(node.amounts) { $0 - ($1.each ?? node.amounts) })
+        var left = ResourceVector(together.reduce(node.amounts) { $0 - ($1.each ?? node.amounts) })
         var devices: Set<String> = []
         return jobs.filter { job in
-            var need = Room(job.demand)
+            var need = ResourceVector(job.demand)
             // A reservation needs whole GPUs, so the first share on a device counts for all of it.
             let ids = job.gpus(on: node.node)?.ids
             if let ids { need.gpus = Int64(Set(ids).subtracting(devices).count) * GPURequest.unitsPerDevice }
-            need.millis = job.holdsCPU ? need.millis : 0
+            need.milliCPUs = job.holdsCPU ? need.milliCPUs : 0
             need.jobs = 0
             guard need.fits(left) else { return true }
             left -= need

@@ -4,7 +4,7 @@ package import ClusterState
 /// What a leader concludes about sites from the nodes' requests: which times are settled, and who is cut off.
 package struct SitePlan: Sendable {
     /// The jobs that were told in this reign that their site is cut off; they may be elsewhere when it is back.
-    private var told: [SiteID: Set<JobID>] = [:]
+    private var notifiedJobs: [SiteID: Set<JobID>] = [:]
 
     /// Decisions in one command, far from the longest entry of the log.
     private static let noteLimit = 500
@@ -47,14 +47,14 @@ package struct SitePlan: Sendable {
             let silence = nodes.map { moment - liveness.lastContact(with: $0.node) }.min() ?? .zero
             if let since = state.sites[site].cutOffSince {
                 guard silence < limit, nodes.contains(where: { liveness.hasHeard($0.node) }) else { continue }
-                let jobs = Set(Self.jobs(at: site, state).map(\.id)).union(told.removeValue(forKey: site) ?? [])
+                let jobs = Set(Self.jobs(at: site, state).map(\.id)).union(notifiedJobs.removeValue(forKey: site) ?? [])
                 let event = JobEvent.siteBack(site, after: max(.zero, now - since))
                 commands.append(.site(.setCutOff(site: site, since: nil, time: now)))
                 commands += Self.notes(jobs.sorted().compactMap(state.job), now) { _ in event }
             } else if silence >= limit, nodes.contains(where: { $0.state != .joining }) {
                 let jobs = Self.jobs(at: site, state)
                 let cut = CutOff(site, since: now - silence, state, liveness.configuration)
-                told[site] = Set(jobs.map(\.id))
+                notifiedJobs[site] = Set(jobs.map(\.id))
                 commands.append(.site(.setCutOff(site: site, since: now - silence, time: now)))
                 commands += Self.notes(jobs, now) { .siteCutOff(cut, for: $0) }
             }
@@ -104,14 +104,14 @@ package struct CutOff: Sendable {
     }
 
     /// Since when, and what the job does meanwhile.
-    package func sentence(for job: JobRecord) -> String { "Site \(site) is cut off since \(since). \(fate(of: job))" }
+    package func sentence(for job: JobRecord) -> String { "Site \(site) is cut off since \(since). \(consequence(of: job))" }
 
-    private func fate(of job: JobRecord) -> String {
+    private func consequence(of job: JobRecord) -> String {
         let there =
             job.specification.onPartition == .continue
             ? "The job keeps running there, because it has `onPartition: continue`."
             : "The job keeps running there for \(fencing.partitionTimeout.text) from then, and is frozen unless contact returns."
-        let fate = job.specification.checkpoint.recovery == .fail ? "fails" : "may start elsewhere"
-        return "\(there) After \(fencing.lossDelay.text) without contact it \(fate)."
+        let consequence = job.specification.checkpoint.recovery == .fail ? "fails" : "may start elsewhere"
+        return "\(there) After \(fencing.lossDelay.text) without contact it \(consequence)."
     }
 }

@@ -7,9 +7,9 @@ package import ClusterState
 /// of others instead.
 package struct SpacePlan: Sendable {
     /// Share of the bound from which on checkpoints go.
-    package var beginning = 0.9
+    package var highWatermark = 0.9
     /// Share of the bound at which enough have gone.
-    package var end = 0.8
+    package var lowWatermark = 0.8
     /// Checkpoints that go at once; the next look goes on.
     package var limit = 8
 
@@ -26,7 +26,7 @@ package struct SpacePlan: Sendable {
         bound: ByteCount,
         now: Timestamp
     ) -> [Command] {
-        guard state.has(.checkpointRelease), Double(used.rawValue) > beginning * Double(bound.rawValue) else { return [] }
+        guard state.has(.checkpointRelease), Double(used.rawValue) > highWatermark * Double(bound.rawValue) else { return [] }
         let surplus = state.activeJobs.filter(\.role.ownsCheckpointFiles).flatMap { job in
             job.catalog.filter { $0.state == .complete && $0.holders.contains(node) && !job.isNeeded($0) }
                 .filter { state.gang(of: job)?.needsCheckpoint($0.generation) != true }
@@ -35,7 +35,7 @@ package struct SpacePlan: Sendable {
         var rest = used.rawValue
         var commands: [Command] = []
         for (job, entry) in surplus where commands.count < limit {
-            guard Double(rest) > end * Double(bound.rawValue) else { break }
+            guard Double(rest) > lowWatermark * Double(bound.rawValue) else { break }
             rest -= entry.stored.rawValue
             let release = CheckpointRelease(
                 job: job,

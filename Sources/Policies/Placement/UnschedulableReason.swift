@@ -60,12 +60,12 @@ package enum UnschedulableReason: Sendable, Equatable {
     case addresses(IPv4Range)
 
     /// Whether it can pass by itself, when another job ends or the node comes back.
-    package var isPassing: Bool {
+    package var isTransient: Bool {
         switch self {
         case .absent, .suspect, .fullDisk, .mount, .addresses, .reserved, .exclusive: true
         case .memory(_, let total, let wanted), .disk(_, let total, let wanted): wanted <= total
         case .devices(_, let total, let wanted): wanted <= total
-        case .gpu(let obstacle): obstacle.isPassing
+        case .gpu(let obstacle): obstacle.isTransient
         case .cordoned, .draining, .owned, .residency, .site, .role, .name, .label, .takesNoJobs, .checkpoint,
             .platform, .vcpus,
             .pinned, .allocationEnds, .volume,
@@ -306,7 +306,7 @@ package enum UnschedulableReason: Sendable, Equatable {
             return .mount(mount.name)
         }
         if isRefused(job.specification, by: record) { return .takesNoJobs }
-        if let checkpoint = job.checkpoint, !checkpoint.travels, !checkpoint.holders.contains(record.node) {
+        if let checkpoint = job.checkpoint, !checkpoint.isTransferable, !checkpoint.holders.contains(record.node) {
             return .checkpoint(checkpoint.holders)
         }
         if job.checkpoint != nil || job.platform != nil, !record.hasCheckpointFeature(for: job.specification) {
@@ -320,7 +320,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         }
         if let obstacle = network(to: job, on: node) { return obstacle }
         if record.isDraining { return .draining }
-        if node.means.isPilot, let obstacle = Allocation.obstacle(to: job, on: record) { return obstacle }
+        if node.capacity.isPilot, let obstacle = PilotAllocation.obstacle(to: job, on: record) { return obstacle }
         if record.isCordoned { return .cordoned }
         if record.vcpus <= .zero { return .vcpus }
         if let pinned = job.pinned, pinned > record.vcpus { return .pinned(total: record.vcpus, wanted: pinned) }
@@ -339,7 +339,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         if job.devices > 0, kept.gpus > 0, Double(record.deviceCount - node.deviceCount - job.devices) < kept.gpus {
             return .reserved
         }
-        if node.means.isExclusive || job.specification.isExclusive && node.jobCount > 0 { return .exclusive }
+        if node.capacity.isExclusive || job.specification.isExclusive && node.jobCount > 0 { return .exclusive }
         // Last: nodes come back, and what one lacks it lacks whether or not it is there.
         if record.state == .lost { return .absent(.lost) }
         return node.isSuspect ? .suspect : nil

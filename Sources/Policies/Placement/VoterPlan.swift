@@ -3,7 +3,7 @@ package import JobModel
 /// A member of the Raft group, as its leader knows it.
 package struct VoterMember: Sendable, Equatable {
     /// Whether it can be counted on, on the leader's own clock.
-    package enum Standing: Sendable, Equatable {
+    package enum Health: Sendable, Equatable {
         /// Has answered without a break for so long.
         case live(Duration)
         /// Has not answered for so long.
@@ -11,7 +11,7 @@ package struct VoterMember: Sendable, Equatable {
         /// Left the cluster, or was removed by an administrator.
         case left
         /// Its certificate was revoked, or is about to be: nobody listens to it any more.
-        case shutOut
+        case revoked
 
         var isLive: Bool { if case .live = self { true } else { false } }
     }
@@ -23,7 +23,7 @@ package struct VoterMember: Sendable, Equatable {
     package var role: NodeRole
     /// Whether its vote counts; otherwise it is a learner.
     package var isVoter: Bool
-    package var standing: Standing
+    package var health: Health
     /// Whether its log is close enough to the leader's that its vote would count at once.
     package var isCaughtUp: Bool
     /// Whether one that left or is shut out still answers: until its vote is taken away, that vote is needed and
@@ -39,7 +39,7 @@ package struct VoterMember: Sendable, Equatable {
         site: SiteID,
         role: NodeRole,
         isVoter: Bool,
-        standing: Standing,
+        health: Health,
         isCaughtUp: Bool = true,
         isAnswering: Bool = false,
         mayVote: Bool = true
@@ -49,7 +49,7 @@ package struct VoterMember: Sendable, Equatable {
         self.site = site
         self.role = role
         self.isVoter = isVoter
-        self.standing = standing
+        self.health = health
         self.isCaughtUp = isCaughtUp
         self.isAnswering = isAnswering
         self.mayVote = mayVote
@@ -83,13 +83,13 @@ package struct VoterAdvice: Sendable, Equatable {
 /// a while.
 package struct VoterPlan: Sendable, Equatable {
     /// A member is counted on when it has answered for so long without a break.
-    package var settle: Duration
+    package var stabilizationTime: Duration
     /// A voter that is silent for so long is replaced.
     package var replaceAfter: Duration
 
     /// The defaults are 60 s and 5 min.
-    package init(settle: Duration = .seconds(60), replaceAfter: Duration = .seconds(300)) {
-        self.settle = settle
+    package init(stabilizationTime: Duration = .seconds(60), replaceAfter: Duration = .seconds(300)) {
+        self.stabilizationTime = stabilizationTime
         self.replaceAfter = replaceAfter
     }
 
@@ -125,14 +125,14 @@ package struct VoterPlan: Sendable, Equatable {
         }
         let target = target(members, leader: leader)
         return removal(members, leader) ?? replacement(voters, leader) ?? promotion(members, target, leader)
-            ?? demotion(members, target, leader) ?? VoterAdvice(reason: rest(members, voters, target, leader))
+            ?? demotion(members, target, leader) ?? VoterAdvice(reason: reasonForNoChange(members, voters, target, leader))
     }
 
     /// Who takes over from a leader that may not vote: a voter if one can, else a learner, which needs a vote first.
     ///
     /// nil when nobody can now.
-    package func heir(among members: [VoterMember], leader: UInt64) -> VoterMember? {
-        let able = members.filter { $0.member != leader && $0.mayVote && $0.standing.isLive && $0.isCaughtUp }
+    package func successor(among members: [VoterMember], leader: UInt64) -> VoterMember? {
+        let able = members.filter { $0.member != leader && $0.mayVote && $0.health.isLive && $0.isCaughtUp }
             .sorted { $0.member < $1.member }
         return able.first(where: \.isVoter) ?? able.first { isStable($0, leader) }
     }
@@ -140,8 +140,8 @@ package struct VoterPlan: Sendable, Equatable {
     // MARK: Who should vote
 
     private func isLive(_ member: VoterMember, _ leader: UInt64) -> Bool {
-        member.member == leader || member.standing.isLive
-            || (member.standing == .left || member.standing == .shutOut) && member.isAnswering
+        member.member == leader || member.health.isLive
+            || (member.health == .left || member.health == .revoked) && member.isAnswering
     }
 
     /// Whether a member can be counted on.
@@ -149,10 +149,10 @@ package struct VoterPlan: Sendable, Equatable {
     /// A voter stays so until it is to be replaced: silence for a moment changes nothing.
     private func isStable(_ member: VoterMember, _ leader: UInt64) -> Bool {
         if member.member == leader { return true }
-        return switch member.standing {
-        case .live(let time): member.isVoter || time >= settle
+        return switch member.health {
+        case .live(let time): member.isVoter || time >= stabilizationTime
         case .silent(let time): member.isVoter && time < replaceAfter
-        case .left, .shutOut: false
+        case .left, .revoked: false
         }
     }
 
@@ -189,7 +189,7 @@ package struct VoterPlan: Sendable, Equatable {
 
     /// Whoever left is no member any more; first it loses its vote.
     private func removal(_ members: [VoterMember], _ leader: UInt64) -> VoterAdvice? {
-        let gone = members.filter { $0.standing == .left && $0.member != leader }
+        let gone = members.filter { $0.health == .left && $0.member != leader }
         if let learner = gone.first(where: { !$0.isVoter }) {
             return VoterAdvice(step: .remove(learner.member), reason: "Node \(learner.node) left the cluster.")
         }
@@ -202,12 +202,12 @@ package struct VoterPlan: Sendable, Equatable {
     /// votes.
     private func replacement(_ voters: [VoterMember], _ leader: UInt64) -> VoterAdvice? {
         let dead = voters.first {
-            !isStable($0, leader) && (!isLive($0, leader) || $0.standing == .shutOut) && $0.member != leader
+            !isStable($0, leader) && (!isLive($0, leader) || $0.health == .revoked) && $0.member != leader
         }
         return dead.flatMap {
-            switch $0.standing {
+            switch $0.health {
             case .silent(let time): demotion(of: $0, voters, leader, because: "it has not answered for \(time.text)")
-            case .shutOut: demotion(of: $0, voters, leader, because: "its certificate is revoked")
+            case .revoked: demotion(of: $0, voters, leader, because: "its certificate is revoked")
             case .live, .left: nil
             }
         }
@@ -218,7 +218,7 @@ package struct VoterPlan: Sendable, Equatable {
         // One more than wanted at most, while a better one takes the place of another.
         guard voters.count <= target.count else { return nil }
         let waiting = members.filter {
-            target.contains($0.member) && !$0.isVoter && $0.standing.isLive && $0.isCaughtUp
+            target.contains($0.member) && !$0.isVoter && $0.health.isLive && $0.isCaughtUp
         }
         let isGrowing = voters.count < target.count
         // From an odd number to the next, or from an even one to the odd one above; one more for a while where one
@@ -244,10 +244,10 @@ package struct VoterPlan: Sendable, Equatable {
         let voters = members.filter(\.isVoter)
         // Who answers may be counted on soon. A leader that has just begun counts on no learner yet, which is no reason
         // to leave all to one disk until it does.
-        let hopeful = members.filter {
+        let potentialVoters = members.filter {
             (isStable($0, leader) || isLive($0, leader)) && ($0.mayVote || $0.member == leader)
         }
-        guard voters.count > Self.wantedCount(at: hopeful.map(\.site)) else { return nil }
+        guard voters.count > Self.wantedCount(at: potentialVoters.map(\.site)) else { return nil }
         let surplus = voters.filter { !target.contains($0.member) && $0.member != leader }
         guard let chosen = surplus.first(where: { !isLive($0, leader) }) ?? surplus.last else { return nil }
         // No more than there must be, and none that answers while another does not.
@@ -290,7 +290,7 @@ package struct VoterPlan: Sendable, Equatable {
         (members.count == 1 ? "Node " : "Nodes ") + members.map(\.node.rawValue).joined(separator: " and ")
     }
 
-    private func rest(
+    private func reasonForNoChange(
         _ members: [VoterMember],
         _ voters: [VoterMember],
         _ target: Set<UInt64>,
@@ -303,10 +303,10 @@ package struct VoterPlan: Sendable, Equatable {
         if let behind = members.first(where: { target.contains($0.member) && !$0.isVoter && !$0.isCaughtUp }) {
             return "Node \(behind.node) becomes a voter as soon as its log has caught up."
         }
-        let settling = members.count { !$0.isVoter && $0.standing.isLive && !isStable($0, leader) }
+        let settling = members.count { !$0.isVoter && $0.health.isLive && !isStable($0, leader) }
         if settling > 0 {
             let who = settling == 1 ? "One node has" : "\(settling) nodes have"
-            return "\(who) answered for less than \(settle.text); a node may become a voter after that time."
+            return "\(who) answered for less than \(stabilizationTime.text); a node may become a voter after that time."
         }
         return voters.count == 1
             ? "One voter is right for this cluster." : "\(voters.count) voters are right for this cluster."

@@ -52,7 +52,7 @@ package indirect enum WaitReason: Sendable {
     /// Whether it waits for a machine that autoscaling will start without an administrator's help.
     var expectsMachine: Bool {
         guard case .machine(let classes, let status) = self else { return false }
-        return status.count < classes.count || status.contains(where: \.isPassing)
+        return status.count < classes.count || status.contains(where: \.isTransient)
     }
 
     /// Whether one more node would end the wait.
@@ -174,7 +174,7 @@ extension JobRecord {
     /// Whether the record gives a wait reason already, apart from details that change whenever another job ends.
     package func reports(_ reason: Reason, message: String) -> Bool {
         if message == self.message { return true }
-        if let reportedWait { return reportedWait.essence == reason.essence }
+        if let reportedWait { return reportedWait.significant == reason.significant }
         // Before state version 10 only the sentence is stored.
         return LegacyMessages.areSameWait(message, self.message)
     }
@@ -188,20 +188,20 @@ extension Reason {
     }
 
     /// The details whose change is worth another line in a job's history.
-    fileprivate var essence: Reason {
-        var essence = self
+    fileprivate var significant: Reason {
+        var significant = self
         switch code {
         case .insufficientVCPUs, .insufficientMemory, .insufficientGPUs, .nodesTooSmall:
-            essence.node = nil
+            significant.node = nil
             for unit in Shortage.Resource.allCases.map(\.unit) {
-                (essence.numbers["free\(unit)"], essence.numbers["total\(unit)"]) = (nil, nil)
+                (significant.numbers["free\(unit)"], significant.numbers["total\(unit)"]) = (nil, nil)
             }
         // The next task of an array, or the next of some numbered jobs, is no news.
-        case .priority: essence = Reason(code, names: names.mapValues { $0.filter { !$0.isNumber } })
-        case .nodeJobLimit, .nodeExclusive: essence.node = nil
-        case .insufficientNodes: essence.numbers["fittingMembers"] = nil
+        case .priority: significant = Reason(code, names: names.mapValues { $0.filter { !$0.isNumber } })
+        case .nodeJobLimit, .nodeExclusive: significant.node = nil
+        case .insufficientNodes: significant.numbers["fittingMembers"] = nil
         default: break
         }
-        return essence
+        return significant
     }
 }

@@ -6,7 +6,7 @@ struct Heap<Element: Comparable & Sendable>: Sendable {
 
     init(_ elements: [Element] = []) {
         self.elements = elements
-        for index in (0..<elements.count / 2).reversed() { sink(index) }
+        for index in (0..<elements.count / 2).reversed() { siftDown(index) }
     }
 
     var first: Element? { elements.first }
@@ -23,11 +23,11 @@ struct Heap<Element: Comparable & Sendable>: Sendable {
     mutating func pop() -> Element? {
         guard !elements.isEmpty else { return nil }
         elements.swapAt(0, elements.count - 1)
-        defer { sink(0) }
+        defer { siftDown(0) }
         return elements.removeLast()
     }
 
-    private mutating func sink(_ start: Int) {
+    private mutating func siftDown(_ start: Int) {
         var index = start
         while case var child = 2 * index + 1, child < elements.count {
             if child + 1 < elements.count, elements[child + 1] < elements[child] { child += 1 }
@@ -40,23 +40,23 @@ struct Heap<Element: Comparable & Sendable>: Sendable {
 
 /// A dictionary in pieces, so that a write after a copy copies one of them.
 struct JobMap<Value: Sendable>: Sendable {
-    private var pieces = [[String: Value]](repeating: [:], count: 251)
+    private var shards = [[String: Value]](repeating: [:], count: 251)
 
     subscript(id: JobID) -> Value? {
-        get { pieces[piece(id)][id.rawValue] }
-        set { pieces[piece(id)][id.rawValue] = newValue }
+        get { shards[shardIndex(id)][id.rawValue] }
+        set { shards[shardIndex(id)][id.rawValue] = newValue }
     }
 
     mutating func remove(_ id: JobID) -> Value? {
-        let piece = piece(id)
-        return pieces[piece].isEmpty ? nil : pieces[piece].removeValue(forKey: id.rawValue)
+        let shard = shardIndex(id)
+        return shards[shard].isEmpty ? nil : shards[shard].removeValue(forKey: id.rawValue)
     }
 
     /// In no particular order.
-    var values: [Value] { pieces.flatMap(\.values) }
+    var values: [Value] { shards.flatMap(\.values) }
 
     /// Not by `hashValue`, which the dictionary computes once more; an uneven spread only makes copies larger.
-    private func piece(_ id: JobID) -> Int {
+    private func shardIndex(_ id: JobID) -> Int {
         Int(id.rawValue.utf8.reduce(UInt(0)) { $0 &* 33 &+ UInt($1) } % 251)
     }
 }
@@ -87,5 +87,5 @@ struct NodeSet: Sendable {
 
     var count: Int { words.reduce(0) { $0 + $1.nonzeroBitCount } }
 
-    func meets(_ other: NodeSet) -> Bool { zip(words, other.words).contains { $0 & $1 != 0 } }
+    func intersects(_ other: NodeSet) -> Bool { zip(words, other.words).contains { $0 & $1 != 0 } }
 }

@@ -16,7 +16,7 @@ struct GPUTimeline: Sendable {
         var from: Double
         var until: Double
 
-        func end(now: Double) -> Double { max(until, now + Timeline.overdue) }
+        func end(now: Double) -> Double { max(until, now + Timeline.overdueDelay) }
 
         func overlaps(_ start: Double, _ end: Double, now: Double) -> Bool { from < end && self.end(now: now) > start }
     }

@@ -217,7 +217,7 @@ struct Rollout {
         guard job.state == .running, job.request == nil, job.migration == nil,
             job.node.flatMap(state.node)?.isDraining == true
         else { return false }
-        return !MigrationPlan().movesLive(job, among: nodes.views, now: now)
+        return !MigrationPlan().migratesLive(job, among: nodes.views, now: now)
     }
 }
 

@@ -81,13 +81,13 @@ private struct QueuePass: ParsableCommand {
         }
         let whole = (1...9).map { number in
             time {
-                cluster.scheduler.look(at: cluster.state, suspects: [NodeID(rawValue: "n\(number)")], now: cluster.now)
+                cluster.scheduler.sync(at: cluster.state, suspects: [NodeID(rawValue: "n\(number)")], now: cluster.now)
                 commands = cluster.scheduler.plan()
             }
         }
-        cluster.scheduler.look(at: cluster.state, now: cluster.now)
+        cluster.scheduler.sync(at: cluster.state, now: cluster.now)
         let first = (1...3).map { _ in time { commands = Placement.plan(cluster.state, now: cluster.now) } }
-        let forecasts = (1...3).map { _ in time { _ = Forecast(cluster.scheduler.rehearsal()) } }
+        let forecasts = (1...3).map { _ in time { _ = Forecast(cluster.scheduler.makeSimulator()) } }
         let rows = [
             ("after an end", ends), ("after a submission", submissions), ("whole", whole), ("new leader", first),
             ("forecast", forecasts),
@@ -119,10 +119,10 @@ private struct QueueEstimate: ParsableCommand {
             let (job, user, length) = cluster.randomJob(accounts: load.accounts, using: &random)
             try cluster.run(until: 30)
             try cluster.settle()
-            let told = cluster.scheduler.prospect(of: job, by: user, limit: Scheduler.submissionLimit).estimate
+            let told = cluster.scheduler.dryRun(of: job, by: user, limit: Scheduler.submissionLimit).estimate
             try cluster.submit(job, by: user, runs: length)
             try cluster.settle()
-            let forecast = Forecast(cluster.scheduler.rehearsal())
+            let forecast = Forecast(cluster.scheduler.makeSimulator())
             let origin = cluster.now.seconds - 30
             try cluster.run()
             for start in cluster.starts where start.seconds > 30 {

@@ -51,7 +51,7 @@ struct VoterController: LeaderController {
                     site: record?.site ?? SiteID(rawValue: "unknown"),
                     role: record?.role ?? .worker,
                     isVoter: status.membership.isVoter(member),
-                    standing: standing(
+                    health: standing(
                         of: member,
                         peer,
                         hasLeft: record == nil && gone.contains(member.rawValue),
@@ -73,7 +73,7 @@ struct VoterController: LeaderController {
         seen = seen.filter { number, _ in status.membership.contains(number) }
         var advice = plan.next(members, leader: status.member.rawValue)
         // A leader keeps its vote, so one that may not vote makes way for another, which then takes the vote away.
-        if !state.access.mayVote(view.node), let heir = plan.heir(among: members, leader: status.member.rawValue) {
+        if !state.access.mayVote(view.node), let heir = plan.successor(among: members, leader: status.member.rawValue) {
             if heir.isVoter { return handOver(to: heir, at: moment) }
             advice.step = .promote([heir.member])
             advice.reason = "Node \(heir.node) becomes a voter: node \(view.node), which leads, may not vote."
@@ -115,11 +115,11 @@ struct VoterController: LeaderController {
         hasLeft: Bool,
         record: NodeRecord?,
         in view: LeaderView
-    ) -> VoterMember.Standing {
+    ) -> VoterMember.Health {
         let moment = view.steady
         if member == view.group.member { return .live(.seconds(86_400)) }
         if hasLeft { return .left }
-        if view.shutOut.contains(member) { return .shutOut }
+        if view.shutOut.contains(member) { return .revoked }
         guard let peer else { return .silent(.zero) }
         let silence = peer.heardUntil.duration(to: moment)
         guard silence < answerLimit else {
@@ -129,7 +129,7 @@ struct VoterController: LeaderController {
             // Who has been heard well after a revocation has a new certificate; connections end within seconds of one.
             let revoked = record.flatMap { view.state.revocation(of: .identity(identity(of: $0).uri))?.time }
             let isRevoked = revoked.map { silence + .seconds(5) >= view.now - $0 } ?? false
-            return isRevoked ? .shutOut : .silent(silence)
+            return isRevoked ? .revoked : .silent(silence)
         }
         let since = seen[member] ?? moment
         seen[member] = since

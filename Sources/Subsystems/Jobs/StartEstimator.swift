@@ -73,13 +73,13 @@ package actor StartEstimator: Service {
         if isThorough {
             return await Self.aside { [scheduler] in
                 var copy = scheduler
-                return copy.prospect(of: job, by: user, limit: Forecast.rehearsalLimit)
+                return copy.dryRun(of: job, by: user, limit: Forecast.simulationLimit)
             }
         }
         let began = ContinuousClock.now
         // A deadline is admitted by its estimate, so that one is always rehearsed.
         let rehearses = spentUntil < began + .seconds(2) || job.objective != nil
-        let prospect = scheduler.prospect(of: job, by: user, limit: rehearses ? Scheduler.submissionLimit : 0)
+        let prospect = scheduler.dryRun(of: job, by: user, limit: rehearses ? Scheduler.submissionLimit : 0)
         if rehearses { spentUntil = max(spentUntil, began) + began.duration(to: .now) * 20 }
         return prospect
     }
@@ -91,7 +91,7 @@ package actor StartEstimator: Service {
         let suspects = suspects
         let now = now()
         return await Self.aside {
-            Placement.admission(ofArray: submission, mayPromise: mayPromise, in: state, suspects: suspects, now: now)
+            Placement.admission(ofArray: submission, mayGuarantee: mayPromise, in: state, suspects: suspects, now: now)
         }
     }
 
@@ -117,7 +117,7 @@ package actor StartEstimator: Service {
     /// Ask in turn with admissions, and propose in the same turn. `outcome` and `remedy` begin and end the refusal.
     package func requirePromisesKept(by commands: [Command], outcome: String, remedy: String) async throws {
         await look()
-        guard let broken = await Self.aside({ [scheduler] in scheduler.promise(brokenBy: commands) }) else { return }
+        guard let broken = await Self.aside({ [scheduler] in scheduler.admittedJob(brokenBy: commands) }) else { return }
         guard await replica.visibility.includes(broken.promise) else {
             throw Refusal(
                 .conflict,
@@ -154,7 +154,7 @@ package actor StartEstimator: Service {
 
     private func look() async {
         let state = await replica.state
-        scheduler.look(at: state, suspects: suspects, now: now())
+        scheduler.sync(at: state, suspects: suspects, now: now())
     }
 
     private func refresh(after age: Duration) async {
@@ -167,11 +167,11 @@ package actor StartEstimator: Service {
                 let starts = told.mapValues { $0.start ?? .infinity }
                 await look()
                 let began = ContinuousClock.now
-                let rehearsal = scheduler.rehearsal()
+                let rehearsal = scheduler.makeSimulator()
                 let earlier = forecast
                 forecast = await Self.aside {
                     var forecast = Forecast(rehearsal)
-                    forecast.findOvertakers(since: earlier, told: starts)
+                    forecast.findOvertakers(since: earlier, announced: starts)
                     return forecast
                 }
                 for job in starts.keys { told[job] = nil }

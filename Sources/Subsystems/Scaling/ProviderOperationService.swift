@@ -91,7 +91,7 @@ actor ProviderOperationService: Service {
         missing = missing.filter { steps.contains($0.key) }
         let doubted = endpoint.with(present) { papers in
             papers.reports = papers.reports.filter { steps.contains($0.key) }
-            return papers.observation.doubted
+            return papers.observation.suspects
         }
         var urgent: Set<Source> = []
         for record in state.machines.all {

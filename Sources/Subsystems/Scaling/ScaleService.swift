@@ -180,7 +180,7 @@ struct ScaleService: Sendable {
             )
         }
         observation.ignoresPauses = true
-        return plan.look(at: state, observation, now: means.now()) { "0" }.estimator
+        return plan.reconcile(at: state, observation, now: means.now()) { "0" }.explanations
     }
 
     /// Only those of `classes`, unless that is nil.

@@ -47,7 +47,7 @@ struct ScalingController: LeaderController {
         guard !state.machines.owner.isEmpty, !state.isSettling, nextLook ?? began <= began else { return [] }
         defer { nextLook = began + began.duration(to: .now) * 10 }
         var observation = MachineObservation()
-        observation.doubted = view.doubted
+        observation.suspects = view.doubted
         for record in state.nodes {
             if view.group.membership.isVoter(RaftMemberID(rawValue: record.member)) {
                 observation.voters.insert(record.node)
@@ -58,7 +58,7 @@ struct ScalingController: LeaderController {
         let commands = try endpoint.with(view.group.term) { papers in
             observation.reports = papers.reports
             papers.observation = observation
-            return try papers.plan.look(at: state, observation, now: view.now) { hexDigits(try view.secret(8)) }
+            return try papers.plan.reconcile(at: state, observation, now: view.now) { hexDigits(try view.secret(8)) }
                 .commands
         }
         return (commands ?? []).map { command in

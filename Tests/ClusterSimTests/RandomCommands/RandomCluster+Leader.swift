@@ -8,7 +8,7 @@ import ServicePlanning
 /// What a leader remembers during its term.
 struct Leader {
     var scheduler = Scheduler()
-    var rescue = RescuePlan(patience: .zero, stay: .seconds(5))
+    var rescue = RescuePlan(gracePeriod: .zero, minimumRunTime: .seconds(5))
     var scaling = ScalingPlan()
     var machines = MachineObservation()
     var services = ServicePlanner()
@@ -40,7 +40,7 @@ extension RandomCluster {
     private func requireNoEstimatesBehindServices(_ commands: [Command]) throws {
         for case .job(.waiting(let job, _, _, let cause?)) in commands where cause.numbers["blockingServices"] != nil {
             var scheduler = leader.scheduler
-            let start = Forecast(scheduler.rehearsal(), limit: 100)[job]?.start
+            let start = Forecast(scheduler.makeSimulator(), limit: 100)[job]?.start
             try require(start == nil, "a job that waits for services has no estimate: \(job)")
         }
     }
@@ -59,7 +59,7 @@ extension RandomCluster {
         case .functions: return state.jobs(in: .functions).flatMap(calls)
         case .placement:
             guard state.jobCount(in: .queued) > 0 else { return [] }
-            leader.scheduler.look(at: state, suspects: silent, now: now)
+            leader.scheduler.sync(at: state, suspects: silent, now: now)
             return leader.scheduler.plan()
         case .gangStarts: return state.expiredStarts(at: now)
         case .reservations: return ReservationPlan.commands(state, suspects: silent, now: now)
@@ -71,9 +71,9 @@ extension RandomCluster {
         case .scaling:
             guard !state.machines.classes.isEmpty, dice.oneIn(2) else { return [] }
             var observation = leader.machines
-            observation.doubted = silent
+            observation.suspects = silent
             for node in state.nodes where node.state.isLive { observation.silences[node.node] = .zero }
-            return leader.scaling.look(at: state, observation, now: now) { "token\(self.nextNumber())" }.commands
+            return leader.scaling.reconcile(at: state, observation, now: now) { "token\(self.nextNumber())" }.commands
         case .archive: return state.surplusJobCount > 0 ? [.job(.archive)] : []
         }
     }

@@ -43,7 +43,7 @@ extension RandomCluster {
         if job.array != nil {
             submission.admission = Placement.admission(
                 ofArray: submission,
-                mayPromise: true,
+                mayGuarantee: true,
                 in: state,
                 suspects: silent,
                 now: now
@@ -113,11 +113,11 @@ extension RandomCluster {
     private func forecast(_ submission: Submission) -> Submission {
         let job = submission.specification
         var scheduler = Scheduler()
-        scheduler.look(at: state, suspects: silent, now: now)
+        scheduler.sync(at: state, suspects: silent, now: now)
         // What `job list` asks of the same scheduler; it must not trap.
         _ = scheduler.reasons(for: state.waitingJobs.map(\.id))
-        let prospect = scheduler.prospect(of: job, by: submission.submitter, limit: 8)
-        let node = prospect.start?.node ?? prospect.later ?? permanentNodes[0]
+        let prospect = scheduler.dryRun(of: job, by: submission.submitter, limit: 8)
+        let node = prospect.start?.node ?? prospect.laterNode ?? permanentNodes[0]
         let answer = QoSController().admit(
             JobView(id: submission.id, specification: job, submitted: now),
             among: state.jobsLeft(on: node).map {

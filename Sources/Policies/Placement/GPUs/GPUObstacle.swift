@@ -24,14 +24,14 @@ package enum GPUObstacle: Sendable, Equatable {
         self = request.savedModels.map(Self.model) ?? (request.needsCheckpoints ? .noCheckpoints : .slices)
     }
 
-    var isPassing: Bool {
+    var isTransient: Bool {
         switch self {
         case .unhealthy, .memory: true
         case .unlisted, .slices, .noCheckpoints, .model: false
         }
     }
 
-    var code: String { self == .unhealthy ? "gpuHealth" : isPassing ? "gpus" : "gpuKind" }
+    var code: String { self == .unhealthy ? "gpuHealth" : isTransient ? "gpus" : "gpuKind" }
 
     /// What the node has too little of.
     var missing: String {

@@ -53,7 +53,7 @@ extension NodeView {
         guard job.devices > 0 else { return [] }
         let holders = present.filter { $0.devices > 0 }
         func isEnough(_ leaving: Set<JobID>) -> Bool {
-            var view = emptied
+            var view = withoutJobs
             for other in holders where !leaving.contains(other.id) { view.add(other) }
             return view.gpuShortage(for: job) == nil
         }

@@ -14,41 +14,41 @@ struct GangAdmission {
     /// The verdict on a gang that is not submitted yet.
     func verdict(on submission: Submission) -> AdmissionSummary {
         var after = state
-        var promised = submission
-        promised.admission = AdmissionSummary(verdict: .feasible, reason: "")
+        var admitted = submission
+        admitted.admission = AdmissionSummary(verdict: .feasible, reason: "")
         // It may be planned under a name that is taken.
-        promised.specification.name = "(candidate)"
-        _ = after.apply(.job(.submit(promised)))
+        admitted.specification.name = "(candidate)"
+        _ = after.apply(.job(.submit(admitted)))
         let job = submission.specification
         let deadline = JobRecord(submission).deadline ?? now
         var summary = AdmissionSummary(verdict: .infeasible, reason: "", deadline: deadline)
         summary.required = VCPUCount(job.resources.cpus.rawValue * Double(job.memberCount))
-        guard waitingPromises.count < Pass.bookingLimit else {
-            summary.reason = "\(Pass.bookingLimit) admitted deadlines already wait for nodes. Try again later."
+        guard waitingAdmittedJobs.count < SchedulingPass.bookingLimit else {
+            summary.reason = "\(SchedulingPass.bookingLimit) admitted deadlines already wait for nodes. Try again later."
             return summary
         }
-        var growth = Placement.Growth(after, suspects: suspects, now: now)
-        let new = growth.startMachines()
-        guard let course = growth.course(ofJob: submission.id), course.start < now.seconds + Ticket.unknownLength / 4
+        var simulation = Placement.ScalingSimulation(after, suspects: suspects, now: now)
+        let new = simulation.startMachines()
+        guard let projection = simulation.projection(ofJob: submission.id), projection.start < now.seconds + QueueEntry.unknownDuration / 4
         else {
             summary.reason =
                 job.gang == nil ? Self.unknownGPUWait : "It is not known when enough nodes will be free for it."
             return summary
         }
-        let end = Timestamp(seconds: course.end)
+        let end = Timestamp(seconds: projection.end)
         let plan = "It runs for \((job.declaredRunTime ?? .zero).text), and ends by \(end.secondsText)"
         summary.predictedEnd = end
-        if !growth.isSurely(course.end, before: deadline) {
-            let needed = Duration.seconds(saturating: MachineInventory.stretched(course.end - now.seconds).rounded(.up))
+        if !simulation.endsSafely(projection.end, before: deadline) {
+            let needed = Duration.seconds(saturating: MachineInventory.withSafetyMargin(projection.end - now.seconds).rounded(.up))
             summary.reason = "\(plan). With a margin for its start it needs a deadline of at least \(needed.text)."
-        } else if promise(delayedIn: after, among: waitingPromises) != nil {
+        } else if admittedJob(delayedIn: after, among: waitingAdmittedJobs) != nil {
             summary.reason = Self.conflict
         } else {
-            let machines = new.compactMap { machine in course.lastUse[machine].map { (machine, $0 - now.seconds) } }
+            let machines = new.compactMap { machine in projection.lastUse[machine].map { (machine, $0 - now.seconds) } }
             (summary.verdict, summary.available) = (
                 machines.isEmpty ? .feasible : .feasibleAfterScaling, summary.required
             )
-            summary.reason = plan + (machines.isEmpty ? "." : " with \(growth.inventory.offer(machines)).")
+            summary.reason = plan + (machines.isEmpty ? "." : " with \(simulation.inventory.costSummary(machines)).")
         }
         return summary
     }
@@ -60,32 +60,32 @@ struct GangAdmission {
 
     /// Whether a gang's admitted deadline would suffer from a job that is submitted, and starts on a node or waits.
     func isGangDelayed(by submission: Submission, on node: NodeID?) -> Bool {
-        let gangs = waitingPromises.filter(\.specification.hasFixedCPUs)
+        let gangs = waitingAdmittedJobs.filter(\.specification.hasFixedCPUs)
         guard !gangs.isEmpty else { return false }
         var after = state
         _ = after.apply(.job(.submit(submission)))
         if let node { _ = after.apply(.job(.assign(job: submission.id, node: node, reason: "", time: now))) }
-        return promise(delayedIn: after, among: gangs) != nil
+        return admittedJob(delayedIn: after, among: gangs) != nil
     }
 
-    var waitingPromises: [JobRecord] {
+    var waitingAdmittedJobs: [JobRecord] {
         [JobGroup.waitingDeadline, .interrupted].flatMap { group in
             state.jobs(in: group).filter { $0.hasAdmittedDeadline && $0.role.hasOwnAdmission && $0.deadline ?? now > now }
         }
     }
 
-    private func promise(delayedIn new: ClusterState, among promises: [JobRecord]) -> JobRecord? {
-        guard !promises.isEmpty else { return nil }
-        var before = Placement.Growth(state, suspects: suspects, now: now)
-        var after = Placement.Growth(new, suspects: suspects, now: now)
+    private func admittedJob(delayedIn new: ClusterState, among admittedJobs: [JobRecord]) -> JobRecord? {
+        guard !admittedJobs.isEmpty else { return nil }
+        var before = Placement.ScalingSimulation(state, suspects: suspects, now: now)
+        var after = Placement.ScalingSimulation(new, suspects: suspects, now: now)
         _ = (before.startMachines(), after.startMachines())
-        return promises.first { job in
-            guard let deadline = job.deadline, let was = before.course(ofJob: job.id), was.start < deadline.seconds
+        return admittedJobs.first { job in
+            guard let deadline = job.deadline, let previous = before.projection(ofJob: job.id), previous.start < deadline.seconds
             else {
                 return false
             }
-            guard let course = after.course(ofJob: job.id) else { return true }
-            return course.start > was.start + 0.001 && !after.isSurely(course.end, before: deadline)
+            guard let projection = after.projection(ofJob: job.id) else { return true }
+            return projection.start > previous.start + 0.001 && !after.endsSafely(projection.end, before: deadline)
         }
     }
 }

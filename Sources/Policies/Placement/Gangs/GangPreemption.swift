@@ -19,11 +19,11 @@ struct GangPreemption {
         guard job.demand != nil, state.count(of: .placedGangs) > 0 else { return nil }
         let present = state.jobsLeft(on: name).filter { $0.id != job.id }
         let candidates = Set(present.compactMap(\.gangID)).compactMap(state.job)
-            .filter { Self.mayYield($0, to: job, in: state) }
+            .filter { Self.mayPreempt($0, to: job, in: state) }
             .sorted { ($0.specification.memberCount, $1.mark) < ($1.specification.memberCount, $0.mark) }
         func isEnough(_ gangs: [JobRecord]) -> Bool {
             let pause = isUnderWay ? .zero : Self.pause(of: gangs)
-            var view = node.emptied
+            var view = node.withoutJobs
             for other in present where !gangs.contains(where: { $0.id == other.parent }) {
                 guard other.hasAdmittedDeadline || other.deadline == nil || !isUnderWay else {
                     view.add(PlacementCandidate(other, now: now).withoutDemand)
@@ -32,7 +32,7 @@ struct GangPreemption {
                 guard let paused = PlacementCandidate(other, now: now).paused(for: pause) else { return false }
                 view.add(paused)
             }
-            guard let later = job.paused(for: pause), view.keepsDeadline(of: later) else { return false }
+            guard let later = job.paused(for: pause), view.meetsDeadline(of: later) else { return false }
             return state.job(job.id)?.occupiedNodes == [name] || UnschedulableReason.first(to: later, on: view) == nil
         }
         guard !candidates.isEmpty, isEnough(candidates) else { return nil }
@@ -64,14 +64,14 @@ struct GangPreemption {
             let cause = state.mayName(job, to: gang) ? "\(job.specification.name) (\(job.id))" : "Another job"
             return RescuePlan.Step(
                 job: gang.id,
-                way: .preempt(for: job.id),
+                action: .preempt(for: job.id),
                 reason: "\(cause) has a deadline and needs the capacity that this job, which has none, uses on node "
                     + "\(node). All members are preempted with a checkpoint and resume when capacity is free."
             )
         }
     }
 
-    private static func mayYield(_ gang: JobRecord, to job: PlacementCandidate, in state: ClusterState) -> Bool {
+    private static func mayPreempt(_ gang: JobRecord, to job: PlacementCandidate, in state: ClusterState) -> Bool {
         if gang.request?.isEviction == true { return true }
         let own = gang.specification
         return gang.deadline == nil && own.weight <= job.specification.weight && own.scheduling.reservation == nil

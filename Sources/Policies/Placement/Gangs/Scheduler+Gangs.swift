@@ -5,30 +5,30 @@ import Queueing
 // Places the members of a gang. A waiting gang has one ticket; once it is placed, each member has its own.
 extension Scheduler {
     /// Completes the ticket of a gang, of an array or schedule of gangs, or of a member.
-    func gangTicket(_ plain: Ticket, for record: JobRecord, _ settings: GangSettings) -> Ticket {
-        var ticket = plain
+    func gangEntry(_ plain: QueueEntry, for record: JobRecord, _ settings: GangSettings) -> QueueEntry {
+        var entry = plain
         let gang = state.gang(of: record) ?? record
         if let member = record.member {
-            ticket.countsAsJob = member.number == 0
-            ticket.array = member.number == 0 ? gang.arrayID : nil
+            entry.countsAsJob = member.number == 0
+            entry.array = member.number == 0 ? gang.arrayID : nil
         } else {
             let sharesNodes = record.specification.membersMayShareNodes
-            ticket.gang = Ticket.Gang(count: settings.count, spansSites: settings.spansSites, sharesNodes: sharesNodes)
+            entry.gang = QueueEntry.Gang(count: settings.count, spansSites: settings.spansSites, sharesNodes: sharesNodes)
         }
-        return withDeclaredRunTime(ticket, for: record)
+        return withDeclaredRunTime(entry, for: record)
     }
 
     /// Plans a job by its `objective.runTime`, and a member by that of its gang.
-    func withDeclaredRunTime(_ plain: Ticket, for record: JobRecord) -> Ticket {
-        var ticket = plain
+    func withDeclaredRunTime(_ plain: QueueEntry, for record: JobRecord) -> QueueEntry {
+        var entry = plain
         let gang = state.gang(of: record) ?? record
-        guard !gang.isPaused, let left = gang.declaredRunTimeLeft(at: now), left > .zero else { return ticket }
-        ticket.length = min(ticket.length, left.inSeconds)
-        ticket.expected = ticket.length
-        guard let deadline = record.deadline ?? record.deadlineOfTasks else { return ticket }
-        ticket.deadline = deadline.seconds
-        ticket.isPromised = record.hasAdmittedDeadline
-        return ticket
+        guard !gang.isPaused, let left = gang.declaredRunTimeLeft(at: now), left > .zero else { return entry }
+        entry.duration = min(entry.duration, left.inSeconds)
+        entry.expectedDuration = entry.duration
+        guard let deadline = record.deadline ?? record.deadlineOfTasks else { return entry }
+        entry.deadline = deadline.seconds
+        entry.hasAdmittedDeadline = record.hasAdmittedDeadline
+        return entry
     }
 
     /// The record that says which nodes suit a job: the members of a gang have its checkpoints and addresses.
@@ -40,21 +40,21 @@ extension Scheduler {
     }
 
     /// A node for every member, or nil.
-    mutating func choose(forGang record: JobRecord, _ offer: Pass.Offer, beside booked: [Pass.Booked]) -> Start? {
+    mutating func choose(forGang record: JobRecord, _ offer: SchedulingPass.Offer, beside booked: [SchedulingPass.Booked]) -> Start? {
         let placed = state.members(of: record.id)
         let count = record.specification.memberCount
         let members =
             placed.isEmpty
             ? Array(repeating: PlacementCandidate(record.newMember(0), now: now), count: count)
             : placed.map { PlacementCandidate($0, now: now) }
-        var choices = ([offer.nodes] + offer.alternatives).map { $0.map { roster.parts[$0].view } }
-        roster.refresh(Set(choices.joined()).sorted(), for: members[0], state, now: now)
+        var choices = ([offer.nodes] + offer.alternatives).map { $0.map { nodeCache.queueNodes[$0].view } }
+        nodeCache.refresh(Set(choices.joined()).sorted(), for: members[0], state, now: now)
         var first = members[0]
         // Admitted deadlines of gangs were rehearsed with the queue's own order of sites.
         first.siteRanking = waitingGangs.values.contains(true) ? nil : SiteRanking(for: record, in: state, now: now)
         if let ranking = first.siteRanking { choices = sorted(choices, by: ranking) }
         if let holders = members[0].checkpoint?.holders {
-            let near = choices.filter { $0.contains { holders.contains(roster.views[$0].record.node) } }
+            let near = choices.filter { $0.contains { holders.contains(nodeCache.views[$0].record.node) } }
             choices = near + choices.filter { !near.contains($0) }
         }
         for slots in choices {
@@ -72,28 +72,28 @@ extension Scheduler {
 
     /// By the worst site of each, so that the choice with several sites stays the last.
     private func sorted(_ choices: [[Int]], by ranking: SiteRanking) -> [[Int]] {
-        let ranks: [Int] = choices.map { $0.map { ranking.rank(of: roster.views[$0].record.site) }.max() ?? 0 }
+        let ranks: [Int] = choices.map { $0.map { ranking.rank(of: nodeCache.views[$0].record.site) }.max() ?? 0 }
         return choices.indices.sorted { ranks[$0] < ranks[$1] }.map { choices[$0] }
     }
 
     /// Gives each member the best free slot, minding what the queue does not know: disks, addresses, checkpoints.
-    private func match(_ members: [PlacementCandidate], to slots: [Int], beside booked: [Pass.Booked]) -> [NodeID]? {
-        var views = roster.views
+    private func match(_ members: [PlacementCandidate], to slots: [Int], beside booked: [SchedulingPass.Booked]) -> [NodeID]? {
+        var views = nodeCache.views
         var free = slots
         var nodes = [NodeID]()
         // Admitted deadlines of gangs were rehearsed with the queue's own order of nodes.
         let sparesBestEffort = !waitingGangs.values.contains(true)
         for member in members {
             func rank(_ view: Int) -> (Int, Double, Int) {
-                let means = views[view].means
-                let isBusy = sparesBestEffort && means.promised + means.unpromised + member.width > means.vcpus + 1e-9
+                let capacity = views[view].capacity
+                let isBusy = sparesBestEffort && capacity.committedVCPUs + capacity.bestEffortVCPUs + member.parallelism > capacity.vcpus + 1e-9
                 let distance = member.checkpoint?.distance(to: views[view].record) ?? 0
-                return (views[view].jobCount - roster.views[view].jobCount, distance, isBusy ? 1 : 0)
+                return (views[view].jobCount - nodeCache.views[view].jobCount, distance, isBusy ? 1 : 0)
             }
             let ranks = free.map(rank)
             let best = free.indices.sorted { ranks[$0] < ranks[$1] }.first {
                 UnschedulableReason.first(to: member, on: views[free[$0]]) == nil
-                    && !isInTheWayOfPromises(member, on: free[$0], as: views[free[$0]], booked)
+                    && !endangersAdmittedDeadlines(member, on: free[$0], as: views[free[$0]], booked)
             }
             guard let best else { return nil }
             let view = free.remove(at: best)

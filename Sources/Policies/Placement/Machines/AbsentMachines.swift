@@ -10,9 +10,9 @@ struct AbsentMachines: Sendable {
     init(in state: ClusterState, now: Timestamp) {
         guard !state.machines.classes.isEmpty else { return }
         let inventory = MachineInventory(state, now: now)
-        let supposed = inventory.supposedState()
-        for number in inventory.records.indices where inventory.isSupposed(number) && !inventory.isSurplus(number) {
-            guard let node = supposed.node(inventory.records[number].name) else { continue }
+        let hypothetical = inventory.stateWithAllMachines()
+        for number in inventory.records.indices where inventory.isHypothetical(number) && !inventory.isSurplus(number) {
+            guard let node = hypothetical.node(inventory.records[number].name) else { continue }
             machines.append((NodeView(node), inventory.settings(of: number).name))
         }
         for kind in inventory.classes.indices { status[inventory.classes[kind].name] = inventory.status(of: kind) }
@@ -22,7 +22,7 @@ struct AbsentMachines: Sendable {
     func reason(for job: PlacementCandidate, beside present: [NodeView]) -> WaitReason? {
         let classes = classes(for: job)
         let isOnlyFull = { (view: NodeView) in
-            UnschedulableReason.first(to: job, on: view).flatMap { Shortage($0, on: view.record.node)?.isPassing }
+            UnschedulableReason.first(to: job, on: view).flatMap { Shortage($0, on: view.record.node)?.isTransient }
         }
         guard !classes.isEmpty, !present.contains(where: { isOnlyFull($0) == true }) else { return nil }
         return .machine(classes: classes, status: Array(classes.compactMap { status[$0] }.prefix(3)))
@@ -37,7 +37,7 @@ struct AbsentMachines: Sendable {
     /// A pilot that is not running and would take the job if its allocation were longer; none if a present one is such.
     func pilots(tooShortFor job: PlacementCandidate, beside present: [NodeView]) -> [NodeView] {
         let isTooShort = { (view: NodeView) in
-            view.means.isPilot && UnschedulableReason.first(to: job, on: view) == .allocationEnds
+            view.capacity.isPilot && UnschedulableReason.first(to: job, on: view) == .allocationEnds
         }
         return present.contains(where: isTooShort) ? [] : Array(machines.lazy.map(\.view).filter(isTooShort).prefix(1))
     }
@@ -65,7 +65,7 @@ package struct ClassStatus: Sendable {
     var error: String?
 
     /// Whether the class starts a machine without an administrator's help.
-    var isPassing: Bool { kind == .booting || kind == .backoff }
+    var isTransient: Bool { kind == .booting || kind == .backoff }
 }
 
 extension MachineInventory {

@@ -5,7 +5,7 @@ import Elasticity
 // Admits the deadlines of arrays that need more machines, and says what would make them late afterwards.
 extension Placement {
     /// Arrays with admitted deadlines at one time: each is rehearsed for every later deadline.
-    private static let promisedArrayLimit = 4
+    private static let admittedArrayLimit = 4
 
     /// What the machines that would be started for an array do for its deadline.
     ///
@@ -13,13 +13,13 @@ extension Placement {
     /// With `mayPromise` it is admitted if they keep the deadline and no other one suffers; else it is best effort.
     package static func admission(
         ofArray submission: Submission,
-        mayPromise: Bool,
+        mayGuarantee: Bool,
         in state: ClusterState,
         suspects: Set<NodeID>,
         now: Timestamp
     ) -> AdmissionSummary? {
         guard !state.machines.classes.isEmpty, submission.specification.objective != nil else { return nil }
-        return admission(ofArray: submission.id, mayPromise: mayPromise, in: state, suspects: suspects, now: now) {
+        return admission(ofArray: submission.id, mayGuarantee: mayGuarantee, in: state, suspects: suspects, now: now) {
             var submission = submission
             submission.admission = AdmissionSummary(verdict: $0, reason: "")
             return .flow(.submitTogether(first: submission, others: []))
@@ -29,7 +29,7 @@ extension Placement {
     /// The same for an array that `entering` gives a verdict, whether the state has it or not.
     static func admission(
         ofArray id: JobID,
-        mayPromise: Bool,
+        mayGuarantee: Bool,
         in state: ClusterState,
         suspects: Set<NodeID>,
         now: Timestamp,
@@ -40,63 +40,63 @@ extension Placement {
             _ = after.apply(entering(verdict))
             return after
         }
-        let inTurn = entered(as: .bestEffort)
-        guard let array = inTurn.job(id), let deadline = array.deadlineOfTasks else { return nil }
-        var growth = Growth(inTurn, suspects: suspects, now: now)
+        let asBestEffort = entered(as: .bestEffort)
+        guard let array = asBestEffort.job(id), let deadline = array.deadlineOfTasks else { return nil }
+        var simulation = ScalingSimulation(asBestEffort, suspects: suspects, now: now)
         // The machines for a turn are started before it comes.
-        guard let without = growth.course(of: array)?.end, without > deadline.seconds || array.index != nil else {
+        guard let endWithout = simulation.projection(of: array)?.end, endWithout > deadline.seconds || array.index != nil else {
             return nil
         }
-        let isForeseen = without <= deadline.seconds
-        func summary(_ verdict: AdmissionSummary.Verdict, _ growth: inout Growth) -> AdmissionSummary? {
-            let new = growth.startMachines()
-            guard let with = growth.course(of: array) else { return nil }
-            if isForeseen {
-                guard verdict.isAdmitted, !with.lastUse.isEmpty, growth.isSurely(with.end, before: deadline) else {
+        let isOnTimeAlready = endWithout <= deadline.seconds
+        func summary(_ verdict: AdmissionSummary.Verdict, _ simulation: inout ScalingSimulation) -> AdmissionSummary? {
+            let new = simulation.startMachines()
+            guard let withMachines = simulation.projection(of: array) else { return nil }
+            if isOnTimeAlready {
+                guard verdict.isAdmitted, !withMachines.lastUse.isEmpty, simulation.endsSafely(withMachines.end, before: deadline) else {
                     return nil
                 }
-                let used = with.lastUse.sorted { $0.key < $1.key }.map { ($0.key, $0.value - now.seconds) }
+                let used = withMachines.lastUse.sorted { $0.key < $1.key }.map { ($0.key, $0.value - now.seconds) }
                 let reason =
-                    "On time with \(growth.inventory.offer(used)), which the leader has started or is about to."
+                    "On time with \(simulation.inventory.costSummary(used)), which the leader has started or is about to."
                 return AdmissionSummary(
                     verdict: verdict,
                     reason: reason,
-                    predictedEnd: Timestamp(seconds: with.end),
+                    predictedEnd: Timestamp(seconds: withMachines.end),
                     deadline: deadline
                 )
             }
-            guard with.end < without else { return nil }
-            let used = new.compactMap { machine in with.lastUse[machine].map { (machine, $0 - now.seconds) } }
-            guard !used.isEmpty, !verdict.isAdmitted || growth.isSurely(with.end, before: deadline) else { return nil }
+            guard withMachines.end < endWithout else { return nil }
+            let used = new.compactMap { machine in withMachines.lastUse[machine].map { (machine, $0 - now.seconds) } }
+            guard !used.isEmpty, !verdict.isAdmitted || simulation.endsSafely(withMachines.end, before: deadline) else { return nil }
             func lateness(_ end: Double) -> String { "\((Timestamp(seconds: end) - deadline).text) late" }
-            let outcome = with.end <= deadline.seconds ? "On time" : "It is \(lateness(with.end)) even"
-            let otherwise = without < .infinity ? lateness(without) : "no node can run it"
+            let outcome = withMachines.end <= deadline.seconds ? "On time" : "It is \(lateness(withMachines.end)) even"
+            let otherwise = endWithout < .infinity ? lateness(endWithout) : "no node can run it"
             return AdmissionSummary(
                 verdict: verdict,
                 reason:
-                    "\(outcome) with \(growth.inventory.offer(used)); without \(used.count == 1 ? "it" : "them") \(otherwise).",
-                predictedEnd: Timestamp(seconds: with.end),
+                    "\(outcome) with \(simulation.inventory.costSummary(used)); without \(used.count == 1 ? "it" : "them") \(otherwise).",
+                predictedEnd: Timestamp(seconds: withMachines.end),
                 deadline: deadline
             )
         }
         // Rehearsals know nothing of disks.
-        if mayPromise, array.specification.container.disk == nil, !array.specification.hasFixedCPUs,
+        if mayGuarantee, array.specification.container.disk == nil, !array.specification.hasFixedCPUs,
             mayAdmitArray(in: state, now: now)
         {
             let after = entered(as: .feasibleAfterScaling)
-            var first = Growth(after, suspects: suspects, now: now)
-            if let promise = summary(.feasibleAfterScaling, &first),
+            var first = ScalingSimulation(after, suspects: suspects, now: now)
+            if let admitted = summary(.feasibleAfterScaling, &first),
                 self.array(lateIn: after, since: state, suspects: suspects, now: now) == nil
             {
-                return promise
+                return admitted
             }
         }
-        return summary(.bestEffort, &growth)
+        return summary(.bestEffort, &simulation)
     }
 
     /// A deadline that waits for room was admitted on vCPUs which tasks might hold by then.
     private static func mayAdmitArray(in state: ClusterState, now: Timestamp) -> Bool {
-        state.promisedArrays(at: now).count < promisedArrayLimit
+        state.admittedArrays(at: now).count < admittedArrayLimit
             && !(state.activeJobs + state.jobs(in: .waitingDeadline)).contains {
                 $0.state == .queued && $0.assignment == nil && $0.admission?.verdict == .feasible && !$0.isOnHold
                     && $0.deadline ?? now > now
@@ -111,51 +111,51 @@ extension Placement {
         suspects: Set<NodeID>,
         now: Timestamp
     ) -> JobRecord? {
-        let arrays = old.promisedArrays(at: now).filter { !own.contains($0.id) }
+        let arrays = old.admittedArrays(at: now).filter { !own.contains($0.id) }
         guard !arrays.isEmpty else { return nil }
-        var before = Growth(old, suspects: suspects, now: now)
-        var after = Growth(new, suspects: suspects, now: now)
+        var before = ScalingSimulation(old, suspects: suspects, now: now)
+        var after = ScalingSimulation(new, suspects: suspects, now: now)
         _ = (before.startMachines(), after.startMachines())
         return arrays.first { array in
-            guard let deadline = array.deadlineOfTasks, let was = before.course(of: array)?.end, was <= deadline.seconds
+            guard let deadline = array.deadlineOfTasks, let was = before.projection(of: array)?.end, was <= deadline.seconds
             else { return false }
-            let end = after.course(of: array)?.end ?? .infinity
-            return end > was + 0.001 && !after.isSurely(end, before: deadline)
+            let end = after.projection(of: array)?.end ?? .infinity
+            return end > was + 0.001 && !after.endsSafely(end, before: deadline)
         }
     }
 
     /// The machines of a state with the work for them, to be rehearsed.
-    struct Growth {
+    struct ScalingSimulation {
         private(set) var inventory: MachineInventory
         private let demand: Demand
 
         init(_ state: ClusterState, suspects: Set<NodeID>, now: Timestamp) {
             var scheduler = Scheduler()
             inventory = MachineInventory(state, now: now)
-            demand = scheduler.demand(on: inventory, supposed: inventory.supposedState(), suspects: suspects)
+            demand = scheduler.demand(on: inventory, hypothetical: inventory.stateWithAllMachines(), suspects: suspects)
         }
 
         /// Starts those that the leader would, and gives their numbers.
         mutating func startMachines() -> [Int] {
-            let orders = inventory.fleet.look(at: demand, now: inventory.now.seconds).orders
+            let orders = inventory.fleet.reconcile(at: demand, now: inventory.now.seconds).orders
             return orders.filter { $0.action == .start || $0.action == .wake }.map(\.machine)
         }
 
-        func course(of array: JobRecord) -> Fleet.Course? { inventory.course(of: array, demand) }
+        func projection(of array: JobRecord) -> Fleet.Projection? { inventory.projection(of: array, demand) }
 
-        func course(ofJob id: JobID) -> Fleet.Course? {
-            inventory.fleet.course(of: id, tasks: 1, demand, now: inventory.now.seconds)
+        func projection(ofJob id: JobID) -> Fleet.Projection? {
+            inventory.fleet.projection(of: id, tasks: 1, demand, now: inventory.now.seconds)
         }
 
-        func isSurely(_ end: Double, before deadline: Timestamp) -> Bool {
-            MachineInventory.stretched(end - inventory.now.seconds) <= (deadline - inventory.now).inSeconds
+        func endsSafely(_ end: Double, before deadline: Timestamp) -> Bool {
+            MachineInventory.withSafetyMargin(end - inventory.now.seconds) <= (deadline - inventory.now).inSeconds
         }
     }
 }
 
 extension ClusterState {
     /// The arrays whose deadlines were admitted and are still to come.
-    func promisedArrays(at now: Timestamp) -> [JobRecord] {
+    func admittedArrays(at now: Timestamp) -> [JobRecord] {
         jobs(in: .admittedArrays).filter { $0.deadlineOfTasks ?? now > now }
     }
 }

@@ -32,13 +32,13 @@ struct MachineInventory {
             classes.map { MachineClass($0, in: state, mayFreeze: !observation.ignoresPauses) },
             now: now.seconds
         )
-        records = fleet.machines.map { table.record(NodeID(rawValue: $0.name), of: table.classes[$0.kind], at: now) }
-        for kind in classes.indices { fleet.restore(table.histories[classes[kind].name] ?? ClassHistory(), of: kind) }
+        records = fleet.machines.map { table.record(NodeID(rawValue: $0.name), of: table.classes[$0.classIndex], at: now) }
+        for classIndex in classes.indices { fleet.restore(table.histories[classes[classIndex].name] ?? ClassHistory(), of: classIndex) }
         for (number, record) in records.enumerated() {
             let node = state.node(record.name)
-            let mustGo = controller(toStop: number) != nil
+            let mustStop = forcedReason(toStop: number) != nil
             var shown = record
-            if record.power == .on || record.power == .draining { shown.power = mustGo ? .draining : .on }
+            if record.power == .on || record.power == .draining { shown.power = mustStop ? .draining : .on }
             let isRenewing =
                 node?.renewal.map { $0 <= now && now < record.since + settings(of: number).effectiveBootLimit } ?? false
             let isTaken = record.power == .off && settings(of: number).nodes.isEmpty && node?.state.isLive == true
@@ -46,23 +46,23 @@ struct MachineInventory {
                 shown,
                 as: number,
                 lastUsed: (lastUsed[record.name] ?? now).seconds,
-                isKept: mustGo || record.hand == .started || isCordonedByHand(number) || isRenewing
+                isScaleDownDisabled: mustStop || record.hand == .started || isCordonedByHand(number) || isRenewing
                     || observation.voters.contains(record.name),
-                isBarred: record.hand == .stopped || isSurplus(number) || isTaken
+                isScaleUpDisabled: record.hand == .stopped || isSurplus(number) || isTaken
             )
             // A node may have jobs before a look finds that its machine is on.
             guard node?.state.isLive == true else { continue }
             for job in state.jobsLeft(on: record.name) where !state.runsOnEveryNode(job) {
-                fleet.hold(Room(job.demand), on: number, now: now.seconds)
+                fleet.hold(ResourceVector(job.demand), on: number, now: now.seconds)
             }
         }
         fleet.charge(until: now.seconds)
     }
 
-    func settings(of number: Int) -> ClassSettings { classes[fleet.machines[number].kind] }
+    func settings(of number: Int) -> ClassSettings { classes[fleet.machines[number].classIndex] }
 
     /// Why a machine has to go whatever the jobs want; nil when it need not.
-    func controller(toStop number: Int) -> Order.Reason? {
+    func forcedReason(toStop number: Int) -> Order.Reason? {
         if records[number].reclaimed != nil { return .reclaimed }
         // The maximum first: what is only stopped may keep its disk, and with it its class.
         return isSurplus(number) ? .maximum : records[number].hand == .stopped ? .asked : nil
@@ -70,10 +70,10 @@ struct MachineInventory {
 
     /// Whether a machine is beyond a maximum that was lowered.
     func isSurplus(_ number: Int) -> Bool {
-        let kind = fleet.machines[number].kind
-        let numbers = fleet.machines(of: kind)
-        let maximum = classes[kind].maximum
-        guard !classes[kind].nodes.isEmpty else { return number - numbers.lowerBound >= maximum }
+        let classIndex = fleet.machines[number].classIndex
+        let numbers = fleet.machines(of: classIndex)
+        let maximum = classes[classIndex].maximum
+        guard !classes[classIndex].nodes.isEmpty else { return number - numbers.lowerBound >= maximum }
         // Any of its own nodes may be on: those that were started by hand stay, and then the first.
         func runs(_ one: Int) -> Bool {
             [.on, .draining].contains(records[one].power) && records[one].hand != .stopped
@@ -89,7 +89,7 @@ struct MachineInventory {
     }
 
     /// Whether the state has no node that stands for a machine as it would be if jobs wanted it.
-    func isSupposed(_ number: Int) -> Bool {
+    func isHypothetical(_ number: Int) -> Bool {
         guard let node = state.node(records[number].name), node.state != .left else { return true }
         // As it is stored: the node of a machine that has woken in this look is still drained.
         let isOn = state.machines[node.node]?.power == .on && node.machineRank != nil
@@ -106,41 +106,41 @@ struct MachineInventory {
     }
 
     /// The state in which every machine that could come is there.
-    func supposedState() -> ClusterState {
+    func stateWithAllMachines() -> ClusterState {
         let networks = classes.map { settings in
             state.nodes.first { $0.state == .active && $0.site == settings.site && $0.network != nil }?.network
         }
         let samples = classes.indices.map(lastNode)
-        let supposed = records.indices.filter(isSupposed).map { number in
-            let kind = fleet.machines[number].kind
-            let settings = classes[kind]
-            let room = fleet.classes[kind].room
+        let hypothetical = records.indices.filter(isHypothetical).map { number in
+            let classIndex = fleet.machines[number].classIndex
+            let settings = classes[classIndex]
+            let capacity = fleet.classes[classIndex].capacity
             // One that was there before has told what it has.
             let known = state.node(records[number].name).flatMap { $0.state == .left ? nil : $0 }
-            let like = known ?? samples[kind]
+            let template = known ?? samples[classIndex]
             var node = NodeRegistration(
                 node: records[number].name,
                 member: .max,
                 site: known?.site ?? settings.site,
                 address: "",
-                vcpus: VCPUCount(Double(room.millis) / 1000),
-                memory: ByteCount(rawValue: min(room.bytes, known?.memory.rawValue ?? .max)),
-                deviceCount: min(room.wholeGPUs, known?.deviceCount ?? .max),
-                takesJobs: like?.takesJobs ?? true,
-                network: known?.network ?? networks[kind],
-                platform: like?.platform,
-                labels: known?.labels ?? like?.labels.filter {
+                vcpus: VCPUCount(Double(capacity.milliCPUs) / 1000),
+                memory: ByteCount(rawValue: min(capacity.memoryBytes, known?.memory.rawValue ?? .max)),
+                deviceCount: min(capacity.wholeGPUs, known?.deviceCount ?? .max),
+                takesJobs: template?.takesJobs ?? true,
+                network: known?.network ?? networks[classIndex],
+                platform: template?.platform,
+                labels: known?.labels ?? template?.labels.filter {
                     [LinuxCapability.labelKey, HostAccess.labelKey, NodeFeature.labelKey].contains($0.key)
                 } ?? [],
                 time: .epoch
             )
-            if known == nil, let limit = settings.timeLimit { node.labels.append(Allocation.label(planned: limit)) }
+            if known == nil, let limit = settings.timeLimit { node.labels.append(PilotAllocation.label(planned: limit)) }
             if let owner = settings.owner { node = node.owned(by: state.owner(owner), through: settings.via[0]) }
-            node.gpus = like?.gpus ?? (room.gpus > 0 ? Array(repeating: settings.gpuKind, count: room.wholeGPUs) : nil)
+            node.gpus = template?.gpus ?? (capacity.gpus > 0 ? Array(repeating: settings.gpuKind, count: capacity.wholeGPUs) : nil)
             if node.deviceCount > 0, state.mayUse(.gpuDevices) {
                 // A node joins with the number of its GPUs, and lists them a moment later.
-                let isPlanned = like == nil || (like?.gpuDevices == nil && records[number].power == .booting)
-                let devices = isPlanned ? GPUDevice.planned(node.deviceCount, of: settings.gpuKind) : like?.gpuDevices
+                let isPlanned = template == nil || (template?.gpuDevices == nil && records[number].power == .booting)
+                let devices = isPlanned ? GPUDevice.planned(node.deviceCount, of: settings.gpuKind) : template?.gpuDevices
                 node.gpuDevices = devices?.prefix(node.deviceCount).map { device in
                     var device = device
                     // A fault says nothing about the next machine of the class.
@@ -150,17 +150,17 @@ struct MachineInventory {
             }
             return (node, settings)
         }
-        return state.supposing(supposed)
+        return state.supposing(hypothetical)
     }
 
     /// The node that joined last since a class was set, as which the next will be.
     ///
     /// A job that does not fit there would otherwise start one machine after the other.
-    private func lastNode(of kind: Int) -> NodeRecord? {
-        guard classes[kind].nodes.isEmpty, state.machines.histories[classes[kind].name]?.vcpus != nil else {
+    private func lastNode(of classIndex: Int) -> NodeRecord? {
+        guard classes[classIndex].nodes.isEmpty, state.machines.histories[classes[classIndex].name]?.vcpus != nil else {
             return nil
         }
-        return fleet.machines(of: kind).compactMap { state.node(records[$0].name) }.max { $0.member < $1.member }
+        return fleet.machines(of: classIndex).compactMap { state.node(records[$0].name) }.max { $0.member < $1.member }
     }
 }
 
@@ -173,12 +173,12 @@ extension MachineClass {
             memory: Double(min(settings.memory, history?.memory ?? settings.memory).rawValue),
             gpus: Double(min(settings.gpus, history?.gpus ?? .max))
         )
-        self.init(name: settings.name, room: Room(amounts), maximum: settings.maximum, boot: settings.boot.inSeconds)
+        self.init(name: settings.name, capacity: ResourceVector(amounts), maximum: settings.maximum, boot: settings.boot.inSeconds)
         names = state.machines.places(of: settings).map(\.rawValue)
         (isAvailable, isFrozen) = (state.obstacle(to: settings) == nil, settings.isPaused && mayFreeze)
         minimum = settings.minimum
         spare = settings.spare
-        spareMillis = Int64(saturating: settings.spareVCPUs.rawValue * 1000)
+        spareMilliCPUs = Int64(saturating: settings.spareVCPUs.rawValue * 1000)
         (idle, wake) = (settings.idle?.inSeconds, settings.suspends ? boot : nil)
         (bootLimit, shutdownLimit) = (settings.effectiveBootLimit.inSeconds, settings.shutdownLimit.inSeconds)
         hasPilots = settings.timeLimit != nil

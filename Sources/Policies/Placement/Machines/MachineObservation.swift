@@ -6,7 +6,7 @@ package struct MachineObservation: Sendable {
     /// How long ago each node asked for its right to run; only those that have in this reign.
     package var silences: [NodeID: Duration] = [:]
     /// Nodes to which nothing goes now.
-    package var doubted: Set<NodeID> = []
+    package var suspects: Set<NodeID> = []
     /// Nodes that must not be stopped, since they vote.
     package var voters: Set<NodeID> = []
     /// What providers have answered; each counts only while its machine is at that step.

@@ -6,7 +6,7 @@ import Queueing
 // beside it.
 extension Scheduler {
     /// Jobs that one plan judges; each looks at all machines, and rehearses the arrays that have promises.
-    var judgedLimit: Int { promisedArrays.isEmpty ? 16 : 1 }
+    var admissionLimit: Int { admittedArrays.isEmpty ? 16 : 1 }
 
     /// Whether a job would be admitted now with a machine, should no node keep its deadline.
     func awaitsAdmission(_ record: JobRecord) -> Bool {
@@ -16,12 +16,12 @@ extension Scheduler {
 
     /// Judges one array that has become ready, before any of its tasks starts: a promise changes what they hold.
     mutating func admissionOfArray() -> (command: Command, isPromise: Bool)? {
-        unjudgedArrays = unjudgedArrays.filter { state.job($0).map(awaitsAdmission) == true }
-        guard let id = unjudgedArrays.compactMap(state.job).min(by: { $0.mark < $1.mark })?.id else { return nil }
-        unjudgedArrays.remove(id)
-        unsettled.append(id)
+        arraysAwaitingAdmission = arraysAwaitingAdmission.filter { state.job($0).map(awaitsAdmission) == true }
+        guard let id = arraysAwaitingAdmission.compactMap(state.job).min(by: { $0.mark < $1.mark })?.id else { return nil }
+        arraysAwaitingAdmission.remove(id)
+        dirtyJobs.append(id)
         let now = now
-        let plan = Placement.admission(ofArray: id, mayPromise: true, in: state, suspects: roster.suspects, now: now) {
+        let plan = Placement.admission(ofArray: id, mayGuarantee: true, in: state, suspects: nodeCache.suspects, now: now) {
             .machine(.admitDeadline(job: id, sentence: "", end: $0.isPromise ? now : nil, time: now))
         }
         if let plan, plan.verdict.isAdmitted {
@@ -33,15 +33,15 @@ extension Scheduler {
 
     /// Admits with machines, or lets go as they are, the deadlines that no node keeps; `starts` are of the same plan.
     mutating func admissions(after starts: [Command]) -> [Command] {
-        let waiting = unkept.sorted().compactMap(state.job).filter(awaitsAdmission)
-        unkept = []
+        let waiting = atRiskJobs.sorted().compactMap(state.job).filter(awaitsAdmission)
+        atRiskJobs = []
         guard !waiting.isEmpty else { return [] }
-        unsettled += waiting.map(\.id)
+        dirtyJobs += waiting.map(\.id)
         var after = state
         for command in starts { _ = after.apply(command) }
-        return waiting.prefix(judgedLimit).map { record in
+        return waiting.prefix(admissionLimit).map { record in
             let job = PlacementCandidate(record, now: now)
-            let suspects = roster.suspects
+            let suspects = nodeCache.suspects
             let before = after
             if let plan = Placement.admission(
                 withMachineFor: job,
@@ -63,14 +63,14 @@ extension Scheduler {
     }
 
     /// Takes note of a job that has just become ready, if no node can ever take it.
-    mutating func noteIfHomeless(_ record: JobRecord) {
-        guard awaitsAdmission(record), unkept.count < 1000, RescuePlan.lacksOnlyRoom(record, state, now: now) else {
+    mutating func noteIfUnschedulable(_ record: JobRecord) {
+        guard awaitsAdmission(record), atRiskJobs.count < 1000, RescuePlan.lacksOnlyCapacity(record, state, now: now) else {
             return
         }
         let job = PlacementCandidate(record, now: now)
-        let hasHome = roster.present.contains {
-            UnschedulableReason.first(to: job, on: roster.views[$0])?.isPassing ?? true
+        let hasEligibleNode = nodeCache.present.contains {
+            UnschedulableReason.first(to: job, on: nodeCache.views[$0])?.isTransient ?? true
         }
-        if !hasHome { unkept.insert(record.id) }
+        if !hasEligibleNode { atRiskJobs.insert(record.id) }
     }
 }

@@ -11,25 +11,25 @@ package struct DryRun: Sendable {
     /// Why it would wait; nil when it would start at once.
     package var reason: WaitReason?
     /// A node that it may get later without anybody's help.
-    package var later: NodeID?
+    package var laterNode: NodeID?
     /// Nil when it would begin at once.
     package var estimate: Estimate?
     /// When it would be done after its wait, if that rests on no guess.
     package var end: Timestamp?
     /// Whether it waits for what does not make way: a quota, a reservation, an older promise.
-    package var isBound = false
+    package var isHardBlocked = false
     /// Whether more nodes would end its wait: neither a quota nor a reservation of its own is in its way.
     package var lacksOnlyNodes = false
     /// Waiting jobs with admitted deadlines that will need the CPU of its node.
-    package var rivals: [JobRecord] = []
+    package var competitors: [JobRecord] = []
 
     /// Makes the job wait, for an unknown time, for an obstacle that only its node knows.
     ///
     /// A job that no node will ever take keeps its reason.
     package mutating func hold(because obstacle: WaitReason) {
-        guard let node = start?.node ?? later else { return }
+        guard let node = start?.node ?? laterNode else { return }
         start = nil
-        later = node
+        laterNode = node
         reason = obstacle
         estimate = nil
         end = nil
@@ -41,26 +41,26 @@ extension Scheduler {
     package static let submissionLimit = 1000
 
     /// The line as of the last look, ready to run ahead.
-    package mutating func rehearsal() -> Rehearsal {
+    package mutating func makeSimulator() -> QueueSimulator {
         // Tickets first: they may bring accounts and pools.
-        let rests = rests()
-        let sleeping = sleeping()
-        var rehearsal = Rehearsal(line, now: now.seconds)
-        for (ticket, moment) in sleeping { rehearsal.expect(ticket, at: moment.seconds) }
-        for rest in rests { rehearsal.expect(rest.count, like: rest.ticket, allowed: rest.allowed) }
-        for reservation in state.shares.reservations { rehearsal.wake(at: reservation.end.seconds) }
-        return rehearsal
+        let backlogs = backlogs()
+        let delayedJobs = delayedJobs()
+        var simulator = QueueSimulator(queue, now: now.seconds)
+        for (entry, moment) in delayedJobs { simulator.expect(entry, at: moment.seconds) }
+        for backlog in backlogs { simulator.expect(backlog.count, like: backlog.entry, allowed: backlog.allowed) }
+        for reservation in state.shares.reservations { simulator.schedulePass(at: reservation.end.seconds) }
+        return simulator
     }
 
     /// Jobs that lack only their moment.
-    mutating func sleeping() -> [(ticket: Ticket, moment: Timestamp)] {
-        alarms.keys.sorted().compactMap(record).compactMap { record in
-            isReady(record) && !line.isRunning(record.id)
-                ? earliestStart(of: record).map { (ticket(for: record), $0) } : nil
+    mutating func delayedJobs() -> [(entry: QueueEntry, moment: Timestamp)] {
+        timers.keys.sorted().compactMap(record).compactMap { record in
+            isReady(record) && !queue.isRunning(record.id)
+                ? earliestStart(of: record).map { (makeEntry(for: record), $0) } : nil
         }
     }
 
-    mutating func rests() -> [(ticket: Ticket, count: Int, allowed: Int)] {
+    mutating func backlogs() -> [(entry: QueueEntry, count: Int, allowed: Int)] {
         arrays.keys.sorted().compactMap(state.job).compactMap { array in
             guard array.mayQueueChildren, earliestStart(of: array) == nil, array.specification.hasContainer else { return nil }
             let throttled = state.count(of: .throttled(by: array.id))
@@ -69,7 +69,7 @@ extension Scheduler {
             let backlog = throttled > 0 ? array.function?.backlog ?? 0 : 0
             let count = (array.tasks?.implicitCount ?? backlog) + throttled
             let atOnce = array.specification.array?.atOnce ?? array.specification.function?.atOnce ?? 1 << 30
-            return count > 0 ? (ticket(for: array), count, atOnce - live) : nil
+            return count > 0 ? (makeEntry(for: array), count, atOnce - live) : nil
         }
     }
 
@@ -80,8 +80,8 @@ extension Scheduler {
         return ids.map { id in
             let record =
                 state.job(id)?.tasks == nil
-                ? state.job(id) : state.jobs(in: .queuedChildren(of: id)).first { copy.line.waiting($0.id) != nil }
-            guard let record, copy.line.waiting(record.id) != nil else { return nil }
+                ? state.job(id) : state.jobs(in: .queuedChildren(of: id)).first { copy.queue.waitingEntry($0.id) != nil }
+            guard let record, copy.queue.waitingEntry(record.id) != nil else { return nil }
             return copy.reason(for: record, booked)
         }
     }
@@ -90,52 +90,52 @@ extension Scheduler {
     private func mayTakeLater(_ job: PlacementCandidate, _ view: NodeView) -> Bool {
         guard let obstacle = UnschedulableReason.first(to: job, on: view) else { return true }
         if case .absent = obstacle, let machine = state.machines[view.record.node] { return machine.power == .on }
-        return obstacle.isPassing
+        return obstacle.isTransient
     }
 
     /// Tries a job on a copy; its estimate is rehearsed unless more than `limit` jobs are before it.
-    package mutating func prospect(of specification: JobSpecification, by user: UserID, limit: Int) -> DryRun {
+    package mutating func dryRun(of specification: JobSpecification, by user: UserID, limit: Int) -> DryRun {
         let admission = specification.objective.map { _ in AdmissionSummary(verdict: .feasible, reason: "") }
         let id = JobID(rawValue: "candidate")
         let record = JobRecord(
             Submission(id: id, specification: specification, submitter: user, time: now, admission: admission)
         )
         // On the original, where the next question finds them.
-        let ticket = ticket(for: record)
+        let entry = makeEntry(for: record)
         let job = PlacementCandidate(record, now: now)
-        roster.refresh(roster.present, for: job, state, now: now)
+        nodeCache.refresh(nodeCache.present, for: job, state, now: now)
         var copy = self
-        copy.probe = record
-        copy.read(id, record)
+        copy.dryRunJob = record
+        copy.reload(id, record)
         copy.updateHeldCPUs()
-        var unpassed = copy
+        var beforePass = copy
         let (starts, booked) = copy.pass(limit: 512)
-        var prospect = DryRun(start: starts.first { $0.job == id }, needsPass: isCounted(record))
-        if prospect.start?.gpus != nil { prospect.needsPass = true }
-        if prospect.start == nil {
-            prospect.reason = copy.reason(for: record, booked)
-            prospect.later =
-                booked.first { $0.job == id }.map { roster.node($0.node) }
-                ?? roster.present.first { mayTakeLater(job, roster.views[$0]) }.map { roster.views[$0].record.node }
-            if case .members(_, isPossible: false) = copy.line.hindrance(to: ticket, now: now.seconds) {
-                prospect.later = nil
+        var dryRun = DryRun(start: starts.first { $0.job == id }, needsPass: takesCPUOrQuota(record))
+        if dryRun.start?.gpus != nil { dryRun.needsPass = true }
+        if dryRun.start == nil {
+            dryRun.reason = copy.reason(for: record, booked)
+            dryRun.laterNode =
+                booked.first { $0.job == id }.map { nodeCache.node($0.node) }
+                ?? nodeCache.present.first { mayTakeLater(job, nodeCache.views[$0]) }.map { nodeCache.views[$0].record.node }
+            if case .members(_, isPossible: false) = copy.queue.blocker(to: entry, now: now.seconds) {
+                dryRun.laterNode = nil
             }
-            prospect.isBound = copy.line.hindrance(to: ticket, now: now.seconds) != .nodes
-            prospect.lacksOnlyNodes = RescuePlan.lacksOnlyRoom(record, state, now: now)
+            dryRun.isHardBlocked = copy.queue.blocker(to: entry, now: now.seconds) != .nodes
+            dryRun.lacksOnlyNodes = RescuePlan.lacksOnlyCapacity(record, state, now: now)
             // Before `line` is read, because these tickets may add accounts and pools to it.
-            let rests = rests().map { ($0.ticket, $0.count) }
-            var estimate = line.roughEstimate(for: ticket, rests: rests, now: now.seconds)
+            let backlogs = backlogs().map { ($0.entry, $0.count) }
+            var estimate = queue.roughEstimate(for: entry, backlogs: backlogs, now: now.seconds)
             if estimate.position <= limit, estimate.start != nil {
-                estimate = Forecast(unpassed.rehearsal(), limit: 2 * limit, until: id)[id] ?? estimate
+                estimate = Forecast(beforePass.makeSimulator(), limit: 2 * limit, until: id)[id] ?? estimate
             }
-            prospect.estimate = estimate
-            if let start = estimate.start, !estimate.isRough, start + ticket.expected < 9e9 {
-                prospect.end = Timestamp(seconds: start + ticket.expected)
+            dryRun.estimate = estimate
+            if let start = estimate.start, !estimate.isRough, start + entry.expectedDuration < 9e9 {
+                dryRun.end = Timestamp(seconds: start + entry.expectedDuration)
             }
         }
-        let others = booked.map { ($0.job, roster.node($0.node)) } + starts.map { ($0.job, $0.node) }
-        prospect.rivals = others.filter { $1 == prospect.start?.node ?? prospect.later }.compactMap { state.job($0.0) }
+        let others = booked.map { ($0.job, nodeCache.node($0.node)) } + starts.map { ($0.job, $0.node) }
+        dryRun.competitors = others.filter { $1 == dryRun.start?.node ?? dryRun.laterNode }.compactMap { state.job($0.0) }
             .filter { $0.deadline != nil }
-        return prospect
+        return dryRun
     }
 }

@@ -11,7 +11,7 @@ extension Placement {
         limit: Int = 512
     ) -> [Command] {
         var scheduler = Scheduler()
-        scheduler.look(at: state, suspects: suspects, now: now)
+        scheduler.sync(at: state, suspects: suspects, now: now)
         return scheduler.plan(limit: limit)
     }
 }
@@ -42,20 +42,20 @@ extension Scheduler {
     ///
     /// Nothing, when nothing has changed. What is beyond `limit` comes with the next look.
     package mutating func plan(limit: Int = 512) -> [Command] {
-        guard !roster.present.isEmpty else { return [] }
+        guard !nodeCache.present.isEmpty else { return [] }
         let array = admissionOfArray()
         // Its tasks go first from now on, which only the next look sees.
         if let array, array.isPromise { return [array.command] }
-        let (starts, booked) = pass(limit: limit) { [unjudgedArrays] in $0.parent.map(unjudgedArrays.contains) != true }
+        let (starts, booked) = pass(limit: limit) { [arraysAwaitingAdmission] in $0.parent.map(arraysAwaitingAdmission.contains) != true }
         var commands = array.map { [$0.command] } ?? []
         commands += starts.map { $0.command(at: now) }
-        let judged = admissions(after: commands)
-        guard judged.isEmpty else { return commands + judged }
+        let verdicts = admissions(after: commands)
+        guard verdicts.isEmpty else { return commands + verdicts }
         // Why the others wait is told when all is placed that can be: the next plan would say the same.
         guard starts.count < limit else { return commands }
         for (record, reason) in reasons(booked) {
-            guard let command = command(telling: record, reason) else { continue }
-            unsettled.append(record.id)
+            guard let command = command(reporting: record, reason) else { continue }
+            dirtyJobs.append(record.id)
             if commands.count < limit { commands.append(command) }
         }
         return commands
@@ -64,34 +64,34 @@ extension Scheduler {
     mutating func pass(
         limit: Int,
         accepts: (JobRecord) -> Bool = { _ in true }
-    ) -> (starts: [Start], booked: [Pass.Booked]) {
-        var pass = line.beginPass(now: now.seconds)
+    ) -> (starts: [Start], booked: [SchedulingPass.Booked]) {
+        var pass = queue.beginPass(now: now.seconds)
         var starts = [Start]()
         var budget = Self.exactBudget
         var upcoming: [JobID: ArraySlice<JobID>] = [:]
-        var unjudged = 0
-        while starts.count < limit, unjudged < judgedLimit, let offer = line.next(in: &pass) {
-            guard let record = record(offer.ticket.id),
+        var awaitingAdmission = 0
+        while starts.count < limit, awaitingAdmission < admissionLimit, let offer = queue.next(in: &pass) {
+            guard let record = record(offer.entry.id),
                 var start = choose(for: record, offer, beside: pass.booked, budget: &budget),
                 accepts(record)
             else {
-                line.decline(in: &pass)
+                queue.decline(in: &pass)
                 continue
             }
             let nodes = start.memberNodes ?? [start.node]
             start.gpus = gpus(of: offer, on: nodes)
             run(record, on: nodes, gpus: start.gpus)
-            unsettled.append(record.id)
+            dirtyJobs.append(record.id)
             // It keeps its place until its deadline is judged.
-            guard !unkept.contains(record.id) else {
-                unjudged += 1
+            guard !atRiskJobs.contains(record.id) else {
+                awaitingAdmission += 1
                 continue
             }
             starts.append(start)
             // The next task stands in line before it has a record, so that nothing overtakes it.
-            var ticket = offer.ticket
+            var entry = offer.entry
             // A task that was updated by itself says nothing of the others.
-            guard let array = ticket.array, let whole = state.job(array),
+            guard let array = entry.array, let whole = state.job(array),
                 whole.specification.scheduling == record.specification.scheduling, whole.demand == record.demand
             else { continue }
             if upcoming[array]?.isEmpty != false {
@@ -99,65 +99,65 @@ extension Scheduler {
                 upcoming[array] = state.upcomingTasks(of: array, limit: 2 * taken + 1).dropFirst(taken)
             }
             guard let next = upcoming[array]?.popFirst() else { continue }
-            ticket.id = next
-            ticket.rank.index = .max
-            line.add(ticket)
-            unsettled.append(next)
+            entry.id = next
+            entry.rank.index = .max
+            queue.add(entry)
+            dirtyJobs.append(next)
         }
-        line.end(pass)
+        queue.end(pass)
         return (starts, pass.booked)
     }
 
-    private func gpus(of offer: Pass.Offer, on nodes: [NodeID]) -> [[String]]? {
-        guard offer.ticket.size.gpus > 0 else { return nil }
+    private func gpus(of offer: SchedulingPass.Offer, on nodes: [NodeID]) -> [[String]]? {
+        guard offer.entry.size.gpus > 0 else { return nil }
         let offered = offer.nodes + offer.alternatives.joined()
-        let parts = nodes.compactMap { node in offered.first { roster.node($0) == node } }
-        let ids = line.gpus(for: offer.ticket, on: parts, start: now.seconds, now: now.seconds)
+        let queueNodes = nodes.compactMap { node in offered.first { nodeCache.node($0) == node } }
+        let ids = queue.gpus(for: offer.entry, on: queueNodes, start: now.seconds, now: now.seconds)
         return ids.count < nodes.count || ids.allSatisfy(\.isEmpty) ? nil : ids
     }
 
-    func record(_ id: JobID) -> JobRecord? { id == probe?.id ? probe : state.job(id) ?? state.implicitTask(id) }
+    func record(_ id: JobID) -> JobRecord? { id == dryRunJob?.id ? dryRunJob : state.job(id) ?? state.implicitTask(id) }
 
     private mutating func choose(
         for record: JobRecord,
-        _ offer: Pass.Offer,
-        beside booked: [Pass.Booked],
+        _ offer: SchedulingPass.Offer,
+        beside booked: [SchedulingPass.Booked],
         budget: inout Int
     ) -> Start? {
         if record.specification.type.isCoscheduled { return choose(forGang: record, offer, beside: booked) }
         var job = PlacementCandidate(record, in: state, now: now)
         job.siteRanking = SiteRanking(for: record, in: state, now: now)
-        let offered = offer.nodes.map { roster.parts[$0].view }
-        roster.refresh(job.spread == .sites ? roster.present : offered, for: job, state, now: now)
-        let views = job.pinned == nil ? offered : offered.filter { !isInTheWayOfPromises(job, on: $0, booked) }
-        let selection = Placement.select(job, among: roster.views, only: views, exactBudget: &budget)
-        if record.awaitsMachine, selection?.keepsDeadline == false { return nil }
-        if selection?.keepsDeadline == false, record.hasAdmittedDeadline,
-            let (node, _) = GangPreemption.cheapest(for: job, among: views.map { roster.views[$0] }, in: state)
+        let offered = offer.nodes.map { nodeCache.queueNodes[$0].view }
+        nodeCache.refresh(job.spread == .sites ? nodeCache.present : offered, for: job, state, now: now)
+        let views = job.pinned == nil ? offered : offered.filter { !endangersAdmittedDeadlines(job, on: $0, booked) }
+        let selection = Placement.select(job, among: nodeCache.views, only: views, exactBudget: &budget)
+        if record.awaitsMachine, selection?.meetsDeadline == false { return nil }
+        if selection?.meetsDeadline == false, record.hasAdmittedDeadline,
+            let (node, _) = GangPreemption.cheapest(for: job, among: views.map { nodeCache.views[$0] }, in: state)
         {
             let reason = "Goes to \(node), where a job on several nodes is preempted for its deadline."
             return Start(job: record.id, node: node, reason: reason)
         }
-        if selection?.keepsDeadline == false, awaitsAdmission(record) { unkept.insert(record.id) }
+        if selection?.meetsDeadline == false, awaitsAdmission(record) { atRiskJobs.insert(record.id) }
         return selection.map {
             Start(
                 job: record.id,
-                node: roster.views[$0.index].record.node,
-                reason: Placement.sentence(job, $0, among: roster.views)
+                node: nodeCache.views[$0.index].record.node,
+                reason: Placement.message(job, $0, among: nodeCache.views)
             )
         }
     }
 
     /// Whether admitted deadlines that a node has, or has room booked for, need the vCPUs that are held for a job.
-    func isInTheWayOfPromises(
+    func endangersAdmittedDeadlines(
         _ job: PlacementCandidate,
         on number: Int,
         as view: NodeView? = nil,
-        _ booked: [Pass.Booked]
+        _ booked: [SchedulingPass.Booked]
     ) -> Bool {
         guard job.pinned != nil else { return false }
-        var before = view ?? roster.views[number]
-        for booking in booked where roster.parts[booking.node].view == number && booking.job != job.id {
+        var before = view ?? nodeCache.views[number]
+        for booking in booked where nodeCache.queueNodes[booking.node].view == number && booking.job != job.id {
             guard let other = record(booking.job), other.hasAdmittedDeadline, other.role.hasOwnAdmission, other.role.runsOnNode else { continue }
             let waiting = PlacementCandidate(other, now: now)
             before.add(
@@ -166,29 +166,29 @@ extension Scheduler {
         }
         var after = before
         after.add(job)
-        return after.breaksPromises(since: before)
+        return after.breaksGuarantees(since: before)
     }
 
     // MARK: Why a job waits
 
-    private mutating func reasons(_ booked: [Pass.Booked]) -> [(record: JobRecord, reason: WaitReason)] {
-        guard !untold.isEmpty else { return [] }
-        let records = untold.intersection(explained).filter { !line.isRunning($0) }.compactMap(state.job)
-        untold = []
+    private mutating func reasons(_ booked: [SchedulingPass.Booked]) -> [(record: JobRecord, reason: WaitReason)] {
+        guard !unreportedJobs.isEmpty else { return [] }
+        let records = unreportedJobs.intersection(explainedJobs).filter { !queue.isRunning($0) }.compactMap(state.job)
+        unreportedJobs = []
         // The pause before a next try is told by the rule that set it.
         return records.filter { $0.notBefore ?? now <= now }.sorted { $0.mark < $1.mark }.map {
             ($0, reason(for: $0, booked))
         }
     }
 
-    private func command(telling record: JobRecord, _ wait: WaitReason) -> Command? {
+    private func command(reporting record: JobRecord, _ wait: WaitReason) -> Command? {
         guard let node = record.assignedNode else {
             return wait.isReported(in: record)
                 ? nil : .job(.waiting(job: record.id, reason: wait.message, time: now, cause: wait.reason))
         }
         // A node that only hesitates may keep what nobody else can take, and one that knows more of what is in the way
         // says it itself. It must not keep what the line has given to others meanwhile: vCPUs, GPUs and quota.
-        if let place = state.node(node), place.acceptsAssignments, !isCounted(record), record.assignment?.gpus == nil,
+        if let place = state.node(node), place.acceptsAssignments, !takesCPUOrQuota(record), record.assignment?.gpus == nil,
             !UnschedulableReason.isDiskFull(place) || record.restoreObstacle != nil
         {
             return nil
@@ -197,15 +197,15 @@ extension Scheduler {
     }
 
     /// Whether a job takes something that only the line counts, and no node.
-    func isCounted(_ record: JobRecord) -> Bool {
-        record.holdsCPU || Room(state.shares.rules(of: record.shareAccount).quota) != .unlimited
+    func takesCPUOrQuota(_ record: JobRecord) -> Bool {
+        record.holdsCPU || ResourceVector(state.shares.rules(of: record.shareAccount).quota) != .unlimited
     }
 
-    mutating func reason(for record: JobRecord, _ booked: [Pass.Booked]) -> WaitReason {
+    mutating func reason(for record: JobRecord, _ booked: [SchedulingPass.Booked]) -> WaitReason {
         var wait = directReason(for: record, booked)
         if wait.lacksCapacity || wait.reason.code == .quotaReached {
-            let ticket = ticket(for: record)
-            if let services = BlockingServices(line.instancesBlocking(ticket), blocking: record, in: state) {
+            let entry = makeEntry(for: record)
+            if let services = BlockingServices(queue.instancesBlocking(entry), blocking: record, in: state) {
                 wait = .services(wait, services)
             }
         }
@@ -222,7 +222,7 @@ extension Scheduler {
         return machines
     }
 
-    private mutating func directReason(for record: JobRecord, _ booked: [Pass.Booked]) -> WaitReason {
+    private mutating func directReason(for record: JobRecord, _ booked: [SchedulingPass.Booked]) -> WaitReason {
         let terms = record.specification.scheduling
         let own = terms.reservation.flatMap(state.shares.reservation).flatMap { $0.end > now ? $0 : nil }
         if let own, own.start > now { return .reservationPending(own.name, start: own.start) }
@@ -231,39 +231,39 @@ extension Scheduler {
         if let node = state.exhaustedNodes(for: record).first {
             return .vcpus(needed: state.guarantee(of: record) ?? .zero, free: .zero, on: node)
         }
-        let ticket = ticket(for: record)
+        let entry = makeEntry(for: record)
         let job = PlacementCandidate(representative(of: record), now: now)
-        let hindrance = line.hindrance(to: ticket, now: now.seconds)
-        switch hindrance {
-        case .quota(let room):
+        let blocker = queue.blocker(to: entry, now: now.seconds)
+        switch blocker {
+        case .quota(let total):
             let amounts = Amounts(
-                vcpus: Double(room.millis) / 1000,
-                memory: Double(room.bytes),
-                gpus: Double(room.gpus) / Double(GPURequest.unitsPerDevice),
-                jobs: Double(room.jobs)
+                vcpus: Double(total.milliCPUs) / 1000,
+                memory: Double(total.memoryBytes),
+                gpus: Double(total.gpus) / Double(GPURequest.unitsPerDevice),
+                jobs: Double(total.jobs)
             )
             let limit = state.shares.rules(of: record.shareAccount).quota.exceeded(by: amounts) ?? "no more"
             return .quota(record.shareAccount, limit: limit)
         case .vcpus(let node, let free):
             let needed = VCPUCount(record.demand.vcpus)
-            return .vcpus(needed: needed, free: VCPUCount(Double(free) / 1000), on: roster.node(node))
-        case .jobs(let part):
-            let node = roster.node(part)
-            if ticket.isExclusive { return .emptyNode }
+            return .vcpus(needed: needed, free: VCPUCount(Double(free) / 1000), on: nodeCache.node(node))
+        case .jobs(let queueNode):
+            let node = nodeCache.node(queueNode)
+            if entry.isExclusive { return .emptyNode }
             return state.jobsLeft(on: node).contains(where: \.specification.isExclusive)
                 ? .exclusiveJob(node) : .jobLimit(node)
         case .members(let count, let isPossible):
             let shortage = MemberShortage(record.specification, fitting: count, isPossible: isPossible)
             return isPossible || own != nil ? .members(shortage) : machines().reason(for: job, lacking: shortage)
-        case .reservation(let part, let from):
-            let node = roster.node(part)
+        case .reservation(let queueNode, let from):
+            let node = nodeCache.node(queueNode)
             let others = state.shares.reservations.filter { $0.nodes.contains(node) && $0.end.seconds > from }
             guard let other = others.min(by: { $0.start < $1.start }) else { break }
             return .nodeReserved(node, by: other.name, start: other.start > now ? other.start : nil, end: other.end)
-        case .nodes, .turn: break
+        case .nodes, .priority: break
         }
-        roster.refresh(roster.present, for: job, state, now: now)
-        let views = roster.present.map { roster.views[$0] }.filter { own?.nodes.contains($0.record.node) ?? true }
+        nodeCache.refresh(nodeCache.present, for: job, state, now: now)
+        let views = nodeCache.present.map { nodeCache.views[$0] }.filter { own?.nodes.contains($0.record.node) ?? true }
         guard views.contains(where: { UnschedulableReason.first(to: job, on: $0) == nil }) else {
             if let nodes = IncompatibleNodes(for: job, of: representative(of: record), among: views) {
                 return .incompatibleNodes(nodes)
@@ -273,14 +273,14 @@ extension Scheduler {
             return absent.reason(for: job, beside: views)
                 ?? .obstacles(NodeObstacles(to: job, among: views + absent.pilots(tooShortFor: job, beside: views)))
         }
-        let fit = roster.present.filter { UnschedulableReason.first(to: job, on: roster.views[$0]) == nil }
-        if fit.allSatisfy({ isInTheWayOfPromises(job, on: $0, booked) }) { return .guaranteedVCPUs }
-        guard case .turn(let nodes) = hindrance else { return .reservationFull }
+        let fit = nodeCache.present.filter { UnschedulableReason.first(to: job, on: nodeCache.views[$0]) == nil }
+        if fit.allSatisfy({ endangersAdmittedDeadlines(job, on: $0, booked) }) { return .guaranteedVCPUs }
+        guard case .priority(let nodes) = blocker else { return .reservationFull }
         guard let first = booked.first(where: { nodes.contains($0.node) }), let other = self.record(first.job),
             state.mayName(other, to: record)
         else {
             return .priority(keptFor: nil)
         }
-        return .priority(keptFor: (other.id, other.specification.name, roster.node(first.node)))
+        return .priority(keptFor: (other.id, other.specification.name, nodeCache.node(first.node)))
     }
 }

@@ -8,38 +8,38 @@ import Queueing
 /// It remembers only to be fast: a look costs what has changed since the last one.
 package struct Scheduler: Sendable {
     /// Waiting jobs whose stories say why, which costs a look at every node; others are told when somebody asks.
-    private var explainedLimit: Int { min(64, 1 + 4000 / max(1, roster.present.count)) }
+    private var explainedLimit: Int { min(64, 1 + 4000 / max(1, nodeCache.present.count)) }
 
     @Boxed private(set) var state = ClusterState()
     private(set) var now = Timestamp.epoch
-    var line = Line()
-    var roster = Roster()
+    var queue = SchedulingQueue()
+    var nodeCache = NodeCache()
     /// A job that is only tried.
-    @Rare var probe: JobRecord?
+    @Rare var dryRunJob: JobRecord?
     private(set) var accounts: [AccountID: Int] = [:]
     /// Jobs that the line has otherwise than their records say; the next look reads them again.
-    var unsettled: [JobID] = []
+    var dirtyJobs: [JobID] = []
     /// Jobs that are read again at some moment: that of a next try, a reservation or a deadline.
-    private(set) var alarms: [JobID: Timestamp] = [:]
-    private var nextAlarm = Timestamp(rawValue: .max)
+    private(set) var timers: [JobID: Timestamp] = [:]
+    private var nextTimer = Timestamp(rawValue: .max)
     /// The live arrays and functions, with the seconds that their tasks or calls have taken.
     private(set) var arrays: [JobID: Double?] = [:]
     /// Those of them whose deadlines were admitted.
-    private(set) var promisedArrays: Set<JobID> = []
+    private(set) var admittedArrays: Set<JobID> = []
     /// Those of them that have become ready, and whose deadlines are still to be judged.
-    var unjudgedArrays: Set<JobID> = []
+    var arraysAwaitingAdmission: Set<JobID> = []
     /// The gangs and GPU jobs with run times that lack only capacity, and whether their deadlines were admitted.
     private(set) var waitingGangs: [JobID: Bool] = [:]
     /// Whether the line counts the vCPUs that deadlines and services need, since arrays and gangs plan with the rest.
-    private var promisesHoldCPUs = false
-    private(set) var explained: Set<JobID> = []
+    private var guaranteesHoldCPUs = false
+    private(set) var explainedJobs: Set<JobID> = []
     /// Those of them whose reason may be news.
-    var untold: Set<JobID> = []
+    var unreportedJobs: Set<JobID> = []
     /// Jobs whose deadlines were never judged, and that no node keeps.
-    var unkept: Set<JobID> = []
+    var atRiskJobs: Set<JobID> = []
     /// Made when a job's reason to wait first needs it after a look.
     var absentMachines: AbsentMachines?
-    private var lastTold = Timestamp.epoch
+    private var lastReport = Timestamp.epoch
     /// When the next reservation comes near, or ends.
     private var validUntil = Timestamp.epoch
 
@@ -47,7 +47,7 @@ package struct Scheduler: Sendable {
     package init() {}
 
     /// Jobs that could start if there were room.
-    package var waitingCount: Int { line.waitingCount }
+    package var waitingCount: Int { queue.waitingCount }
 
     /// Takes in what has changed.
     ///
@@ -55,118 +55,118 @@ package struct Scheduler: Sendable {
     ///   - new: any state; it should have what was proposed of the last plan.
     ///   - suspects: nodes that gossip suspects or that the leader does not hear from.
     ///   - moment: the present.
-    package mutating func look(at new: ClusterState, suspects: Set<NodeID> = [], now moment: Timestamp) {
+    package mutating func sync(at new: ClusterState, suspects: Set<NodeID> = [], now moment: Timestamp) {
         // The pools of jobs that wait depend on whose nodes there are.
-        let hasNewOwners = new.nodes != roster.records && Roster.owners(among: new.nodes) != roster.owners
+        let hasNewOwners = new.nodes != nodeCache.records && NodeCache.owners(among: new.nodes) != nodeCache.owners
         // The tickets of waiting shares are fractions of the largest GPU.
-        let hasOtherGPUs = new.nodes != roster.records && Roster.mostGPUMemory(among: new.nodes) != roster.mostGPUMemory
+        let hasOtherGPUs = new.nodes != nodeCache.records && NodeCache.largestGPUMemory(among: new.nodes) != nodeCache.largestGPUMemory
         // Jobs that have shared a pool may differ in a mount that has just failed.
         let hasNewFaults =
-            new.nodes != roster.records && !Roster.faultyMounts(among: new.nodes).isSubset(of: roster.faultyMounts)
-        let mindsPilots = new.machines.classes.contains { $0.timeLimit != nil }
-        let isAnew =
-            hasNewOwners || mindsPilots != roster.mindsPilots || new.shares != state.shares || moment >= validUntil
-            || line.isCluttered || hasOtherGPUs || hasNewFaults
-        if isAnew {
+            new.nodes != nodeCache.records && !NodeCache.faultyMounts(among: new.nodes).isSubset(of: nodeCache.faultyMounts)
+        let mayHavePilots = new.machines.classes.contains { $0.timeLimit != nil }
+        let needsRebuild =
+            hasNewOwners || mayHavePilots != nodeCache.mayHavePilots || new.shares != state.shares || moment >= validUntil
+            || queue.needsRebuild || hasOtherGPUs || hasNewFaults
+        if needsRebuild {
             self = Scheduler()
-            roster.mindsPilots = mindsPilots
+            nodeCache.mayHavePilots = mayHavePilots
             let moments = new.shares.reservations.flatMap { [$0.start - ReservationPlan.horizon, $0.end] }
             validUntil = moments.filter { $0 > moment }.min() ?? Timestamp(rawValue: .max)
         }
         let old = state
         state = new
         now = moment
-        var changed = new.changedJobs(since: old) + unsettled
-        unsettled = []
+        var changed = new.changedJobs(since: old) + dirtyJobs
+        dirtyJobs = []
         // Instances take their guarantee from their service.
         if new.count(of: .services) > 0 { changed += changed.flatMap { new.service($0)?.instances.map(\.id) ?? [] } }
-        if suspects != roster.suspects || new.nodes != roster.records || now >= roster.poolsValidUntil {
-            roster.update(new.nodes, suspects: suspects, shares: new.shares, line: &line, now: now)
-            if !isAnew {
+        if suspects != nodeCache.suspects || new.nodes != nodeCache.records || now >= nodeCache.poolsValidUntil {
+            nodeCache.update(new.nodes, suspects: suspects, shares: new.shares, queue: &queue, now: now)
+            if !needsRebuild {
                 let affected = new.jobs(in: .active).filter { $0.state == .queued || $0.hasUnknownGPUs }
-                changed += affected.map(\.id) + explained.sorted()
+                changed += affected.map(\.id) + explainedJobs.sorted()
             }
         }
-        if nextAlarm <= now {
-            changed += alarms.filter { $0.value <= now }.keys.sorted()
-            nextAlarm = alarms.values.filter { $0 > now }.min() ?? Timestamp(rawValue: .max)
+        if nextTimer <= now {
+            changed += timers.filter { $0.value <= now }.keys.sorted()
+            nextTimer = timers.values.filter { $0 > now }.min() ?? Timestamp(rawValue: .max)
         }
-        if !changed.isEmpty, now - lastTold > .seconds(10) { (untold, lastTold) = (explained, now) }
-        if new.machines.revision != old.machines.revision { untold = explained }
+        if !changed.isEmpty, now - lastReport > .seconds(10) { (unreportedJobs, lastReport) = (explainedJobs, now) }
+        if new.machines.revision != old.machines.revision { unreportedJobs = explainedJobs }
         absentMachines = nil
-        var promises: [JobRecord] = []
+        var deadlineJobs: [JobRecord] = []
         for id in changed {
             let record = new.job(id)
-            if let record, record.state == .completed, old.job(id)?.state != .completed { learn(from: record) }
-            if let record, record.deadline != nil { promises.append(record) } else { read(id, record) }
+            if let record, record.state == .completed, old.job(id)?.state != .completed { recordRunTime(from: record) }
+            if let record, record.deadline != nil { deadlineJobs.append(record) } else { reload(id, record) }
         }
         // Their order depends on who was there first.
-        for record in promises.sorted(by: { $0.mark < $1.mark }) { read(record.id, record) }
+        for record in deadlineJobs.sorted(by: { $0.mark < $1.mark }) { reload(record.id, record) }
         updateHeldCPUs()
-        line.halfLife = new.usage.halfLife.inSeconds
+        queue.halfLife = new.usage.halfLife.inSeconds
         if accounts.count > 1 { for (account, number) in accounts { readUsage(of: account, number) } }
     }
 
     /// Reads the running deadlines and services again if `promisesHoldCPUs` has to change.
     mutating func updateHeldCPUs() {
         let holds =
-            !promisedArrays.isEmpty
-            || !waitingGangs.isEmpty && (line.hasPossibleGang || waitingGangs.values.contains(true))
-        guard holds != promisesHoldCPUs else { return }
-        promisesHoldCPUs = holds
+            !admittedArrays.isEmpty
+            || !waitingGangs.isEmpty && (queue.hasPossibleGang || waitingGangs.values.contains(true))
+        guard holds != guaranteesHoldCPUs else { return }
+        guaranteesHoldCPUs = holds
         for record in state.jobs(in: .active)
         where record.hasAdmittedDeadline || record.pinnedAllocation != nil || record.role.hasCPUGuarantee {
-            if line.isRunning(record.id) { read(record.id, record) }
+            if queue.isRunning(record.id) { reload(record.id, record) }
         }
     }
 
-    mutating func read(_ id: JobID, _ record: JobRecord?) {
+    mutating func reload(_ id: JobID, _ record: JobRecord?) {
         CurrentJob.$id.withValue(id) { update(id, record) }
     }
 
     private mutating func update(_ id: JobID, _ record: JobRecord?) {
         let nodes = record.map(occupiedNodes) ?? []
-        let before = line.waiting(id)
-        line.remove(id)
-        roster.remove(id)
-        explained.remove(id)
-        promisedArrays.remove(id)
-        alarms[id] = nil
+        let before = queue.waitingEntry(id)
+        queue.remove(id)
+        nodeCache.remove(id)
+        explainedJobs.remove(id)
+        admittedArrays.remove(id)
+        timers[id] = nil
         waitingGangs[id] = nil
         guard let record, !record.state.isFinal else {
             arrays.removeValue(forKey: id)
             return
         }
         if record.role.queuesChildren, arrays[id] == nil { arrays[id] = .some(nil) }
-        if record.tasks != nil, record.hasAdmittedDeadline { promisedArrays.insert(id) }
-        if record.tasks != nil, awaitsAdmission(record) { unjudgedArrays.insert(id) }
-        if let deadline = record.deadline, deadline > now { wake(id, at: deadline) }
+        if record.tasks != nil, record.hasAdmittedDeadline { admittedArrays.insert(id) }
+        if record.tasks != nil, awaitsAdmission(record) { arraysAwaitingAdmission.insert(id) }
+        if let deadline = record.deadline, deadline > now { setTimer(id, at: deadline) }
         guard nodes.isEmpty else { return run(record, on: nodes) }
         guard isReady(record) else { return }
         if record.isGang || record.hasAdmittedDeadline && record.specification.hasFixedCPUs {
             waitingGangs[id] = record.hasAdmittedDeadline
         }
-        if record.assignment != nil || !record.role.isSummarizedByParent && explained.count < explainedLimit {
-            explained.insert(id)
-            untold.insert(id)
+        if record.assignment != nil || !record.role.isSummarizedByParent && explainedJobs.count < explainedLimit {
+            explainedJobs.insert(id)
+            unreportedJobs.insert(id)
         }
-        if let moment = earliestStart(of: record) { return wake(id, at: moment) }
-        line.add(ticket(for: record), like: before)
-        noteIfHomeless(record)
+        if let moment = earliestStart(of: record) { return setTimer(id, at: moment) }
+        queue.add(makeEntry(for: record), like: before)
+        noteIfUnschedulable(record)
     }
 
     /// Gives a job room.
     mutating func run(_ record: JobRecord, on nodes: [NodeID], gpus: [[String]]? = nil) {
-        let ticket = holdingPromisedCPUs(ticket(for: record), of: record)
-        let since = ticket.length != Ticket.unknownLength ? now : record.incarnationStarted ?? now
-        let parts = roster.add(record, to: nodes, gpus: gpus, in: state, now: now)
-        line.run(ticket, on: parts, gpus: gpus ?? heldGPUs(of: record, on: parts), since: since.seconds)
+        let entry = holdingGuaranteedCPUs(makeEntry(for: record), of: record)
+        let since = entry.duration != QueueEntry.unknownDuration ? now : record.incarnationStarted ?? now
+        let queueNodes = nodeCache.add(record, to: nodes, gpus: gpus, in: state, now: now)
+        queue.run(entry, on: queueNodes, gpus: gpus ?? heldGPUs(of: record, on: queueNodes), since: since.seconds)
     }
 
     /// The devices of a placed job; all of its node until that has said which it chose.
-    func heldGPUs(of record: JobRecord, on parts: [Int]) -> [[String]]? {
+    func heldGPUs(of record: JobRecord, on queueNodes: [Int]) -> [[String]]? {
         guard record.specification.resources.gpus > 0 else { return nil }
-        return parts.map(roster.node).map { node -> [String] in
+        return queueNodes.map(nodeCache.node).map { node -> [String] in
             record.gpus(on: node)?.ids ?? (state.node(node)?.gpuDevices ?? []).map(\.id)
         }
     }
@@ -184,9 +184,9 @@ package struct Scheduler: Sendable {
         return moment > now ? moment : nil
     }
 
-    private mutating func wake(_ id: JobID, at moment: Timestamp) {
-        alarms[id] = moment
-        nextAlarm = min(nextAlarm, moment)
+    private mutating func setTimer(_ id: JobID, at moment: Timestamp) {
+        timers[id] = moment
+        nextTimer = min(nextTimer, moment)
     }
 
     /// What a job holds where it has not begun and cannot stay counts against nobody.
@@ -194,7 +194,7 @@ package struct Scheduler: Sendable {
         // A member is not placed again by itself.
         if !job.role.hasOwnLifecycle { return job.occupiedNodes }
         guard job.state == .queued else { return job.state.mayHaveContainer ? job.occupiedNodes : [] }
-        guard let node = job.assignedNode, !roster.suspects.contains(node), let record = state.node(node),
+        guard let node = job.assignedNode, !nodeCache.suspects.contains(node), let record = state.node(node),
             record.acceptsAssignments, !UnschedulableReason.isRefused(job.specification, by: record),
             !UnschedulableReason.isDiskFull(record), record.admits(job),
             job.resumption == nil || PlacementCandidate(job, now: now).platformObstacle(on: record) == nil
@@ -204,70 +204,70 @@ package struct Scheduler: Sendable {
 
     // MARK: Tickets
 
-    mutating func ticket(for record: JobRecord) -> Ticket {
-        var ticket = Ticket(id: record.id, size: Room(record.demand))
-        if ticket.size.gpus > 0, let request = record.specification.resources.gpuRequest {
-            ticket.size.gpus = request.units(of: roster.mostGPUMemory)
+    mutating func makeEntry(for record: JobRecord) -> QueueEntry {
+        var entry = QueueEntry(id: record.id, size: ResourceVector(record.demand))
+        if entry.size.gpus > 0, let request = record.specification.resources.gpuRequest {
+            entry.size.gpus = request.units(of: nodeCache.largestGPUMemory)
         }
-        ticket.array = record.arrayID ?? record.specification.array.map { _ in record.id }
-        if record.specification.function != nil { ticket.array = record.parent ?? record.id }
-        ticket.account = number(of: record.shareAccount)
-        ticket.pool = roster.pool(
+        entry.array = record.arrayID ?? record.specification.array.map { _ in record.id }
+        if record.specification.function != nil { entry.array = record.parent ?? record.id }
+        entry.account = number(of: record.shareAccount)
+        entry.pool = nodeCache.pool(
             of: representative(of: record),
             avoiding: state.exhaustedNodes(for: record),
-            line: &line,
+            queue: &queue,
             now: now
         )
-        ticket.priority = state.shares.priority(of: record.specification)
-        ticket.rank.weight = record.specification.weight
-        ticket.rank.submitted = record.submitted.rawValue
-        ticket.rank.index = record.index ?? 0
-        ticket.holdsCPU = record.holdsCPU
-        ticket.isExclusive = record.specification.isExclusive
-        ticket.neverEnds = record.role.runsUntilStopped
-        ticket.makesWay =
-            record.specification.scheduling.timeLimit == nil && !ticket.holdsCPU && ticket.size.gpus == 0
+        entry.priority = state.shares.priority(of: record.specification)
+        entry.rank.weight = record.specification.weight
+        entry.rank.submitted = record.submitted.rawValue
+        entry.rank.index = record.index ?? 0
+        entry.holdsCPU = record.holdsCPU
+        entry.isExclusive = record.specification.isExclusive
+        entry.neverEnds = record.role.runsUntilStopped
+        entry.isPreemptible =
+            record.specification.scheduling.timeLimit == nil && !entry.holdsCPU && entry.size.gpus == 0
             && (record.specification.checkpoint.recovery == .restore || record.role.isReplacedByParent)
         if !record.isPaused, let left = record.runTimeLeft(at: now) {
-            ticket.length = max(0.001, left.inSeconds)
-            ticket.expected = ticket.length
+            entry.duration = max(0.001, left.inSeconds)
+            entry.expectedDuration = entry.duration
         }
-        if let array = ticket.array, case let usual?? = arrays[array] { ticket.expected = min(ticket.length, usual) }
-        if let gang = record.specification.gang { return gangTicket(ticket, for: record, gang) }
-        if record.specification.hasFixedCPUs { return withDeclaredRunTime(ticket, for: record) }
-        guard let deadline = record.deadline ?? record.deadlineOfTasks else { return ticket }
-        ticket.deadline = deadline.seconds
-        guard !record.isPaused, let demand = PlacementCandidate(record, now: now).work else { return ticket }
-        let width = min(demand.limit, record.heldAllocation?.rawValue ?? .infinity, roster.mostVCPUs)
-        ticket.expected = min(ticket.length, demand.work / width)
-        ticket.isPromised = record.hasAdmittedDeadline
-        ticket.makesWay = ticket.makesWay && ticket.expected < ReservationPlan.horizon.inSeconds / 2
-        if ticket.expected <= demand.deadline { ticket.length = min(ticket.length, (deadline - now).inSeconds) }
-        return ticket
+        if let array = entry.array, case let average?? = arrays[array] { entry.expectedDuration = min(entry.duration, average) }
+        if let gang = record.specification.gang { return gangEntry(entry, for: record, gang) }
+        if record.specification.hasFixedCPUs { return withDeclaredRunTime(entry, for: record) }
+        guard let deadline = record.deadline ?? record.deadlineOfTasks else { return entry }
+        entry.deadline = deadline.seconds
+        guard !record.isPaused, let demand = PlacementCandidate(record, now: now).work else { return entry }
+        let width = min(demand.limit, record.heldAllocation?.rawValue ?? .infinity, nodeCache.largestVCPUs)
+        entry.expectedDuration = min(entry.duration, demand.work / width)
+        entry.hasAdmittedDeadline = record.hasAdmittedDeadline
+        entry.isPreemptible = entry.isPreemptible && entry.expectedDuration < ReservationPlan.horizon.inSeconds / 2
+        if entry.expectedDuration <= demand.deadline { entry.duration = min(entry.duration, (deadline - now).inSeconds) }
+        return entry
     }
 
     /// Lets a job hold the vCPUs that it must have while an array or a gang counts on the rest.
-    func holdingPromisedCPUs(_ ticket: Ticket, of record: JobRecord) -> Ticket {
-        guard !ticket.holdsCPU,
-            record.role.hasCPUGuarantee || promisesHoldCPUs && (ticket.isPromised || record.pinnedAllocation != nil)
+    func holdingGuaranteedCPUs(_ entry: QueueEntry, of record: JobRecord) -> QueueEntry {
+        guard !entry.holdsCPU,
+            record.role.hasCPUGuarantee || guaranteesHoldCPUs && (entry.hasAdmittedDeadline || record.pinnedAllocation != nil)
         else {
-            return ticket
+            return entry
         }
-        var held = ticket
-        let millis = Room(Amounts(vcpus: PlacementCandidate(record, in: state, now: now).rate)).millis
+        var held = entry
+        let milliCPUs = ResourceVector(Amounts(vcpus: PlacementCandidate(record, in: state, now: now).rate)).milliCPUs
         // A quota counts all that it asks for.
-        held.guaranteedMillis = isCounted(record) ? max(ticket.size.millis, millis) : millis
-        guard promisesHoldCPUs else { return held }
-        held.size.millis = held.guaranteedMillis
+        held.guaranteedMilliCPUs = takesCPUOrQuota(record) ? max(entry.size.milliCPUs, milliCPUs) : milliCPUs
+        guard guaranteesHoldCPUs else { return held }
+        held.size.milliCPUs = held.guaranteedMilliCPUs
         held.holdsCPU = true
-        held.expected = ticket.length
+        held.expectedDuration = entry.duration
         return held
     }
 
     private mutating func number(of account: AccountID) -> Int {
         if let number = accounts[account] { return number }
         let rules = state.shares.rules(of: account)
-        let number = line.addAccount(weight: rules.weight, quota: Room(rules.quota))
+        let number = queue.addAccount(weight: rules.weight, quota: ResourceVector(rules.quota))
         accounts[account] = number
         // That of the only account was of no interest.
         for (name, other) in accounts where other == 0 || other == number { readUsage(of: name, other) }
@@ -277,11 +277,11 @@ package struct Scheduler: Sendable {
     private mutating func readUsage(of account: AccountID, _ number: Int) {
         let used = state.usage.used(by: account, at: now)
         let gpus = used.gpus * Double(GPURequest.unitsPerDevice)
-        line.setUsage(Usage(millis: used.vcpus * 1000, bytes: used.memory, gpus: gpus), of: number)
+        queue.setUsage(Usage(milliCPUs: used.vcpus * 1000, memoryBytes: used.memory, gpus: gpus), of: number)
     }
 
     /// Takes note of how long a job had its room.
-    private mutating func learn(from record: JobRecord) {
+    private mutating func recordRunTime(from record: JobRecord) {
         guard let ended = record.ended, let started = record.firstStarted, record.incarnation.rawValue == 1,
             record.role.countsAsJob
         else {
@@ -289,9 +289,9 @@ package struct Scheduler: Sendable {
         }
         // Making and removing its container takes about a tenth of a second.
         let seconds = max(0, (ended - started).inSeconds) + 0.1
-        line.learn(seconds, of: number(of: record.shareAccount))
-        guard let array = record.parent, let usual = arrays[array] else { return }
-        arrays[array] = 0.8 * (usual ?? seconds) + 0.2 * seconds
+        queue.recordRunTime(seconds, of: number(of: record.shareAccount))
+        guard let array = record.parent, let average = arrays[array] else { return }
+        arrays[array] = 0.8 * (average ?? seconds) + 0.2 * seconds
     }
 }
 
@@ -316,8 +316,8 @@ extension Room {
     init(_ amounts: Amounts) {
         func whole(_ amount: Double) -> Int64 { Int64(min(amount.rounded(), 0x1p52)) }
         self.init(
-            millis: whole(amounts.vcpus * 1000),
-            bytes: whole(amounts.memory),
+            milliCPUs: whole(amounts.vcpus * 1000),
+            memoryBytes: whole(amounts.memory),
             gpus: whole(amounts.gpus * Double(GPURequest.unitsPerDevice)),
             jobs: whole(amounts.jobs)
         )
@@ -325,9 +325,9 @@ extension Room {
 
     init(_ quota: Quota) {
         self = .unlimited
-        if let vcpus = quota.vcpus { millis = Room(Amounts(vcpus: vcpus.rawValue)).millis }
-        bytes = min(bytes, quota.memory?.rawValue ?? .max)
-        if let limit = quota.gpus { gpus = Room(Amounts(gpus: limit)).gpus }
+        if let vcpus = quota.vcpus { milliCPUs = ResourceVector(Amounts(vcpus: vcpus.rawValue)).milliCPUs }
+        memoryBytes = min(memoryBytes, quota.memory?.rawValue ?? .max)
+        if let limit = quota.gpus { gpus = ResourceVector(Amounts(gpus: limit)).gpus }
         jobs = min(jobs, Int64(quota.jobs ?? .max))
     }
 }

@@ -6,7 +6,7 @@ package import QoS
 package struct SubmissionForecast: Sendable {
     /// What keeps the job from running comes first in its reason, and what no waiting changes makes it infeasible.
     package var admission: AdmissionSummary
-    package var prospect: DryRun
+    package var dryRun: DryRun
     /// Whether time is what its deadline lacks.
     package private(set) var isLate: Bool
     /// The node where it would begin, as far as that is known.
@@ -21,14 +21,14 @@ package struct SubmissionForecast: Sendable {
     package var refusal: String { obstacle.map { $0.refusal + addendum } ?? admission.reason }
 
     /// Whether it would not begin at once.
-    package var isWaiting: Bool { prospect.start == nil }
+    package var isWaiting: Bool { dryRun.start == nil }
 
     /// `admission` is the answer of the node that the job gets, now or when others have ended.
-    package init(_ admission: AdmissionSummary, _ prospect: DryRun) {
+    package init(_ admission: AdmissionSummary, _ dryRun: DryRun) {
         self.admission = admission
-        self.prospect = prospect
+        self.dryRun = dryRun
         isLate = admission.verdict == .infeasible
-        node = prospect.start?.node
+        node = dryRun.start?.node
     }
 
     /// Adds what a cluster knows beyond that node: the job's wait, machines that could come for it, and arrays that
@@ -40,9 +40,9 @@ package struct SubmissionForecast: Sendable {
         suspects: Set<NodeID>,
         now: Timestamp
     ) {
-        if let reason = prospect.reason {
+        if let reason = dryRun.reason {
             // Whether a machine comes in time for a deadline is decided next.
-            wait(because: reason, mayPass: prospect.later != nil || job.objective == nil && reason.expectsMachine)
+            wait(because: reason, isTransient: dryRun.laterNode != nil || job.objective == nil && reason.expectsMachine)
         }
         guard job.objective != nil else {
             if job.gang != nil, obstacle == nil { admission.reason = "No deadline: each member has fixed vCPUs." }
@@ -64,11 +64,11 @@ package struct SubmissionForecast: Sendable {
             if admission.verdict == .infeasible { preemptGangs(for: submission, in: state, suspects: suspects) }
         }
         submission.admission = admission
-        if admission.verdict.isAdmitted, !job.hasFixedCPUs, gangs.isGangDelayed(by: submission, on: prospect.start?.node)
+        if admission.verdict.isAdmitted, !job.hasFixedCPUs, gangs.isGangDelayed(by: submission, on: dryRun.start?.node)
         {
             take(AdmissionSummary(verdict: .infeasible, reason: GangAdmission.conflict, deadline: admission.deadline))
         }
-        guard admission.verdict.isAdmitted, !state.promisedArrays(at: now).isEmpty else { return }
+        guard admission.verdict.isAdmitted, !state.admittedArrays(at: now).isEmpty else { return }
         var after = state
         _ = after.apply(.job(.submit(submission)))
         guard let array = Placement.array(lateIn: after, since: state, suspects: suspects, now: now) else { return }
@@ -91,10 +91,10 @@ package struct SubmissionForecast: Sendable {
     /// Admits the deadline of a GPU job if preempting jobs without one frees enough; says whether it has.
     private mutating func preemptForGPUs(_ submission: Submission, _ queue: GangAdmission) -> Bool {
         // Two deadlines must not count on the same preemption.
-        guard prospect.lacksOnlyNodes, queue.waitingPromises.isEmpty else { return false }
-        var promised = submission
-        promised.admission = AdmissionSummary(verdict: .feasible, reason: "")
-        let record = JobRecord(promised)
+        guard dryRun.lacksOnlyNodes, queue.waitingAdmittedJobs.isEmpty else { return false }
+        var admitted = submission
+        admitted.admission = AdmissionSummary(verdict: .feasible, reason: "")
+        let record = JobRecord(admitted)
         guard let (node, wait) = RescuePlan.preemption(admitting: record, in: queue.state, suspects: queue.suspects)
         else { return false }
         let reason = "On time on node \(node), after up to \(wait.text) for preempting jobs without a deadline."
@@ -104,12 +104,12 @@ package struct SubmissionForecast: Sendable {
 
     /// Admits a deadline that lacks only what gangs without one hold.
     private mutating func preemptGangs(for submission: Submission, in state: ClusterState, suspects: Set<NodeID>) {
-        guard state.count(of: .placedGangs) > 0, prospect.rivals.isEmpty,
-            prospect.start != nil || prospect.lacksOnlyNodes
+        guard state.count(of: .placedGangs) > 0, dryRun.competitors.isEmpty,
+            dryRun.start != nil || dryRun.lacksOnlyNodes
         else { return }
         let job = PlacementCandidate(JobRecord(submission), now: submission.time)
         let nodes = NodeView.all(of: state, suspects: suspects, now: submission.time).filter {
-            $0.record.node == prospect.start?.node ?? $0.record.node
+            $0.record.node == dryRun.start?.node ?? $0.record.node
         }
         guard let (node, preemption) = GangPreemption.cheapest(for: job, among: nodes, in: state) else { return }
         let reason =
@@ -134,7 +134,7 @@ package struct SubmissionForecast: Sendable {
         suspects: Set<NodeID>,
         now: Timestamp
     ) {
-        guard prospect.start != nil || prospect.lacksOnlyNodes,
+        guard dryRun.start != nil || dryRun.lacksOnlyNodes,
             let better = Placement.admission(
                 withMachineFor: PlacementCandidate(
                     id: JobID(rawValue: "candidate"),
@@ -152,31 +152,31 @@ package struct SubmissionForecast: Sendable {
         isLate = false
         node = nil
         obstacle = nil
-        prospect.start = nil
-        prospect.estimate = nil
+        dryRun.start = nil
+        dryRun.estimate = nil
     }
 
     /// Lets the job wait; `mayPass` says whether the obstacle ends without anybody's help.
-    private mutating func wait(because reason: WaitReason, mayPass: Bool) {
-        (prospect.start, obstacle, addendum) = (nil, reason, mayPass && isLate ? " \(admission.reason)" : "")
+    private mutating func wait(because reason: WaitReason, isTransient: Bool) {
+        (dryRun.start, obstacle, addendum) = (nil, reason, isTransient && isLate ? " \(admission.reason)" : "")
         defer { admission.reason = reason.message + addendum }
         admission.predictedEnd = nil
-        if !mayPass { admission.verdict = .infeasible }
-        if admission.verdict.isAdmitted, prospect.end == nil,
+        if !isTransient { admission.verdict = .infeasible }
+        if admission.verdict.isAdmitted, dryRun.end == nil,
             [.nodeExclusive, .insufficientNodes].contains(reason.reason.code)
         {
             (admission.verdict, addendum) = (.infeasible, " It is not known when a node will be free for it.")
         }
         // The node's verdict shares the CPU from now on, but an exclusive job leaves none until its end.
-        if admission.verdict.isAdmitted, reason.reason.code == .nodeExclusive, !prospect.rivals.isEmpty {
+        if admission.verdict.isAdmitted, reason.reason.code == .nodeExclusive, !dryRun.competitors.isEmpty {
             admission.verdict = .infeasible
             addendum = " Another admitted deadline waits for that node; try again when that job runs."
             return
         }
-        guard !isLate, let deadline = admission.deadline, let end = prospect.end else { return }
+        guard !isLate, let deadline = admission.deadline, let end = dryRun.end else { return }
         // Other jobs may make way, and then nobody knows when it ends.
-        if end <= deadline || prospect.isBound { admission.predictedEnd = end }
-        guard end > deadline, prospect.isBound else { return }
+        if end <= deadline || dryRun.isHardBlocked { admission.predictedEnd = end }
+        guard end > deadline, dryRun.isHardBlocked else { return }
         admission.verdict = .infeasible
         isLate = true
         addendum = " It would be done \((end - deadline).text) after its deadline."

@@ -73,7 +73,7 @@ package struct LeaderStudy: Sendable, Encodable {
         if hasSites {
             profile.siteCount = 3
             profile.lineDelay = measure == .siteLoss ? 20_000_000 : 150_000_000
-            times.voterPlan.settle = .seconds(3)
+            times.voterPlan.stabilizationTime = .seconds(3)
         }
         if measure == .spurious || measure == .spuriousOnStreams {
             profile.lossPermille = 50

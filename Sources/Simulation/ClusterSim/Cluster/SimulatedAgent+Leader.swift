@@ -119,9 +119,9 @@ extension SimulatedAgent {
             let silence = liveness.silence(of: other.node, at: now)
             let isShutOut = id == excluded || machine.state.isRevoked(other.identity)
             if silence > world.freshness || isShutOut, id != member { silent.insert(id) }
-            let standing: VoterMember.Standing =
+            let standing: VoterMember.Health =
                 isShutOut
-                ? .shutOut
+                ? .revoked
                 : silence > world.freshness
                     ? .silent(silence) : .live((answeringSince[other.node] ?? now).duration(to: now))
             return VoterMember(
@@ -130,7 +130,7 @@ extension SimulatedAgent {
                 site: other.site,
                 role: .worker,
                 isVoter: membership.isVoter(id),
-                standing: bugs.contains(.choosesVotersBlindly) ? .live(.seconds(60)) : standing,
+                health: bugs.contains(.choosesVotersBlindly) ? .live(.seconds(60)) : standing,
                 isCaughtUp: matches[id].map { $0 + 20 >= raft.lastIndex } ?? true
             )
         }

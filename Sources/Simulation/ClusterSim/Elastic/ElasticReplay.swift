@@ -28,7 +28,7 @@ package struct ElasticReplay {
     private let poolsOfClass: [[Int]]
     private let jobs: [ReplayJobs.Job]
     private var fleet: Fleet
-    private var line = Line()
+    private var queue = SchedulingQueue()
     private var provider: SimulatedProvider
     private var reactive: ReactivePolicy
     private var events = EventQueue<Event>()
@@ -76,18 +76,18 @@ package struct ElasticReplay {
         (isSetUp, residents) = (fleet.machines.map { _ in false }, fleet.machines.map { _ in [] })
         books = ReplayBooks(prepared, of: trace, classes: classes, machineCount: fleet.machines.count)
 
-        line.packs = true
-        for _ in 0..<prepared.accountCount { line.addAccount() }
+        queue.usesFirstFit = true
+        for _ in 0..<prepared.accountCount { queue.addAccount() }
         for pool in prepared.pools.indices {
-            line.setPool(pool, nodes: [])
-            line.setGPURequest(prepared.gpuRequests[pool], of: pool)
+            queue.setPool(pool, nodes: [])
+            queue.setGPURequest(prepared.gpuRequests[pool], of: pool)
         }
         for (number, machine) in fleet.machines.enumerated() {
-            line.setNode(number, capacity: fleet.classes[machine.kind].room)
-            line.capacity += fleet.classes[machine.kind].room
-            guard let memory = fleet.classes[machine.kind].gpuMemory else { continue }
-            let devices = GPUDevice.planned(fleet.classes[machine.kind].room.wholeGPUs, of: GPUKind(memory: memory))
-            line.setGPUs(devices, of: number, machine: number)
+            queue.setNode(number, capacity: fleet.classes[machine.classIndex].capacity)
+            queue.capacity += fleet.classes[machine.classIndex].capacity
+            guard let memory = fleet.classes[machine.classIndex].gpuMemory else { continue }
+            let devices = GPUDevice.planned(fleet.classes[machine.classIndex].capacity.wholeGPUs, of: GPUKind(memory: memory))
+            queue.setGPUs(devices, of: number, machine: number)
         }
         for (kind, simulated) in classes.enumerated() {
             let count = min(simulated.quota, max(simulated.initial, simulated.settings.minimum))
@@ -115,7 +115,7 @@ package struct ElasticReplay {
                 if !fleet.isFixed { wantLook(at: now) }
             }
             if now >= times.nextLook { look() }
-            books.sample(waiting: line.waitingCount, running: runningCount, on: onCount, provider, now: now)
+            books.sample(waiting: queue.waitingCount, running: runningCount, on: onCount, provider, now: now)
         }
         return books.close(provider)
     }
@@ -141,7 +141,7 @@ package struct ElasticReplay {
         case .end(let job, let number):
             guard let run = runs[job], run.number == number else { return false }
             release(job)
-            line.learn(now - run.start, of: jobs[job].ticket.account)
+            queue.recordRunTime(now - run.start, of: jobs[job].entry.account)
             let isOnTime = jobs[job].deadline.map { now <= submissions[job] + $0 } ?? false
             books.end(waited: run.start - submissions[job], meetsDeadline: isOnTime, now: now)
             times.progress = now
@@ -166,58 +166,58 @@ package struct ElasticReplay {
     private mutating func submit() {
         let isBlock = jobs[submitted].submitted == nil
         repeat {
-            line.add(ticket(of: submitted, at: now))
+            queue.add(entry(of: submitted, at: now))
             submissions.append(now)
         } while isBlock && submitted < jobs.count && jobs[submitted].pause == nil
         if !isBlock { expectSubmission() }
     }
 
-    private func ticket(of job: Int, at time: Double) -> Ticket {
-        var ticket = jobs[job].ticket
-        if let deadline = jobs[job].deadline { ticket.deadline = time + deadline }
-        return ticket
+    private func entry(of job: Int, at time: Double) -> QueueEntry {
+        var entry = jobs[job].entry
+        if let deadline = jobs[job].deadline { entry.deadline = time + deadline }
+        return entry
     }
 
     private mutating func pass() {
         // Shares fade over days.
         if now >= times.charged + 60 {
-            line.charge(seconds: now - times.charged)
+            queue.accrueUsage(seconds: now - times.charged)
             times.charged = now
         }
-        var pass = line.beginPass(now: now)
-        while let offer = line.next(in: &pass) {
-            let job = offer.ticket.rank.index
-            let machines = line.preferredNodes(of: offer)
-            line.run(offer.ticket, on: machines, since: now)
+        var pass = queue.beginPass(now: now)
+        while let offer = queue.next(in: &pass) {
+            let job = offer.entry.rank.index
+            let machines = queue.preferredNodes(of: offer)
+            queue.run(offer.entry, on: machines, since: now)
             (runCount, runningCount) = (runCount + 1, runningCount + 1)
             runs[job] = (runCount, machines, now)
             let isReady = machines.allSatisfy { isSetUp[$0] }
             push(.end(job: job, run: runCount), at: now + jobs[job].length + (isReady ? 0 : setup))
             for machine in machines {
                 books.arrive(on: machine, now: now)
-                fleet.hold(offer.ticket.size, on: machine, now: now)
+                fleet.hold(offer.entry.size, on: machine, now: now)
                 residents[machine].append(job)
                 isSetUp[machine] = true
             }
         }
-        line.end(pass)
+        queue.end(pass)
     }
 
     private mutating func release(_ job: Int) {
         guard let machines = runs[job].take()?.machines else { return }
         runningCount -= 1
-        line.remove(jobs[job].ticket.id)
+        queue.remove(jobs[job].entry.id)
         for machine in machines {
             residents[machine].removeAll { $0 == job }
-            fleet.hold(jobs[job].ticket.size, count: -1, on: machine, now: now)
-            books.leave(machine, kind: fleet.machines[machine].kind, now: now)
+            fleet.hold(jobs[job].entry.size, count: -1, on: machine, now: now)
+            books.leave(machine, kind: fleet.machines[machine].classIndex, now: now)
         }
     }
 
     // MARK: Machines
 
     private mutating func wantLook(at time: Double) {
-        let time = max(time, times.looked + fleet.pace)
+        let time = max(time, times.looked + fleet.passInterval)
         guard time < times.nextLook else { return }
         times.nextLook = time
         if time > now { push(.look, at: time) }
@@ -227,20 +227,20 @@ package struct ElasticReplay {
         times.looked = now
         times.nextLook = .infinity
         while let next = scheduled.last, next < submitted { scheduled.removeLast() }
-        var upcoming = [(ticket: Ticket, time: Double)]()
+        var upcoming = [(entry: QueueEntry, time: Double)]()
         var later = Double.infinity
         for job in scheduled.reversed() {
             let time = jobs[job].submitted ?? 0
-            guard time <= now + fleet.foresight else {
-                later = time - fleet.foresight
+            guard time <= now + fleet.lookahead else {
+                later = time - fleet.lookahead
                 break
             }
-            upcoming.append((ticket(of: job, at: time), time))
+            upcoming.append((entry(of: job, at: time), time))
         }
-        let demand = Demand(line: line, pools: poolsOfClass, upcoming: upcoming)
+        let demand = Demand(queue: queue, pools: poolsOfClass, upcoming: upcoming)
         let plan =
             policy == .reactive || policy == .serial
-            ? reactive.look(at: demand, &fleet, now: now) : fleet.look(at: demand, now: now)
+            ? reactive.look(at: demand, &fleet, now: now) : fleet.reconcile(at: demand, now: now)
         for warning in plan.warnings { tell?(now, warning.message) }
         for order in plan.orders { carryOut(order) }
         if plan.orders.contains(where: { $0.action == .undrain }) { pass() }
@@ -256,14 +256,14 @@ package struct ElasticReplay {
     }
 
     private mutating func carryOut(_ order: Order) {
-        let kind = fleet.machines[order.machine].kind
-        tell?(now, fleet.sentence(for: order))
+        let kind = fleet.machines[order.machine].classIndex
+        tell?(now, fleet.message(for: order))
         switch order.action {
         case .start, .wake: books.report.classes[kind].starts += 1
-        case .drain: line.close(order.machine)
-        case .undrain: line.open(order.machine, to: poolsOfClass[kind])
+        case .drain: queue.close(order.machine)
+        case .undrain: queue.open(order.machine, to: poolsOfClass[kind])
         case .suspend, .destroy:
-            line.close(order.machine)
+            queue.close(order.machine)
             switch order.reason {
             case .notStopped: break
             case .notJoined: books.report.classes[kind].failures += 1
@@ -278,21 +278,21 @@ package struct ElasticReplay {
         let number = answer.machine
         let machine = fleet.machines[answer.machine]
         let since = provider.paidSince[number]
-        guard provider.deliver(answer, kind: machine.kind, now: now) else { return false }
+        guard provider.deliver(answer, kind: machine.classIndex, now: now) else { return false }
         let order = fleet.receive(answer.news, of: number, now: now)
         guard fleet.machines[number].power != machine.power else { return false }
         switch answer.news {
         case .joined: welcome(number)
-        case .stopped: if isDone { books.stopLate(kind: machine.kind, paidSince: since, now: now) }
-        case .failed: books.report.classes[machine.kind].failures += 1
+        case .stopped: if isDone { books.stopLate(kind: machine.classIndex, paidSince: since, now: now) }
+        case .failed: books.report.classes[machine.classIndex].failures += 1
         case .refused:
-            books.report.classes[machine.kind].failures += 1
+            books.report.classes[machine.classIndex].failures += 1
             tell?(now, "The provider refuses \(machine.name).")
         case .lost:
-            books.report.classes[machine.kind].failures += 1
+            books.report.classes[machine.classIndex].failures += 1
             for job in residents[number].sorted() {
                 release(job)
-                line.add(ticket(of: job, at: submissions[job]))
+                queue.add(entry(of: job, at: submissions[job]))
                 books.report.lostRuns += 1
             }
         }
@@ -301,8 +301,8 @@ package struct ElasticReplay {
     }
 
     private mutating func welcome(_ machine: Int) {
-        let kind = fleet.machines[machine].kind
-        line.open(machine, to: poolsOfClass[kind])
+        let kind = fleet.machines[machine].classIndex
+        queue.open(machine, to: poolsOfClass[kind])
         (isSetUp[machine], onCount) = (false, onCount + 1)
         if let (answer, time) = provider.loss(of: machine, kind: kind, now: now) { push(.answer(answer), at: time) }
     }

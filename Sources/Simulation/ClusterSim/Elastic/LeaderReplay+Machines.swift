@@ -54,11 +54,11 @@ extension ClassSettings {
     /// What an administrator would set for a line of the table.
     fileprivate init(_ line: MachineClass) {
         self.init(name: String(line.name.lowercased().map { $0 == "_" ? "-" : $0 }), site: ReplayedMachines.site)
-        (provider, via, gpus) = ("simulated", [ReplayedMachines.leader], line.room.wholeGPUs)
+        (provider, via, gpus) = ("simulated", [ReplayedMachines.leader], line.capacity.wholeGPUs)
         gpuKind.memory = line.gpuMemory
-        (vcpus, memory) = (VCPUCount(Double(line.room.millis) / 1000), .init(rawValue: min(line.room.bytes, 1 << 50)))
+        (vcpus, memory) = (VCPUCount(Double(line.capacity.milliCPUs) / 1000), .init(rawValue: min(line.capacity.memoryBytes, 1 << 50)))
         (minimum, maximum, spare) = (line.minimum, line.maximum, line.spare)
-        (spareVCPUs, idle) = (VCPUCount(Double(line.spareMillis) / 1000), line.idle.map { .seconds($0) })
+        (spareVCPUs, idle) = (VCPUCount(Double(line.spareMilliCPUs) / 1000), line.idle.map { .seconds($0) })
         (boot, suspends) = (.seconds(max(1, line.wake ?? line.boot)), line.wake != nil)
         (bootLimit, shutdownLimit) = (.seconds(line.effectiveBootLimit), .seconds(line.shutdownLimit))
         (pause, price) = (.seconds(max(1, line.pause)), line.price)
@@ -115,12 +115,12 @@ extension LeaderReplay {
         guard seconds >= min(machines.nextLook, machines.lastLook + 10) else { return }
         machines.observation.silences = Dictionary(uniqueKeysWithValues: nodes.keys.map { (machines.names[$0], .zero) })
         var count = machines.tokenCount
-        let outcome = machines.plan.look(at: state, machines.observation, now: now) {
+        let outcome = machines.plan.reconcile(at: state, machines.observation, now: now) {
             count += 1
             return "t\(count)"
         }
         (machines.tokenCount, machines.lastLook, machines.nextLook) = (count, seconds, .infinity)
-        machines.wantLook(at: outcome.commands.isEmpty ? outcome.nextLook - Self.origin.seconds : seconds)
+        machines.wantLook(at: outcome.commands.isEmpty ? outcome.nextPass - Self.origin.seconds : seconds)
         for command in outcome.commands {
             try apply(command)
             guard case .machine(.decideMachines(let decision)) = command else { continue }

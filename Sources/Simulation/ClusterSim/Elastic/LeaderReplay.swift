@@ -53,7 +53,7 @@ package struct LeaderReplay {
         guard prepared.jobs.count <= Self.jobLimit, prepared.jobs.allSatisfy({ $0.submitted != nil }) else {
             throw Refusal(.exhausted, "That is replayed for up to \(Self.jobLimit) jobs with times of submission.")
         }
-        guard prepared.jobs.allSatisfy({ $0.ticket.gang == nil }) else {
+        guard prepared.jobs.allSatisfy({ $0.entry.gang == nil }) else {
             throw Refusal(.invalid, "That is replayed only for traces without jobs on several nodes.")
         }
         jobs = prepared.jobs
@@ -179,13 +179,13 @@ package struct LeaderReplay {
     private func traced(_ id: JobID) -> ReplayJobs.Job { jobs[Int(id.rawValue) ?? 0] }
 
     private mutating func submit(_ traced: ReplayJobs.Job, as id: JobID) throws(Refusal) {
-        let ticket = traced.ticket
-        let cpus = Double(traced.ticket.size.millis) / 1000
+        let ticket = traced.entry
+        let cpus = Double(traced.entry.size.milliCPUs) / 1000
         var job = JobSpecification(name: ticket.id.rawValue, kind: .batch, image: .rootFolder(path: "/"))
         job.resources.cpus = VCPUCount(cpus)
         job.resources.gpus = ticket.size.wholeGPUs
         if let share = traced.gpuShare { job.resources.shareGPU(share) }
-        job.resources.memory = ticket.size.bytes > 0 ? ByteCount(rawValue: ticket.size.bytes) : nil
+        job.resources.memory = ticket.size.memoryBytes > 0 ? ByteCount(rawValue: ticket.size.memoryBytes) : nil
         job.constraints.labels = [ReplayedMachines.label(pool: ticket.pool)]
         job.checkpoint.recovery = .restart
         let user = UserID(rawValue: "u\(ticket.account)")
@@ -196,8 +196,8 @@ package struct LeaderReplay {
             admission = admit(job, by: user)
             if admission?.verdict.isAdmitted != true { books.report.deadlinesRefused += 1 }
             tell?(seconds, "\(job.name): \(admission?.reason ?? "")")
-        } else if ticket.length != Ticket.unknownLength {
-            job.scheduling.timeLimit = .seconds(ticket.length)
+        } else if ticket.duration != QueueEntry.unknownDuration {
+            job.scheduling.timeLimit = .seconds(ticket.duration)
         }
         try apply(
             .job(.submit(Submission(id: id, specification: job, submitter: user, time: now, admission: admission)))
@@ -206,12 +206,12 @@ package struct LeaderReplay {
     }
 
     private mutating func admit(_ job: JobSpecification, by user: UserID) -> AdmissionSummary {
-        let prospect = scheduler.prospect(of: job, by: user, limit: Scheduler.submissionLimit)
-        let place = (prospect.start?.node ?? prospect.later).flatMap(state.node)
+        let prospect = scheduler.dryRun(of: job, by: user, limit: Scheduler.submissionLimit)
+        let place = (prospect.start?.node ?? prospect.laterNode).flatMap(state.node)
         let present = place.flatMap { machines.numbers[$0.node] }.flatMap { nodes[$0]?.views } ?? []
         let answer = QoSController().admit(
             JobView(id: JobID(rawValue: "candidate"), specification: job, submitted: now),
-            among: present + prospect.rivals.map(view),
+            among: present + prospect.competitors.map(view),
             capacity: place?.vcpus ?? job.resources.cpus,
             now: now
         )
@@ -230,7 +230,7 @@ package struct LeaderReplay {
     /// Carries out the scheduler's plans until it has none.
     private mutating func startJobs() throws(Refusal) {
         while true {
-            scheduler.look(at: state, now: now)
+            scheduler.sync(at: state, now: now)
             let commands = scheduler.plan()
             guard !commands.isEmpty else { return }
             for command in commands {
@@ -285,7 +285,7 @@ package struct LeaderReplay {
 
     /// The job stands still for as long as the plan assumes while it has timed no move.
     private mutating func move(_ step: RescuePlan.Step) throws(Refusal) {
-        guard case .move = step.way, let source = state.job(step.job)?.node.flatMap({ machines.numbers[$0] }) else {
+        guard case .move = step.action, let source = state.job(step.job)?.node.flatMap({ machines.numbers[$0] }) else {
             return
         }
         for command in RescuePlan.commands([step], now: now) { try apply(command) }

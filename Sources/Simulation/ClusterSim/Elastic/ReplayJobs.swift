@@ -6,7 +6,7 @@ import Queueing
 struct ReplayJobs {
     struct Job {
         /// Its rank's index is its number here.
-        var ticket: Ticket
+        var entry: QueueEntry
         /// Seconds that it really takes.
         var length: Double
         var submitted: Double?
@@ -47,47 +47,47 @@ struct ReplayJobs {
             }
             var kinds = isBound ? usable.filter { names[$0] == traced.nodeClass } : usable
             let wanted = traced.cpus.map { Int64(($0 * 1000).rounded(.up)) }
-            var size = Room(bytes: Int64(min(traced.megabytes * 0x1p20, 0x1p60)), gpus: Int64(traced.gpus), jobs: 1)
+            var size = ResourceVector(memoryBytes: Int64(min(traced.megabytes * 0x1p20, 0x1p60)), gpus: Int64(traced.gpus), jobs: 1)
             var parts = Int64(traced.nodes)
-            if trace.isOfBatchSystem, let wanted, let widest = kinds.lazy.map({ classes[$0].room.millis }).max() {
+            if trace.isOfBatchSystem, let wanted, let widest = kinds.lazy.map({ classes[$0].capacity.milliCPUs }).max() {
                 parts = max(parts, (wanted + widest - 1) / widest)
             }
-            (size.bytes, size.gpus) = (size.bytes / parts, (size.gpus + parts - 1) / parts)
+            (size.memoryBytes, size.gpus) = (size.memoryBytes / parts, (size.gpus + parts - 1) / parts)
             let request = GPURequest(count: traced.gpuShare == nil ? Int(size.gpus) : 1, share: traced.gpuShare)
             size.gpus = request.units(of: mostGPUMemory)
-            kinds.removeAll { !classes[$0].holds(size) }
+            kinds.removeAll { !classes[$0].fits(size) }
             if let share = request.share { kinds.removeAll { classes[$0].gpuMemory ?? .zero < share } }
-            guard let widest = kinds.lazy.map({ classes[$0].room.millis }).max() else {
+            guard let widest = kinds.lazy.map({ classes[$0].capacity.milliCPUs }).max() else {
                 unfit.append(traced.name)
                 continue
             }
-            size.millis = min(widest, wanted.map { max(1, $0 / parts) } ?? widest)
-            if wanted != nil { kinds.removeAll { classes[$0].room.millis < size.millis } }
-            let stretch = wanted.map { max(1, Double($0 / parts) / Double(size.millis)) } ?? 1
+            size.milliCPUs = min(widest, wanted.map { max(1, $0 / parts) } ?? widest)
+            if wanted != nil { kinds.removeAll { classes[$0].capacity.milliCPUs < size.milliCPUs } }
+            let stretch = wanted.map { max(1, Double($0 / parts) / Double(size.milliCPUs)) } ?? 1
             guard parts <= kinds.reduce(0, { $0 + classes[$1].maximum }) else {
                 tooWide.append(traced.name)
                 continue
             }
             if parts > traced.nodes || stretch > 1 { changed += 1 }
 
-            var ticket = Ticket(id: JobID(rawValue: traced.name), size: size)
+            var entry = QueueEntry(id: JobID(rawValue: traced.name), size: size)
             let gpus = hasShares && size.gpus > 0 ? request : nil
-            ticket.pool = pools.indices.first { pools[$0] == kinds && gpuRequests[$0] == gpus } ?? pools.count
-            if ticket.pool == pools.count {
+            entry.pool = pools.indices.first { pools[$0] == kinds && gpuRequests[$0] == gpus } ?? pools.count
+            if entry.pool == pools.count {
                 pools.append(kinds)
                 gpuRequests.append(gpus)
             }
-            ticket.account = accounts[traced.account] ?? accounts.count
-            if ticket.account == accounts.count { accounts[traced.account] = ticket.account }
+            entry.account = accounts[traced.account] ?? accounts.count
+            if entry.account == accounts.count { accounts[traced.account] = entry.account }
             if knowsLengths {
-                ticket.expected = max(1, (traced.declared ?? traced.length) * stretch)
-                ticket.length = ticket.expected + trace.setup
+                entry.expectedDuration = max(1, (traced.declared ?? traced.length) * stretch)
+                entry.duration = entry.expectedDuration + trace.setup
             }
-            if parts > 1 { ticket.gang = Ticket.Gang(count: Int(parts)) }
-            ticket.rank.index = jobs.count
+            if parts > 1 { entry.gang = QueueEntry.Gang(count: Int(parts)) }
+            entry.rank.index = jobs.count
             jobs.append(
                 Job(
-                    ticket: ticket,
+                    entry: entry,
                     length: traced.length * stretch,
                     submitted: traced.submitted,
                     pause: pause.take(),

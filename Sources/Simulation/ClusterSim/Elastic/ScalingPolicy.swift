@@ -41,7 +41,7 @@ struct ReactivePolicy {
     mutating func look(at demand: Demand, _ fleet: inout Fleet, now: Double) -> Plan {
         var plan = Plan()
         fleet.enforceLimits(&plan, now: now)
-        waitingSince = demand.line.waitingCount > 0 ? waitingSince ?? now : nil
+        waitingSince = demand.queue.waitingCount > 0 ? waitingSince ?? now : nil
         var booting = fleet.machines.indices.filter { fleet.machines[$0].power == .booting }
         for machine in wanted(demand, fleet, booting: booting, now: now) where !isSerial || booting.isEmpty {
             plan.orders.append(fleet.start(machine, because: .asked, now: now))
@@ -75,17 +75,17 @@ struct ReactivePolicy {
     private func wanted(_ demand: Demand, _ fleet: Fleet, booting: [Int], now: Double) -> [Int] {
         var free = [Int]()
         var found = Set<Int>()
-        for (kind, settings) in fleet.classes.enumerated() where !fleet.isPaused(kind, now: now) {
+        for (kind, settings) in fleet.classes.enumerated() where !fleet.isBackingOff(kind, now: now) {
             let unpaid = fleet.machines(of: kind).filter { !fleet.machines[$0].power.isPaid }
             found.formUnion(unpaid.prefix(max(0, settings.minimum - (settings.maximum - unpaid.count))))
             free += unpaid
         }
         guard let waitingSince, now >= waitingSince + Self.threshold, !free.isEmpty else { return found.sorted() }
-        var rehearsal = Rehearsal(demand.line, now: now)
+        var simulator = QueueSimulator(demand.queue, now: now)
         for (machines, isNew) in [(booting, false), (free, true)] {
-            for machine in machines { rehearsal.line.open(machine, to: demand.pools[fleet.machines[machine].kind]) }
-            rehearsal.wake(at: now)
-            let nodes = (rehearsal.step() ?? []).map(\.node)
+            for machine in machines { simulator.queue.open(machine, to: demand.pools[fleet.machines[machine].classIndex]) }
+            simulator.schedulePass(at: now)
+            let nodes = (simulator.step() ?? []).map(\.node)
             if isNew { found.formUnion(Set(nodes).intersection(free)) }
         }
         return found.sorted()

@@ -8,7 +8,7 @@ struct SimulatedProvider {
     struct Answer {
         var machine: Int
         var life: Int
-        var news: Machine.News
+        var news: Machine.Event
     }
 
     let classes: [SimulatedClass]
@@ -42,7 +42,7 @@ struct SimulatedProvider {
     mutating func carryOut(_ order: Order, kind: Int, now: Double) -> (answer: Answer, time: Double)? {
         let machine = order.machine
         let simulated = classes[kind]
-        func answer(_ news: Machine.News) -> Answer { Answer(machine: machine, life: lives[machine], news: news) }
+        func answer(_ news: Machine.Event) -> Answer { Answer(machine: machine, life: lives[machine], news: news) }
         switch order.action {
         case .start, .wake:
             guard counts[kind] < simulated.quota else { return (answer(.refused), now) }
@@ -81,7 +81,7 @@ struct SimulatedProvider {
     /// Whether a class has more machines than it keeps without any job.
     func hasSurplus(_ kind: Int, keepsSpare: Bool) -> Bool {
         let settings = classes[kind].settings
-        let slots = Int((settings.spareMillis + settings.room.millis - 1) / settings.room.millis)
+        let slots = Int((settings.spareMilliCPUs + settings.capacity.milliCPUs - 1) / settings.capacity.milliCPUs)
         return counts[kind] > max(settings.minimum, keepsSpare ? max(settings.spare, slots) : 0)
     }
 }

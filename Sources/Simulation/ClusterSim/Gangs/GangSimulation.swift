@@ -111,13 +111,13 @@ package struct GangSimulation {
     private mutating func lead() {
         if profile == .deadlines, mistake != .neverPreempts {
             for step in rescue.steps(state, now: now) {
-                guard case .preempt = step.way else { continue }
+                guard case .preempt = step.action else { continue }
                 for command in RescuePlan.commands([step], now: now) { apply(command) }
                 report.preemptions += 1
             }
         }
         for command in state.expiredStarts(at: now) { apply(command) }
-        scheduler.look(at: state, now: now)
+        scheduler.sync(at: state, now: now)
         for command in scheduler.plan() { apply(command) }
         reconcileNodes()
     }
@@ -183,12 +183,12 @@ package struct GangSimulation {
         var submission = Submission(id: id, specification: job, submitter: user, time: now)
         lengths[id] = length
         guard job.objective != nil else { return apply(.job(.submit(submission))) }
-        scheduler.look(at: state, now: now)
-        let prospect = scheduler.prospect(of: job, by: user, limit: Scheduler.submissionLimit)
-        let present = (prospect.start?.node ?? prospect.later).map(state.jobsLeft) ?? []
+        scheduler.sync(at: state, now: now)
+        let prospect = scheduler.dryRun(of: job, by: user, limit: Scheduler.submissionLimit)
+        let present = (prospect.start?.node ?? prospect.laterNode).map(state.jobsLeft) ?? []
         let answer = QoSController().admit(
             JobView(id: id, specification: job, submitted: now),
-            among: (present + prospect.rivals).map(\.view),
+            among: (present + prospect.competitors).map(\.view),
             capacity: VCPUCount(Self.vcpus),
             now: now
         )

@@ -56,7 +56,7 @@ package struct QueueSimulation: Sendable {
 
     /// What the leader computes for one pass.
     package mutating func plan() -> [Command] {
-        scheduler.look(at: state, now: now)
+        scheduler.sync(at: state, now: now)
         return scheduler.plan()
     }
 

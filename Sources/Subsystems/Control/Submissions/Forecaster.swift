@@ -27,8 +27,8 @@ struct Forecaster: Sendable {
         let prospect = await dryRun(of: job, by: user, suspects: suspects, isThorough: isThorough)
         let state = await replica.state
         // One that waits is judged as on the node that it may get when others have ended.
-        let place = (prospect.start?.node ?? prospect.later).flatMap(state.node)
-        let admission = await controller.admission(of: job, on: place, beside: prospect.rivals, at: moment)
+        let place = (prospect.start?.node ?? prospect.laterNode).flatMap(state.node)
+        let admission = await controller.admission(of: job, on: place, beside: prospect.competitors, at: moment)
         var forecast = SubmissionForecast(admission, prospect)
         // A job that waits can only get this node, so its files are checked here.
         if state.isStandalone { forecast.node = place?.node }

@@ -96,7 +96,7 @@ struct SubmitHandler: Sendable {
         submission.token = token
         // Submission and first start are one write to the disk when there is room at once.
         var commands: [Command] = [.job(.submit(try await secrets.sealed(submission)))]
-        if let start = forecast.prospect.start, !forecast.prospect.needsPass {
+        if let start = forecast.dryRun.start, !forecast.dryRun.needsPass {
             commands.append(.job(.assign(job: submission.id, node: start.node, reason: start.reason, time: moment)))
         }
         let outcome = try await controller.proposeAndBegin(commands)[0]
@@ -119,7 +119,7 @@ struct SubmitHandler: Sendable {
             let assigned = forecast.obstacle?.reason.code == .diskFull ? nil : record.assignedNode
             reply.node = (assigned ?? record.node)?.rawValue ?? ""
             // What keeps it from running stands first in what was said of it.
-            if reply.node.isEmpty, forecast.isWaiting || !forecast.prospect.needsPass {
+            if reply.node.isEmpty, forecast.isWaiting || !forecast.dryRun.needsPass {
                 reply.waitsFor = forecast.isWaiting ? admission.reason : record.message
                 if let reason = submission.waitReason ?? record.waitReason { reply.waitReason = reason.wire }
             }
@@ -127,7 +127,7 @@ struct SubmitHandler: Sendable {
                 reply.waitsFor = "Goes to node \(reply.node), which submits it to the batch system."
                 reply.waitReason = Reason(.mirrored).wire
             }
-            if reply.node.isEmpty, id == submission.id, let estimate = forecast.prospect.estimate {
+            if reply.node.isEmpty, id == submission.id, let estimate = forecast.dryRun.estimate {
                 reply.estimate = estimate.wire
                 await controller.estimator.note(estimate, for: id)
             }
@@ -148,7 +148,7 @@ struct SubmitHandler: Sendable {
         let forecast = await forecaster.forecast(for: specification, by: call.user, at: moment, isThorough: true)
         var admission = forecast.admission
         if admission.verdict == .infeasible { admission.reason = forecast.refusal }
-        if let start = forecast.prospect.start, !start.reason.isEmpty { admission.reason += " " + start.reason }
+        if let start = forecast.dryRun.start, !start.reason.isEmpty { admission.reason += " " + start.reason }
         if let impossible = await controller.impossibility(specification) {
             admission.verdict = .infeasible
             admission.reason = "It can never run here: \(impossible)."
@@ -156,7 +156,7 @@ struct SubmitHandler: Sendable {
         var reply = WireJobPlanReply()
         reply.name = specification.name
         reply.node = forecast.node?.rawValue ?? ""
-        if let estimate = forecast.prospect.estimate { reply.estimate = estimate.wire }
+        if let estimate = forecast.dryRun.estimate { reply.estimate = estimate.wire }
         // Who may submit nothing learns nothing of this node's files.
         if maySubmit, account == nil, let lack = await lack(specification, on: forecast.node) {
             admission.verdict = .infeasible

@@ -1,5 +1,5 @@
 // Jobs that need several nodes at the same time.
-extension Line {
+extension SchedulingQueue {
     /// Capacity for one member: the first on its node, the second, and so on.
     private struct Slot {
         var node: Int
@@ -7,11 +7,11 @@ extension Line {
     }
 
     /// The fewest members for each node with which the empty pool holds a gang; nil when it cannot.
-    func density(of gang: Ticket.Gang, _ need: Room, pool: Int) -> Int? {
+    func membersPerNode(of gang: QueueEntry.Gang, _ need: ResourceVector, pool: Int) -> Int? {
         var slotsBefore = 0
         for density in 1...(gang.sharesNodes ? gang.count : 1) {
             var slots: [Int: Int] = [:]
-            for (kind, count) in pools[pool].census {
+            for (kind, count) in pools[pool].nodeCounts {
                 let each = need.clamped(to: kind.capacity).count(in: kind.capacity, atMost: density)
                 slots[gang.spansSites ? 0 : kind.site, default: 0] += count * each
             }
@@ -24,48 +24,48 @@ extension Line {
     }
 
     /// The sets of nodes on which a gang can start now, the preferred first; a node occurs once for each member.
-    func choices(
-        for gang: Ticket.Gang,
-        _ need: Room,
+    func gangPlacements(
+        for gang: QueueEntry.Gang,
+        _ need: ResourceVector,
         _ query: GPUQuery,
         among set: NodeSet,
         now: Double
     ) -> [[Int]] {
-        guard gang.sharesNodes || set.count >= gang.count, let density = density(of: gang, need, pool: query.pool)
+        guard gang.sharesNodes || set.count >= gang.count, let density = membersPerNode(of: gang, need, pool: query.pool)
         else {
             return []
         }
         let free = slots(for: need, among: set, density: density) { slot in
-            now + query.length <= nodes[slot.node].window(for: room(need, upTo: slot), now: now)
-                && sparesServices(need, upTo: slot)
+            now + query.duration <= nodes[slot.node].freeUntil(for: totalNeed(need, upTo: slot), now: now)
+                && fitsBesideGuarantees(need, upTo: slot)
                 && hasGPUs(query, on: slot.node, members: slot.level, now: now)
         }
-        return domains(of: free, gang).map { $0.map(\.node) }
+        return placementDomains(of: free, gang).map { $0.map(\.node) }
     }
 
     /// The first moment from which all members have capacity for the whole run, with their nodes.
-    func earliest(for gang: Ticket.Gang, _ ticket: Ticket, from: Double, now: Double) -> (nodes: [Int], start: Double)?
+    func earliestStart(for gang: QueueEntry.Gang, _ entry: QueueEntry, from: Double, now: Double) -> (nodes: [Int], start: Double)?
     {
-        let need = ticket.need
-        guard let density = density(of: gang, need, pool: ticket.pool) else { return nil }
+        let need = entry.need
+        guard let density = membersPerNode(of: gang, need, pool: entry.pool) else { return nil }
         var best = (nodes: [Int](), start: Double.infinity)
-        for domain in domains(
-            of: slots(for: need, among: pools[ticket.pool].nodes, density: density) { sparesServices(need, upTo: $0) },
+        for domain in placementDomains(
+            of: slots(for: need, among: pools[entry.pool].nodes, density: density) { fitsBesideGuarantees(need, upTo: $0) },
             gang
         ) {
             var moment = from
             // No earlier moment has enough slots. Some may be booked by then, so they are asked again.
             while moment < best.start {
                 let starts = domain.map { slot -> Double in
-                    let room = room(need, upTo: slot)
-                    return firstMoment(
-                        with: ticket.gpuQuery,
+                    let resources = totalNeed(need, upTo: slot)
+                    return firstTime(
+                        with: entry.gpuQuery,
                         on: slot.node,
                         members: slot.level,
                         from: moment,
                         now: now
                     ) {
-                        nodes[slot.node].gap(for: room, length: ticket.length, from: $0, now: now)?.from
+                        nodes[slot.node].firstGap(for: resources, duration: entry.duration, from: $0, now: now)?.from
                     } ?? .infinity
                 }
                 let free = domain.indices.filter { starts[$0] == moment }.prefix(gang.count)
@@ -80,42 +80,42 @@ extension Line {
     }
 
     /// Why a gang that is within its quota did not start.
-    func hindrance(to gang: Ticket.Gang, _ ticket: Ticket, now: Double) -> Hindrance {
-        let need = ticket.need
-        let set = pools[ticket.pool].nodes
-        let density = density(of: gang, need, pool: ticket.pool)
+    func blocker(to gang: QueueEntry.Gang, _ entry: QueueEntry, now: Double) -> Blocker {
+        let need = entry.need
+        let set = pools[entry.pool].nodes
+        let density = membersPerNode(of: gang, need, pool: entry.pool)
         let found = slots(for: need, among: set, density: density ?? (gang.sharesNodes ? gang.count : 1)) { slot in
             let node = nodes[slot.node]
-            let room = room(need, upTo: slot)
-            guard density != nil else { return room.fits(node.capacity) }
-            return now + ticket.length <= node.window(for: room, now: now) && sparesServices(need, upTo: slot)
-                && hasGPUs(ticket.gpuQuery, on: slot.node, members: slot.level, now: now)
+            let resources = totalNeed(need, upTo: slot)
+            guard density != nil else { return resources.fits(node.capacity) }
+            return now + entry.duration <= node.freeUntil(for: resources, now: now) && fitsBesideGuarantees(need, upTo: slot)
+                && hasGPUs(entry.gpuQuery, on: slot.node, members: slot.level, now: now)
         }
         let most = Dictionary(grouping: found) { gang.spansSites ? 0 : sites[$0.node] }.values.map(\.count).max() ?? 0
-        guard most < gang.count else { return .turn(found.map(\.node)) }
+        guard most < gang.count else { return .priority(found.map(\.node)) }
         return density == nil && most == 0 ? .nodes : .members(most, isPossible: density != nil)
     }
 
     /// Whether a gang fits into its pool if only services run there.
-    func hasSlotsBesideServices(for gang: Ticket.Gang, _ size: Room, _ key: Lane.Key) -> Bool {
-        guard let density = density(of: gang, key.need(size), pool: key.pool) else { return false }
+    func hasSlotsBesideServices(for gang: QueueEntry.Gang, _ size: ResourceVector, _ key: Subqueue.Key) -> Bool {
+        guard let density = membersPerNode(of: gang, key.need(size), pool: key.pool) else { return false }
         let found = slots(for: key.need(size), among: pools[key.pool].nodes, density: density) {
             fitsBesideServices(size, key, on: $0.node, members: $0.level)
         }
-        return !domains(of: found, gang).isEmpty
+        return !placementDomains(of: found, gang).isEmpty
     }
 
-    private func sparesServices(_ need: Room, upTo slot: Slot) -> Bool {
+    private func fitsBesideGuarantees(_ need: ResourceVector, upTo slot: Slot) -> Bool {
         guard let held = services.nodes[slot.node] else { return true }
-        return room(need, upTo: slot).fits(nodes[slot.node].capacity - held.againstGangs)
+        return totalNeed(need, upTo: slot).fits(nodes[slot.node].capacity - held.withGuarantees)
     }
 
-    private func room(_ need: Room, upTo slot: Slot) -> Room { nodes[slot.node].clamped(need) * slot.level }
+    private func totalNeed(_ need: ResourceVector, upTo slot: Slot) -> ResourceVector { nodes[slot.node].clamped(need) * slot.level }
 
     /// Different nodes come first, and among them those without GPUs unless the job needs some.
     ///
     /// A node that was opened later comes later, so that no machine is started in place of one that is on.
-    private func slots(for need: Room, among set: NodeSet, density: Int, where isUsable: (Slot) -> Bool) -> [Slot] {
+    private func slots(for need: ResourceVector, among set: NodeSet, density: Int, where isUsable: (Slot) -> Bool) -> [Slot] {
         var found = [Slot]()
         var last = -1
         while let node = set.next(after: last) {
@@ -132,7 +132,7 @@ extension Line {
     }
 
     /// The slots of each site that has enough, and then all together if the gang allows that.
-    private func domains(of slots: [Slot], _ gang: Ticket.Gang) -> [[Slot]] {
+    private func placementDomains(of slots: [Slot], _ gang: QueueEntry.Gang) -> [[Slot]] {
         guard slots.count >= gang.count else { return [] }
         guard slots.contains(where: { sites[$0.node] != sites[slots[0].node] }) else { return [slots] }
         let bySite = Dictionary(grouping: slots) { sites[$0.node] }.sorted { $0.key < $1.key }.map(\.value)

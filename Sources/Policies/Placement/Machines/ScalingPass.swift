@@ -3,7 +3,7 @@ import ClusterState
 import Elasticity
 
 /// Turns what happens to a fleet in one look into records and sentences.
-struct MachineLook {
+struct ScalingPass {
     /// A node that has asked for its right to run within this time is there; it asks once a second.
     private static let silenceLimit = Duration.seconds(4)
     /// What is spent is stored so often while nothing else changes; a new price counts from the last time on.
@@ -14,14 +14,14 @@ struct MachineLook {
     /// Why machines have failed in this look.
     private(set) var failures: [NodeID: String] = [:]
     /// Machines that are to go and cannot yet.
-    private(set) var hindrances: [String] = []
-    private(set) var sentences: [String] = []
+    private(set) var blockedStops: [String] = []
+    private(set) var messages: [String] = []
     /// One for each sentence.
     private var reasons: [Reason] = []
     private var histories: [ClassHistory]
     private var keepers: [OutputKeeper] = []
     /// Machines that this look has found to be going.
-    private var going: Set<Int> = []
+    private var leaving: Set<Int> = []
 
     private var state: ClusterState { inventory.state }
     private var now: Timestamp { inventory.now }
@@ -35,33 +35,33 @@ struct MachineLook {
     // MARK: What has happened
 
     /// Takes in what providers and nodes have shown of a machine.
-    mutating func hear(of number: Int) {
+    mutating func applyObservations(of number: Int) {
         let record = inventory.records[number]
         let node = state.node(inventory.records[number].name)
         let silence = node?.state == .active ? observation.silences[record.name] : nil
-        let isThere = silence.map { $0 < Self.silenceLimit } ?? false
+        let isReachable = silence.map { $0 < Self.silenceLimit } ?? false
         switch (record.power, observation.reports[MachineStep(record)]) {
-        case (.booting, _) where isThere && silence ?? .zero < now - record.since:
-            let kind = inventory.fleet.machines[number].kind
-            (histories[kind].vcpus, histories[kind].memory) = (node?.vcpus, node?.memory)
-            histories[kind].gpus = node?.deviceCount
-            histories[kind].complaint = nil
+        case (.booting, _) where isReachable && silence ?? .zero < now - record.since:
+            let classIndex = inventory.fleet.machines[number].classIndex
+            (histories[classIndex].vcpus, histories[classIndex].memory) = (node?.vcpus, node?.memory)
+            histories[classIndex].gpus = node?.deviceCount
+            histories[classIndex].complaint = nil
             receive(.joined, of: number, "Machine \(record.name) has joined after \((now - record.since).text).")
         case (.booting, .refused(let why)): fail(.refused, number, "The provider refuses \(record.name): \(why)")
         case (.booting, .failed(let why)): fail(.failed, number, "Machine \(record.name) has failed: \(why)")
         // It must not go on costing money for the sake of its disk.
         case (.stopping, .failed(let why)) where record.suspends:
             audit(record, "Machine \(record.name) cannot be suspended: \(why)")
-            carryOut(inventory.fleet.destroy(number, because: .failed, now: now.seconds))
+            apply(inventory.fleet.destroy(number, because: .failed, now: now.seconds))
         case (.stopping, .gone), (.stopping, .suspended):
             receive(
                 .stopped,
                 of: number,
                 "Machine \(record.name) \(record.suspends ? "is suspended" : "was destroyed")."
             )
-        case (.on, .suspended) where !isThere, (.draining, .suspended) where !isThere:
+        case (.on, .suspended) where !isReachable, (.draining, .suspended) where !isReachable:
             inventory.records[number].hand = .stopped
-            settle(number, as: .suspended, "Machine \(record.name) was stopped at its provider, and stays stopped.")
+            transition(number, as: .suspended, "Machine \(record.name) was stopped at its provider, and stays stopped.")
         case (.on, let report), (.draining, let report):
             // Jobs may run on in a site that is cut off.
             let isExcused =
@@ -71,10 +71,10 @@ struct MachineLook {
             guard node?.state.isLive != true, !isExcused else { return }
             failures[record.name] = "Machine \(record.name) is lost."
             keepers.append(OutputKeeper(machine: record.name, keeper: record.name, until: now))
-            if let order = inventory.fleet.receive(.lost, of: number, now: now.seconds) { carryOut(order) }
+            if let order = inventory.fleet.receive(.lost, of: number, now: now.seconds) { apply(order) }
         case (.suspended, .gone) where inventory.settings(of: number).nodes.isEmpty:
-            settle(number, as: .off, "Machine \(record.name) was removed at its provider.")
-        case (.suspended, _) where isThere, (.off, _) where isThere && !inventory.settings(of: number).nodes.isEmpty:
+            transition(number, as: .off, "Machine \(record.name) was removed at its provider.")
+        case (.suspended, _) where isReachable, (.off, _) where isReachable && !inventory.settings(of: number).nodes.isEmpty:
             adopt(number, since: node?.since ?? now)
         default: break
         }
@@ -91,65 +91,65 @@ struct MachineLook {
         }
         if isKnown { inventory.records[number].hand = .started }
         inventory.fleet.adopt(number, now: now.seconds)
-        settle(number, as: .on, "Machine \(record.name) \(isKnown ? "was started by hand, and stays" : "is") on.")
+        transition(number, as: .on, "Machine \(record.name) \(isKnown ? "was started by hand, and stays" : "is") on.")
     }
 
-    private mutating func fail(_ news: Machine.News, _ number: Int, _ words: String) {
-        let sentence = words.hasSuffix(".") ? words : words + "."
-        failures[inventory.records[number].name] = sentence
-        histories[inventory.fleet.machines[number].kind].complaint = sentence
-        receive(news, of: number, sentence)
+    private mutating func fail(_ event: Machine.Event, _ number: Int, _ words: String) {
+        let message = words.hasSuffix(".") ? words : words + "."
+        failures[inventory.records[number].name] = message
+        histories[inventory.fleet.machines[number].classIndex].complaint = message
+        receive(event, of: number, message)
     }
 
-    private mutating func receive(_ news: Machine.News, of number: Int, _ sentence: String) {
-        let order = inventory.fleet.receive(news, of: number, now: now.seconds)
-        settle(number, as: inventory.fleet.machines[number].power, sentence)
-        if let order { carryOut(order) }
+    private mutating func receive(_ event: Machine.Event, of number: Int, _ message: String) {
+        let order = inventory.fleet.receive(event, of: number, now: now.seconds)
+        transition(number, as: inventory.fleet.machines[number].power, message)
+        if let order { apply(order) }
     }
 
-    private mutating func settle(_ number: Int, as power: Power, _ sentence: String) {
+    private mutating func transition(_ number: Int, as power: Power, _ message: String) {
         inventory.fleet.change(number, to: power, now: now.seconds)
         (inventory.records[number].power, inventory.records[number].since) = (power, now)
         // This look may ask for the next machine of its name, which a provider must not take for the last one.
         if power == .off { inventory.records[number].token = "" }
         // The reason for which it was started or stopped says more.
         if failures[inventory.records[number].name] != nil || inventory.records[number].hand != nil {
-            inventory.records[number].reason = sentence
+            inventory.records[number].reason = message
         }
-        audit(inventory.records[number], sentence)
+        audit(inventory.records[number], message)
     }
 
-    private mutating func audit(_ machine: MachineRecord, _ sentence: String) {
-        sentences.append(sentence)
+    private mutating func audit(_ machine: MachineRecord, _ message: String) {
+        messages.append(message)
         reasons.append(Reason(.machineChanged, node: machine.name, names: ["class": machine.className]))
     }
 
     // MARK: What has to be done whatever the jobs want
 
     /// Carries out what administrators, providers and certificates demand of a machine.
-    mutating func oblige(_ number: Int) {
+    mutating func applyForcedActions(_ number: Int) {
         let record = inventory.records[number]
         let machine = inventory.fleet.machines[number]
         let moment = now.seconds
-        guard let reason = inventory.controller(toStop: number) else {
-            let settings = inventory.fleet.classes[machine.kind]
-            guard !machine.power.isPaid, !machine.isBarred || record.hand == .started, settings.isAvailable,
-                !inventory.fleet.isPaused(machine.kind, now: moment), inventory.fleet.isBelowMaximum(machine.kind)
+        guard let reason = inventory.forcedReason(toStop: number) else {
+            let settings = inventory.fleet.classes[machine.classIndex]
+            guard !machine.power.isPaid, !machine.isScaleUpDisabled || record.hand == .started, settings.isAvailable,
+                !inventory.fleet.isBackingOff(machine.classIndex, now: moment), inventory.fleet.isBelowMaximum(machine.classIndex)
             else { return }
             if record.hand == .started {
-                carryOut(inventory.fleet.start(number, because: .asked, now: moment))
+                apply(inventory.fleet.start(number, because: .asked, now: moment))
             } else if machine.power == .suspended, !settings.isFrozen, isDueForRenewal(number) {
-                carryOut(inventory.fleet.start(number, because: .renewal, now: moment))
+                apply(inventory.fleet.start(number, because: .renewal, now: moment))
             }
             return
         }
         let settings = inventory.settings(of: number)
         let keepsDisk = reason == .asked && settings.suspends || reason == .maximum && !settings.nodes.isEmpty
         switch machine.power {
-        case .on, .draining: carryOut(Order(machine: number, action: keepsDisk ? .suspend : .destroy, reason: reason))
+        case .on, .draining: apply(Order(machine: number, action: keepsDisk ? .suspend : .destroy, reason: reason))
         // One with a disk worth keeping is stopped when it has joined.
         case .booting where !(keepsDisk && record.suspends), .suspended where reason == .maximum:
-            carryOut(inventory.fleet.destroy(number, because: reason, now: moment))
+            apply(inventory.fleet.destroy(number, because: reason, now: moment))
         case .booting, .suspended, .off, .stopping: break
         }
     }
@@ -168,7 +168,7 @@ struct MachineLook {
     // MARK: Orders
 
     /// Writes an order into the machine's record; one to stop a machine that works is carried out by way of draining.
-    mutating func carryOut(_ order: Order) {
+    mutating func apply(_ order: Order) {
         let number = order.machine
         var record = inventory.records[number]
         var order = order
@@ -176,12 +176,12 @@ struct MachineLook {
         case .undrain: return
         case .start, .wake: (record.power, record.since, record.suspends) = (.booting, now, order.action == .wake)
         case .drain, .suspend, .destroy:
-            going.insert(number)
+            leaving.insert(number)
             if record.power == .on, order.reason != .lost {
                 (record.power, record.drained, order.action) = (.draining, now, .drain)
                 break
             }
-            if record.power == .draining, order.reason != .lost, order.action == .drain || !mayGo(record) { return }
+            if record.power == .draining, order.reason != .lost, order.action == .drain || !mayStop(record) { return }
             if order.reason == .lost, state.node(record.name)?.labels.contains(NodeRecord.keptOutputLabel) == true {
                 audit(record, "The output that \(record.name) could not store is lost with it.")
             }
@@ -192,38 +192,38 @@ struct MachineLook {
             let name = (state.job(id) ?? state.implicitTask(id))?.specification.name ?? id.rawValue
             order.reason = .jobs(first: name, count: count, ready: ready)
         }
-        record.reason = inventory.fleet.sentence(for: order)
+        record.reason = inventory.fleet.message(for: order)
         if case .notJoined(let limit) = order.reason {
             let complaint = "Machine \(record.name) has not joined within \(Duration.seconds(saturating: limit).text)."
             failures[record.name] = complaint
-            histories[inventory.fleet.machines[number].kind].complaint = complaint
+            histories[inventory.fleet.machines[number].classIndex].complaint = complaint
         }
         audit(record, record.reason)
         inventory.records[number] = record
     }
 
     /// Whether nothing is lost with a machine that is draining.
-    private mutating func mayGo(_ record: MachineRecord) -> Bool {
-        func hinder(_ what: String) -> Bool {
-            hindrances.append("Machine \(record.name) is stopped when \(what).")
+    private mutating func mayStop(_ record: MachineRecord) -> Bool {
+        func blocked(_ what: String) -> Bool {
+            blockedStops.append("Machine \(record.name) is stopped when \(what).")
             return false
         }
         if let job = state.jobsLeft(on: record.name).first {
-            return hinder("its jobs have migrated or ended, such as '\(job.specification.name)'")
+            return blocked("its jobs have migrated or ended, such as '\(job.specification.name)'")
         }
-        if observation.voters.contains(record.name) { return hinder("it is no longer a voter") }
+        if observation.voters.contains(record.name) { return blocked("it is no longer a voter") }
         if let job = state.jobs(in: .checkpointOn(record.name)).first(where: { needsCheckpoint($0, on: record.name) }) {
-            return hinder("a permanent node has a copy of the checkpoint of '\(job.specification.name)'")
+            return blocked("a permanent node has a copy of the checkpoint of '\(job.specification.name)'")
         }
         if state.datasetHeldOnly(by: record.name) != nil {
-            return hinder("a permanent node has a copy of its data sets")
+            return blocked("a permanent node has a copy of its data sets")
         }
         let keepsOutput = state.node(record.name)?.labels.contains(NodeRecord.keptOutputLabel) == true
         if keepsOutput, state.version < NodeRecord.keptOutputMovesSince {
-            return hinder("the output that it could not store is taken from its folder kept-output")
+            return blocked("the output that it could not store is taken from its folder kept-output")
         }
         guard case .emptied(let keeper) = observation.reports[MachineStep(record)] else {
-            return hinder("the output of its jobs is fetched")
+            return blocked("the output of its jobs is fetched")
         }
         keepers.append(OutputKeeper(machine: record.name, keeper: keeper ?? record.name, until: now))
         if keeper == nil { audit(record, "The output of the jobs on \(record.name) could not be fetched.") }
@@ -246,7 +246,7 @@ struct MachineLook {
     mutating func decision(warnings: [BudgetWarning], token: () throws -> String) rethrows -> MachineDecision? {
         var decision = MachineDecision(revision: state.machines.revision, time: now)
         for (number, var record) in inventory.records.enumerated() {
-            if record.power == .draining, !going.contains(number) {
+            if record.power == .draining, !leaving.contains(number) {
                 record.power = .on
                 record.reason = "Keep \(record.name): it is needed again."
                 audit(record, record.reason)
@@ -256,17 +256,17 @@ struct MachineLook {
                 decision.machines.append(record)
             }
         }
-        decision.sentences = sentences + warnings.map { "Class \($0.message)" }
+        decision.sentences = messages + warnings.map { "Class \($0.message)" }
         decision.keepers = keepers
         decision.reasons = reasons + warnings.map { Reason(.budgetWarning, names: ["class": $0.className]) }
-        for (kind, settings) in inventory.classes.enumerated() {
+        for (classIndex, settings) in inventory.classes.enumerated() {
             let isPaid =
-                settings.price > 0 && inventory.fleet.machines(of: kind).contains { inventory.records[$0].power.isPaid }
-            let isDue = isPaid && now.seconds - (histories[kind].chargedUntil ?? 0) >= Self.chargePeriod
+                settings.price > 0 && inventory.fleet.machines(of: classIndex).contains { inventory.records[$0].power.isPaid }
+            let isDue = isPaid && now.seconds - (histories[classIndex].chargedUntil ?? 0) >= Self.chargePeriod
             guard isDue || !warnings.isEmpty || decision.machines.contains(where: { $0.className == settings.name })
             else { continue }
-            inventory.fleet.write(kind, into: &histories[kind], now: now.seconds)
-            decision.histories[settings.name] = histories[kind]
+            inventory.fleet.write(classIndex, into: &histories[classIndex], now: now.seconds)
+            decision.histories[settings.name] = histories[classIndex]
         }
         return decision.histories.isEmpty ? nil : decision
     }

@@ -2,19 +2,19 @@ import ClusterModel
 import Queueing
 
 /// Finds the machines with which jobs start earlier, by rehearsing the queue with and without them.
-struct Growth {
+struct ScaleUpPlanner {
     /// A machine that is ready at some moment.
     struct Arrival {
         /// By the number of its node, as everywhere here.
         var machine: Int
-        var kind: Int
+        var classIndex: Int
         var group: Int
         var time: Double
     }
 
     /// Machines of one class that can be started now, and take equally long.
     struct Source {
-        var kind: Int
+        var classIndex: Int
         var group: Int
         /// Ascending.
         var machines: [Int]
@@ -24,18 +24,18 @@ struct Growth {
     /// What a rehearsal has shown.
     struct Forecast {
         /// By machine: the jobs that start on it the moment it is ready, and the gangs that it waits for.
-        var served: [Int: [Rehearsal.Start]] = [:]
+        var served: [Int: [QueueSimulator.Start]] = [:]
         /// By machine: when it first gets a job.
         var firstUse: [Int: Double] = [:]
         /// By source: the rehearsal when its machines would be ready, if a job waits then.
-        var moments: [Int: Rehearsal] = [:]
+        var snapshots: [Int: QueueSimulator] = [:]
         /// The gangs that start.
         var gangs: Set<JobID> = []
     }
 
     let classes: [MachineClass]
     let pools: [[Int]]
-    let rehearsal: Rehearsal
+    let simulator: QueueSimulator
     /// Nothing after this moment is rehearsed.
     let horizon: Double
 
@@ -45,32 +45,32 @@ struct Growth {
     func choose(
         from sources: [Source],
         allowances: [Int],
-        beside coming: [Arrival]
+        beside booting: [Arrival]
     ) -> (chosen: [Arrival], forecast: Forecast) {
         var sources = sources
         var allowances = allowances
         var chosen = [Arrival]()
-        var forecast = rehearse(coming, sources)
+        var forecast = simulate(booting, sources)
         // A source has a turn for its full machines and one for the rest; what is left over waits for the next look.
         for _ in 0..<4 * sources.count {
-            let bids = sources.indices.map { bid(of: sources[$0], forecast.moments[$0], forecast, allowances) }
-            func rank(_ source: Int) -> (Double, Double) { (bids[source][0], sources[source].ready) }
-            let ranking = sources.indices.filter { !bids[$0].isEmpty }.sorted { rank($0) < rank($1) }
+            let costs = sources.indices.map { costsPerVCPU(of: sources[$0], forecast.snapshots[$0], forecast, allowances) }
+            func rank(_ source: Int) -> (Double, Double) { (costs[source][0], sources[source].ready) }
+            let ranking = sources.indices.filter { !costs[$0].isEmpty }.sorted { rank($0) < rank($1) }
             guard let best = ranking.first else { break }
-            let rival = ranking.dropFirst().first.map { bids[$0][0] } ?? .infinity
-            let count = bids[best].count { $0 <= rival }
+            let nextBestCost = ranking.dropFirst().first.map { costs[$0][0] } ?? .infinity
+            let count = costs[best].count { $0 <= nextBestCost }
             let source = sources[best]
             chosen += source.machines.prefix(count).map {
-                Arrival(machine: $0, kind: source.kind, group: source.group, time: source.ready)
+                Arrival(machine: $0, classIndex: source.classIndex, group: source.group, time: source.ready)
             }
             sources[best].machines.removeFirst(count)
-            allowances[source.kind] -= count
-            forecast = rehearse(coming + chosen, sources)
+            allowances[source.classIndex] -= count
+            forecast = simulate(booting + chosen, sources)
         }
-        let more = machinesForGangs(from: sources, allowances, beside: coming + chosen, forecast)
+        let more = machinesForGangs(from: sources, allowances, beside: booting + chosen, forecast)
         if !more.isEmpty {
             chosen += more
-            forecast = rehearse(coming + chosen, sources)
+            forecast = simulate(booting + chosen, sources)
         }
         // Quick machines that were chosen later may have done the work of slow ones before these are ready.
         return (chosen.filter { forecast.served[$0.machine] != nil }, forecast)
@@ -83,69 +83,69 @@ struct Growth {
         beside others: [Arrival],
         _ forecast: Forecast
     ) -> [Arrival] {
-        guard sources.count > 1, forecast.moments.values.contains(where: \.line.hasWaitingGang) else { return [] }
+        guard sources.count > 1, forecast.snapshots.values.contains(where: \.queue.hasWaitingGang) else { return [] }
         var all = [Arrival]()
         var allowances = allowances
         for source in sources {
-            let machines = source.machines.prefix(allowances[source.kind])
-            all += machines.map { Arrival(machine: $0, kind: source.kind, group: source.group, time: source.ready) }
-            allowances[source.kind] -= machines.count
+            let machines = source.machines.prefix(allowances[source.classIndex])
+            all += machines.map { Arrival(machine: $0, classIndex: source.classIndex, group: source.group, time: source.ready) }
+            allowances[source.classIndex] -= machines.count
         }
-        let served = rehearse(others + all, []).served
+        let served = simulate(others + all, []).served
         return all.filter { arrival in
-            served[arrival.machine]?.contains { $0.ticket.gang != nil && !forecast.gangs.contains($0.ticket.id) }
+            served[arrival.machine]?.contains { $0.entry.gang != nil && !forecast.gangs.contains($0.entry.id) }
                 == true
         }
     }
 
     /// For each machine of a source that would get jobs, what a vCPU in use costs on it; ascending.
-    private func bid(of source: Source, _ moment: Rehearsal?, _ forecast: Forecast, _ allowances: [Int]) -> [Double] {
-        guard var trial = moment, allowances[source.kind] > 0 else { return [] }
+    private func costsPerVCPU(of source: Source, _ moment: QueueSimulator?, _ forecast: Forecast, _ allowances: [Int]) -> [Double] {
+        guard var trial = moment, allowances[source.classIndex] > 0 else { return [] }
         // A job whose machine is on its way waits for that, unless only an earlier one keeps its deadline.
         for start in forecast.served.values.joined() where start.time > source.ready {
-            let latest = start.ticket.deadline - trial.line.expected(of: start.ticket)
-            if start.time <= latest || source.ready > latest { trial.line.remove(start.ticket.id) }
+            let latest = start.entry.deadline - trial.queue.expectedDuration(of: start.entry)
+            if start.time <= latest || source.ready > latest { trial.queue.remove(start.entry.id) }
         }
-        let machines = source.machines.prefix(allowances[source.kind])
-        for machine in machines { trial.line.open(machine, to: pools[source.group]) }
-        trial.wake(at: source.ready)
+        let machines = source.machines.prefix(allowances[source.classIndex])
+        for machine in machines { trial.queue.open(machine, to: pools[source.group]) }
+        trial.schedulePass(at: source.ready)
         var used: [Int: Int64] = [:]
-        for start in trial.step() ?? [] { used[start.node, default: 0] += start.ticket.size.millis }
-        let settings = classes[source.kind]
-        return machines.compactMap { used[$0] }.map { settings.price / Double(max(1, min($0, settings.room.millis))) }
+        for start in trial.step() ?? [] { used[start.node, default: 0] += start.entry.size.milliCPUs }
+        let settings = classes[source.classIndex]
+        return machines.compactMap { used[$0] }.map { settings.price / Double(max(1, min($0, settings.capacity.milliCPUs))) }
             .sorted()
     }
 
     /// Runs the queue up to the horizon, with machines that join on the way.
-    private func rehearse(_ arrivals: [Arrival], _ sources: [Source]) -> Forecast {
-        var rehearsal = rehearsal
+    private func simulate(_ arrivals: [Arrival], _ sources: [Source]) -> Forecast {
+        var simulator = simulator
         var forecast = Forecast()
         var arrived = Set<Int>()
         let joining = Dictionary(grouping: arrivals, by: \.time)
-        func advance(to moment: Double) -> [Rehearsal.Start] {
-            rehearsal.wake(at: moment)
-            var all: [Rehearsal.Start] = []
-            repeat { all += rehearsal.step() ?? [] } while rehearsal.now < moment && !rehearsal.isOver
+        func advance(to moment: Double) -> [QueueSimulator.Start] {
+            simulator.schedulePass(at: moment)
+            var all: [QueueSimulator.Start] = []
+            repeat { all += simulator.step() ?? [] } while simulator.now < moment && !simulator.isFinished
             for start in all where forecast.firstUse[start.node] == nil { forecast.firstUse[start.node] = start.time }
-            for start in all where start.ticket.gang != nil {
-                forecast.gangs.insert(start.ticket.id)
+            for start in all where start.entry.gang != nil {
+                forecast.gangs.insert(start.entry.id)
                 // A machine waits for those of the other members.
                 if arrived.contains(start.node) { forecast.served[start.node, default: []].append(start) }
             }
             return all
         }
-        for moment in Set(joining.keys).union(sources.map(\.ready) + [horizon]).sorted() where !rehearsal.isOver {
+        for moment in Set(joining.keys).union(sources.map(\.ready) + [horizon]).sorted() where !simulator.isFinished {
             _ = advance(to: moment)
-            if let joined = joining[moment], !rehearsal.isOver {
-                for arrival in joined { rehearsal.line.open(arrival.machine, to: pools[arrival.group]) }
+            if let joined = joining[moment], !simulator.isFinished {
+                for arrival in joined { simulator.queue.open(arrival.machine, to: pools[arrival.group]) }
                 let numbers = Set(joined.map(\.machine))
                 for start in advance(to: moment) where numbers.contains(start.node) {
                     forecast.served[start.node, default: []].append(start)
                 }
                 arrived.formUnion(numbers)
             }
-            for source in sources.indices where sources[source].ready == moment && rehearsal.line.waitingCount > 0 {
-                forecast.moments[source] = rehearsal
+            for source in sources.indices where sources[source].ready == moment && simulator.queue.waitingCount > 0 {
+                forecast.snapshots[source] = simulator
             }
         }
         return forecast

@@ -3,15 +3,15 @@ import ClusterState
 import Queueing
 
 /// The nodes of a ``Scheduler``: their numbers in the line, their views, and which jobs may run on which.
-struct Roster: Sendable {
+struct NodeCache: Sendable {
     /// What the line takes for a node: a node, or the part of one that a reservation has.
-    struct Part: Hashable {
+    struct QueueNode: Hashable {
         var view: Int
         var reservation: ReservationID?
     }
 
     /// All that decides where a job may run, beside room.
-    private struct Wish: Hashable {
+    private struct PoolKey: Hashable {
         var constraints: JobSpecification.Constraints
         var allowedSites: [SiteID]?
         var queue: QueueID?
@@ -32,39 +32,39 @@ struct Roster: Sendable {
         /// Its mounts that are unavailable on some node.
         var mounts: [MountKey]
         var usesClusterResources: Bool
-        var stay: Stay?
+        var pilot: PilotKey?
     }
 
     /// All that decides whether a job may run on a pilot, beside its features.
-    private struct Stay: Hashable {
+    private struct PilotKey: Hashable {
         var isRestored: Bool
         var runTimeLeft: Duration?
         var deadline: Timestamp?
     }
 
     /// Whether the cluster may have pilots; without them, jobs of different lengths share their pools.
-    var mindsPilots = false
+    var mayHavePilots = false
     /// When the pools have to be renewed, since less is left of the pilots' allocations.
     private(set) var poolsValidUntil = Timestamp(rawValue: .max)
 
     private(set) var records: [NodeRecord] = []
     private(set) var suspects: Set<NodeID> = []
-    private(set) var mostVCPUs = 1.0
+    private(set) var largestVCPUs = 1.0
     /// The memory of the largest GPU.
-    private(set) var mostGPUMemory = ByteCount.zero
+    private(set) var largestGPUMemory = ByteCount.zero
     /// By the line's numbers.
-    private(set) var parts: [Part] = []
+    private(set) var queueNodes: [QueueNode] = []
     /// Every node that was ever seen; true only after `refresh`.
     private(set) var views: [NodeView] = []
     /// The views of those that have not left, by name.
     private(set) var present: [Int] = []
     private var freshUntil: [Timestamp] = []
-    private var jobs: [[Guest]] = []
-    private var places: [JobID: [Int]] = [:]
+    private var jobs: [[PlacedJob]] = []
+    private var viewsByJob: [JobID: [Int]] = [:]
     private var viewNumbers: [NodeID: Int] = [:]
     private var siteNumbers: [SiteID: Int] = [:]
-    private var partNumbers: [Part: Int] = [:]
-    private var pools: [Wish: (number: Int, job: PlacementCandidate)] = [:]
+    private var queueNodeNumbers: [QueueNode: Int] = [:]
+    private var pools: [PoolKey: (number: Int, job: PlacementCandidate)] = [:]
     private var shares = ShareTable()
     /// Those of the owned nodes, by name.
     private(set) var owners: [NodeOwner] = []
@@ -72,7 +72,7 @@ struct Roster: Sendable {
     private(set) var faultyMounts: Set<MountKey> = []
 
     /// Behind a reference, because a candidate is large.
-    private final class Guest: Sendable {
+    private final class PlacedJob: Sendable {
         let job: PlacementCandidate
         init(_ job: PlacementCandidate) { self.job = job }
     }
@@ -81,7 +81,7 @@ struct Roster: Sendable {
         _ nodes: [NodeRecord],
         suspects: Set<NodeID>,
         shares: ShareTable,
-        line: inout Line,
+        queue: inout SchedulingQueue,
         now: Timestamp
     ) {
         records = nodes
@@ -90,10 +90,10 @@ struct Roster: Sendable {
         self.shares.prune(at: now)
         owners = Self.owners(among: nodes)
         faultyMounts = Self.faultyMounts(among: nodes)
-        mostGPUMemory = Self.mostGPUMemory(among: nodes)
+        largestGPUMemory = Self.largestGPUMemory(among: nodes)
         present = []
-        line.capacity = Room()
-        mostVCPUs = max(0.01, nodes.map(\.vcpus.rawValue).max() ?? 1)
+        queue.capacity = ResourceVector()
+        largestVCPUs = max(0.01, nodes.map(\.vcpus.rawValue).max() ?? 1)
         // A line that packs fills its nodes in the order of their numbers.
         let machines = nodes.filter { $0.machineRank != nil }.sorted { $0.machineRank ?? 0 < $1.machineRank ?? 0 }
         for record in nodes.filter({ $0.machineRank == nil }) + machines where record.state != .left {
@@ -106,51 +106,51 @@ struct Roster: Sendable {
             }
             views[number] = view
             present.append(number)
-            var all = Room(record.amounts)
+            var all = ResourceVector(record.amounts)
             all.jobs = Int64(record.containerLimit)
             // Fair shares are parts of what is there for all.
-            if record.state.isLive, record.owner == nil { line.capacity += all }
-            setParts(of: number, all, line: &line, now: now)
+            if record.state.isLive, record.owner == nil { queue.capacity += all }
+            setQueueNodes(of: number, all, queue: &queue, now: now)
         }
         if !machines.isEmpty { present.sort { [views] in views[$0].record.node < views[$1].record.node } }
         freshUntil = views.map { _ in .epoch }
-        for (wish, var pool) in pools {
+        for (key, var pool) in pools {
             pool.job.now = now
-            line.setPool(pool.number, nodes: members(wish, pool.job))
+            queue.setPool(pool.number, nodes: eligibleNodes(key, pool.job))
         }
-        let hasPilots = present.contains { views[$0].means.isPilot && views[$0].means.isOpen }
+        let hasPilots = present.contains { views[$0].capacity.isPilot && views[$0].capacity.isSchedulable }
         poolsValidUntil = hasPilots ? now + .seconds(2) : Timestamp(rawValue: .max)
     }
 
-    private mutating func setParts(of view: Int, _ all: Room, line: inout Line, now: Timestamp) {
+    private mutating func setQueueNodes(of view: Int, _ all: ResourceVector, queue: inout SchedulingQueue, now: Timestamp) {
         let reservations = shares.reservations.filter { $0.nodes.contains(views[view].record.node) }
         let site = siteNumbers[views[view].record.site] ?? siteNumbers.count
         siteNumbers[views[view].record.site] = site
         for own in [nil] + reservations {
-            let part = Part(view: view, reservation: own?.name)
-            if partNumbers[part] == nil {
-                partNumbers[part] = parts.count
-                parts.append(part)
+            let queueNode = QueueNode(view: view, reservation: own?.name)
+            if queueNodeNumbers[queueNode] == nil {
+                queueNodeNumbers[queueNode] = queueNodes.count
+                queueNodes.append(queueNode)
             }
-            var capacity = own?.each.map(Room.init) ?? all
+            var capacity = own?.each.map(ResourceVector.init) ?? all
             // What a reservation does not name, its jobs take as far as the node has it.
-            if capacity.millis == 0 { capacity.millis = all.millis }
-            if capacity.bytes == 0 { capacity.bytes = all.bytes }
+            if capacity.milliCPUs == 0 { capacity.milliCPUs = all.milliCPUs }
+            if capacity.memoryBytes == 0 { capacity.memoryBytes = all.memoryBytes }
             capacity.jobs = all.jobs
             let bookings = reservations.filter { $0.start >= own?.end ?? .epoch }.map {
                 Booking(
-                    $0.each.map(Room.init) ?? all,
+                    $0.each.map(ResourceVector.init) ?? all,
                     from: $0.start.seconds,
                     until: $0.end.seconds,
-                    isFar: $0.start - now > ReservationPlan.horizon
+                    isDistant: $0.start - now > ReservationPlan.horizon
                 )
             }
-            line.setNode(partNumbers[part] ?? 0, capacity: capacity, site: site, reserved: bookings)
-            line.setGPUs(views[view].record.gpuDevices, of: partNumbers[part] ?? 0, machine: view, reserved: bookings)
+            queue.setNode(queueNodeNumbers[queueNode] ?? 0, capacity: capacity, site: site, reserved: bookings)
+            queue.setGPUs(views[view].record.gpuDevices, of: queueNodeNumbers[queueNode] ?? 0, machine: view, reserved: bookings)
         }
     }
 
-    static func mostGPUMemory(among nodes: [NodeRecord]) -> ByteCount {
+    static func largestGPUMemory(among nodes: [NodeRecord]) -> ByteCount {
         nodes.compactMap(\.gpuDevices).joined().map(\.memory).max() ?? .zero
     }
 
@@ -165,25 +165,25 @@ struct Roster: Sendable {
 
     // MARK: Pools
 
-    mutating func pool(of record: JobRecord, avoiding nodes: [NodeID], line: inout Line, now: Timestamp) -> Int {
+    mutating func pool(of record: JobRecord, avoiding nodes: [NodeID], queue: inout SchedulingQueue, now: Timestamp) -> Int {
         let terms = record.specification.scheduling
         let resources = record.specification.resources
         // For a job that runs it tells only whom it competes with.
-        let waits = record.state == .queued
-        let entry = waits ? record.resumption.flatMap { record.checkpoint($0.generation) } : nil
-        let wish = Wish(
+        let isWaiting = record.state == .queued
+        let entry = isWaiting ? record.resumption.flatMap { record.checkpoint($0.generation) } : nil
+        let key = PoolKey(
             constraints: record.specification.constraints,
             allowedSites: record.specification.allowedSites,
             queue: terms.queue,
             storage: record.specification.volumes.map(\.nodes),
             reservation: terms.reservation.flatMap { shares.reservation($0)?.name },
-            gpus: waits ? record.gpuRequest : resources.gpuRequest,
+            gpus: isWaiting ? record.gpuRequest : resources.gpuRequest,
             capabilities: record.specification.container.addedCapabilities,
             features: NodeFeature.allCases.filter(record.specification.needs),
             disk: record.specification.container.disk,
             requiredCPUs: record.specification.requiredCPUs,
-            pinned: waits ? record.heldAllocation : nil,
-            network: waits
+            pinned: isWaiting ? record.heldAllocation : nil,
+            network: isWaiting
                 ? record.specification.network.map {
                     [$0.text, record.address?.description, record.specification.isIsolated ? "isolated" : nil]
                 } : nil,
@@ -192,38 +192,38 @@ struct Roster: Sendable {
             avoided: nodes,
             mounts: record.specification.mounts(among: faultyMounts, of: record.submitter).map(\.key),
             usesClusterResources: record.specification.execution.usesClusterResources,
-            stay: mindsPilots && waits
-                ? Stay(
+            pilot: mayHavePilots && isWaiting
+                ? PilotKey(
                     isRestored: record.specification.checkpoint.recovery == .restore,
                     runTimeLeft: record.runTimeLeft(at: now),
                     deadline: record.deadline
                 ) : nil
         )
-        if let index = pools.index(forKey: wish) { return pools.values[index].number }
+        if let index = pools.index(forKey: key) { return pools.values[index].number }
         var specification = record.specification
         specification.network = nil
         let job =
-            waits
+            isWaiting
             ? PlacementCandidate(record, now: now)
             : PlacementCandidate(id: record.id, specification: specification, submitter: record.submitter, now: now)
         let number = pools.count
-        pools[wish] = (number, job)
-        line.setGPURequest(wish.gpus, of: number)
-        line.setPool(number, nodes: members(wish, job))
+        pools[key] = (number, job)
+        queue.setGPURequest(key.gpus, of: number)
+        queue.setPool(number, nodes: eligibleNodes(key, job))
         return number
     }
 
-    private func members(_ wish: Wish, _ job: PlacementCandidate) -> [Int] {
-        guard wish.queue.flatMap(shares.queue)?.isStopped != true else { return [] }
+    private func eligibleNodes(_ key: PoolKey, _ job: PlacementCandidate) -> [Int] {
+        guard key.queue.flatMap(shares.queue)?.isStopped != true else { return [] }
         return present.filter { view in
             let node = views[view].record
-            guard node.deviceCount >= wish.gpus?.count ?? 0, !wish.avoided.contains(node.node) else { return false }
+            guard node.deviceCount >= key.gpus?.count ?? 0, !key.avoided.contains(node.node) else { return false }
             switch UnschedulableReason.first(to: job, on: views[view]) {
-            case nil, .memory, .devices, .gpu(.memory), .addresses, .exclusive: return views[view].means.isOpen
-            case .disk(_, let total, let wanted): return wanted <= total && views[view].means.isOpen
+            case nil, .memory, .devices, .gpu(.memory), .addresses, .exclusive: return views[view].capacity.isSchedulable
+            case .disk(_, let total, let wanted): return wanted <= total && views[view].capacity.isSchedulable
             default: return false
             }
-        }.compactMap { partNumbers[Part(view: $0, reservation: wish.reservation)] }
+        }.compactMap { queueNodeNumbers[QueueNode(view: $0, reservation: key.reservation)] }
     }
 
     // MARK: Jobs
@@ -240,20 +240,20 @@ struct Roster: Sendable {
     ) -> [Int] {
         let numbers = nodes.compactMap { viewNumbers[$0] }
         var job = PlacementCandidate(record, in: state, now: now)
-        places[record.id] = numbers
+        viewsByJob[record.id] = numbers
         return numbers.enumerated().compactMap { place, view in
             if let ids = gpus?[place] { job.heldGPUs = [views[view].record.node: job.claims(on: ids)] }
-            let guest = Guest(job)
-            jobs[view].append(guest)
-            views[view].add(guest.job)
-            if guest.job.deadline != nil { freshUntil[view] = min(freshUntil[view], now + .seconds(1)) }
+            let placed = PlacedJob(job)
+            jobs[view].append(placed)
+            views[view].add(placed.job)
+            if placed.job.deadline != nil { freshUntil[view] = min(freshUntil[view], now + .seconds(1)) }
             let reservation = record.specification.scheduling.reservation
-            return partNumbers[Part(view: view, reservation: reservation)] ?? partNumbers[Part(view: view)]
+            return queueNodeNumbers[QueueNode(view: view, reservation: reservation)] ?? queueNodeNumbers[QueueNode(view: view)]
         }
     }
 
     mutating func remove(_ id: JobID) {
-        for view in places.removeValue(forKey: id) ?? [] {
+        for view in viewsByJob.removeValue(forKey: id) ?? [] {
             jobs[view].removeAll { $0.job.id == id }
             freshUntil[view] = .epoch
         }
@@ -266,13 +266,13 @@ struct Roster: Sendable {
             var view = NodeView(views[number].record, isSuspect: views[number].isSuspect)
             if let used { view.countAddresses(except: used) }
             freshUntil[number] = Timestamp(rawValue: .max)
-            for guest in jobs[number] {
-                guard guest.job.deadline != nil, let record = state.job(guest.job.id) else {
-                    view.add(guest.job)
+            for placed in jobs[number] {
+                guard placed.job.deadline != nil, let record = state.job(placed.job.id) else {
+                    view.add(placed.job)
                     continue
                 }
                 var current = PlacementCandidate(record, now: now)
-                current.heldGPUs = guest.job.heldGPUs
+                current.heldGPUs = placed.job.heldGPUs
                 view.add(current)
                 freshUntil[number] = now + .seconds(1)
             }
@@ -281,9 +281,9 @@ struct Roster: Sendable {
     }
 
     /// The line's number of a node, without its reservations.
-    func part(of node: NodeID) -> Int? { viewNumbers[node].flatMap { partNumbers[Part(view: $0)] } }
+    func queueNode(of node: NodeID) -> Int? { viewNumbers[node].flatMap { queueNodeNumbers[QueueNode(view: $0)] } }
 
-    func node(_ part: Int) -> NodeID { views[parts[part].view].record.node }
+    func node(_ queueNode: Int) -> NodeID { views[queueNodes[queueNode].view].record.node }
 }
 
 extension NodeRecord {

@@ -6,9 +6,9 @@ import QoS
 /// Finds the machines that keep deadlines which the nodes that are there would miss.
 ///
 /// The line does not know these: a job with a deadline holds no vCPUs of its own, and so never waits for any.
-struct DeadlineCover {
+struct DeadlineProvisioner {
     /// Where a deadline is kept.
-    enum Way {
+    enum Target {
         /// On a node that is there.
         case node(NodeID)
         /// On a machine, by its number, after so many seconds; `isNew` when no job before this one needed it.
@@ -19,15 +19,15 @@ struct DeadlineCover {
     static let limit = 256
 
     private let inventory: MachineInventory
-    @Boxed private var supposed: ClusterState
+    @Boxed private var hypothetical: ClusterState
     private(set) var present: [NodeView]
     /// By machine: with the jobs that count on it.
-    private var counted: [Int: NodeView] = [:]
+    private var plannedViews: [Int: NodeView] = [:]
     private var allowances: [Int]
 
-    init(_ inventory: MachineInventory, supposed: ClusterState, suspects: Set<NodeID>) {
+    init(_ inventory: MachineInventory, hypothetical: ClusterState, suspects: Set<NodeID>) {
         self.inventory = inventory
-        self.supposed = supposed
+        self.hypothetical = hypothetical
         present = NodeView.all(of: inventory.state, suspects: suspects, now: inventory.now)
         allowances = inventory.classes.indices.map(inventory.fleet.allowance)
     }
@@ -35,34 +35,34 @@ struct DeadlineCover {
     /// The jobs that were admitted with a machine and lack nothing else.
     static func waiting(in state: ClusterState, now: Timestamp) -> [JobRecord] {
         let all = (state.activeJobs + state.jobs(in: .waitingDeadline)).filter {
-            $0.awaitsMachine && RescuePlan.lacksOnlyRoom($0, state, now: now)
+            $0.awaitsMachine && RescuePlan.lacksOnlyCapacity($0, state, now: now)
         }
         return Array(all.sorted { ($0.deadline ?? now, $0.id) < ($1.deadline ?? now, $1.id) }.prefix(limit))
     }
 
     /// Counts a job to the cheapest place that keeps its deadline; `stretch` says how long a wait may really take.
-    mutating func cover(
+    mutating func place(
         _ job: PlacementCandidate,
         except home: NodeID? = nil,
-        stretch: (Double) -> Double = { $0 }
-    ) -> Way? {
+        margin: (Double) -> Double = { $0 }
+    ) -> Target? {
         guard job.demand != nil else { return nil }
         var budget = Placement.exactLimit
         let others = present.indices.filter { present[$0].record.node != home }
-        if let found = Placement.select(job, among: present, only: others, exactBudget: &budget), found.keepsDeadline {
+        if let found = Placement.select(job, among: present, only: others, exactBudget: &budget), found.meetsDeadline {
             present[found.index].add(job)
             return .node(present[found.index].record.node)
         }
         for number in candidates() {
             let wait = wait(for: number)
-            guard var view = view(of: number), let later = job.paused(for: .seconds(saturating: stretch(wait))),
-                UnschedulableReason.first(to: later, on: view) == nil, view.keepsDeadline(of: later)
+            guard var view = view(of: number), let later = job.paused(for: .seconds(saturating: margin(wait))),
+                UnschedulableReason.first(to: later, on: view) == nil, view.meetsDeadline(of: later)
             else { continue }
             let isNew = isNew(number)
             view.add(later)
-            counted[number] = view
+            plannedViews[number] = view
             if isNew, !inventory.fleet.machines[number].power.isPaid {
-                allowances[inventory.fleet.machines[number].kind] -= 1
+                allowances[inventory.fleet.machines[number].classIndex] -= 1
             }
             return .machine(number, wait: wait, isNew: isNew)
         }
@@ -71,7 +71,7 @@ struct DeadlineCover {
 
     /// Seconds until a job would be done on the best node that is there; nil when none can take it.
     func timeWithoutMachines(of job: PlacementCandidate) -> Double? {
-        present.filter { UnschedulableReason.first(to: job, on: $0)?.isPassing ?? true }.compactMap {
+        present.filter { UnschedulableReason.first(to: job, on: $0)?.isTransient ?? true }.compactMap {
             $0.time(for: job)
         }.min()
     }
@@ -86,18 +86,18 @@ struct DeadlineCover {
 
     /// Seconds until a job that counts on a machine is done there.
     func time(of job: PlacementCandidate, on number: Int) -> Double {
-        guard let demand = job.demand, let view = counted[number] else { return 0 }
+        guard let demand = job.demand, let view = plannedViews[number] else { return 0 }
         let vcpus = view.record.vcpus.rawValue
         let work = view.demands.reduce(0) { $0 + $1.work }
         return min(demand.deadline, wait(for: number) + max(demand.work / min(demand.limit, vcpus), work / vcpus))
     }
 
     private func view(of number: Int) -> NodeView? {
-        counted[number] ?? supposed.node(inventory.records[number].name).map { NodeView($0) }
+        plannedViews[number] ?? hypothetical.node(inventory.records[number].name).map { NodeView($0) }
     }
 
     private func isNew(_ number: Int) -> Bool {
-        counted[number] == nil && ![.on, .booting].contains(inventory.fleet.machines[number].power)
+        plannedViews[number] == nil && ![.on, .booting].contains(inventory.fleet.machines[number].power)
     }
 
     /// What is paid for anyway, then what can be had now by its price, then what has just failed.
@@ -107,21 +107,21 @@ struct DeadlineCover {
         var tried: Set<[Int]> = []
         let usable = fleet.machines.indices.filter { number in
             let machine = fleet.machines[number]
-            guard inventory.isSupposed(number), !machine.isBarred, machine.jobCount == 0 else { return false }
+            guard inventory.isHypothetical(number), !machine.isScaleUpDisabled, machine.jobCount == 0 else { return false }
             // Nothing calls off a drain for lack of money: the job would wait, and keep the machine from going.
-            if inventory.records[number].power == .draining, fleet.isSpent(machine.kind) { return false }
+            if inventory.records[number].power == .draining, fleet.isSpent(machine.classIndex) { return false }
             guard isNew(number) else { return true }
-            let settings = fleet.classes[machine.kind]
-            guard machine.power == .stopping ? settings.isAvailable && !settings.isFrozen : allowances[machine.kind] > 0
+            let settings = fleet.classes[machine.classIndex]
+            guard machine.power == .stopping ? settings.isAvailable && !settings.isFrozen : allowances[machine.classIndex] > 0
             else { return false }
             // New machines of a class are all alike.
-            return !inventory.classes[machine.kind].nodes.isEmpty
-                || tried.insert([machine.kind, Int(saturating: wait(for: number))]).inserted
+            return !inventory.classes[machine.classIndex].nodes.isEmpty
+                || tried.insert([machine.classIndex, Int(saturating: wait(for: number))]).inserted
         }
         func rank(_ number: Int) -> (Int, Double, Double, Int) {
-            let kind = fleet.machines[number].kind
+            let classIndex = fleet.machines[number].classIndex
             guard isNew(number) else { return (0, 0, wait(for: number), number) }
-            return (fleet.isPaused(kind, now: now) ? 2 : 1, fleet.classes[kind].price, wait(for: number), number)
+            return (fleet.isBackingOff(classIndex, now: now) ? 2 : 1, fleet.classes[classIndex].price, wait(for: number), number)
         }
         return usable.sorted { rank($0) < rank($1) }
     }
@@ -130,8 +130,8 @@ struct DeadlineCover {
     private func wait(for number: Int) -> Double {
         let machine = inventory.fleet.machines[number]
         let now = inventory.now.seconds
-        let left = max(0, inventory.fleet.readiness(of: number, now: now) - now)
-        let pause = max(0, inventory.fleet.pauseEnd(of: machine.kind) - now)
+        let left = max(0, inventory.fleet.readyTime(of: number, now: now) - now)
+        let pause = max(0, inventory.fleet.backoffEnd(of: machine.classIndex) - now)
         return switch machine.power {
         case .on, .draining: 0
         case .booting: left
@@ -167,21 +167,21 @@ extension Placement {
         // A job with a reservation runs on the nodes of that, so nobody would start the machine.
         guard !state.machines.classes.isEmpty, job.specification.scheduling.reservation == nil else { return nil }
         let inventory = MachineInventory(state, now: now)
-        var cover = DeadlineCover(inventory, supposed: inventory.supposedState(), suspects: suspects)
-        let waiting = DeadlineCover.waiting(in: state, now: now)
-        guard waiting.count < DeadlineCover.limit else { return nil }
-        for record in waiting { _ = cover.cover(PlacementCandidate(record, now: now)) }
+        var provisioner = DeadlineProvisioner(inventory, hypothetical: inventory.stateWithAllMachines(), suspects: suspects)
+        let waiting = DeadlineProvisioner.waiting(in: state, now: now)
+        guard waiting.count < DeadlineProvisioner.limit else { return nil }
+        for record in waiting { _ = provisioner.place(PlacementCandidate(record, now: now)) }
         guard let deadline = job.deadline,
-            case .machine(let number, _, let isNew) = cover.cover(job, stretch: MachineInventory.stretched)
+            case .machine(let number, _, let isNew) = provisioner.place(job, margin: MachineInventory.withSafetyMargin)
         else { return nil }
         let settings = inventory.settings(of: number)
-        let time = cover.time(of: job, on: number)
+        let time = provisioner.time(of: job, on: number)
         let plan =
             isNew
-            ? inventory.offer([(number, time)]) : "\(inventory.records[number].name), which is already being started"
+            ? inventory.costSummary([(number, time)]) : "\(inventory.records[number].name), which is already being started"
         let end =
             without.flatMap { $0 > deadline ? $0 : nil }
-            ?? cover.timeWithoutMachines(of: job).map { now + .seconds(saturating: $0) }
+            ?? provisioner.timeWithoutMachines(of: job).map { now + .seconds(saturating: $0) }
         let otherwise =
             end.map { $0 > deadline ? "\(($0 - deadline).text) late" : "possibly late" } ?? "no node can run it"
         return AdmissionSummary(

@@ -1,14 +1,14 @@
 package import ClusterModel
 
 // Single GPUs. On a node that lists none, and in a pool without a request, only their number counts.
-extension Line {
+extension SchedulingQueue {
     /// What decides whether the devices of a node can take a job.
     struct GPUQuery {
         var pool: Int
         var account: Int
         /// What the job counts as on the largest device; zero if it needs none.
         var units: Int64
-        var length: Double
+        var duration: Double
     }
 
     /// Lists the devices of a node after ``setNode(_:capacity:site:reserved:)``; the parts of a machine have the same.
@@ -17,9 +17,9 @@ extension Line {
         guard let devices else { return }
         let capacity = nodes[node].capacity
         var limits = [GPUTimeline.Limit(from: -.infinity, until: .infinity, count: capacity.wholeGPUs)]
-        for booking in reserved where booking.room.gpus > 0 {
+        for booking in reserved where booking.resources.gpus > 0 {
             let together = reserved.filter { $0.from < booking.until && $0.until > booking.from }
-            let left = together.reduce(capacity) { $0 - $1.room }
+            let left = together.reduce(capacity) { $0 - $1.resources }
             limits.append(GPUTimeline.Limit(from: booking.from, until: booking.until, count: left.wholeGPUs))
         }
         gpuTimelines[machine, default: GPUTimeline()].devices = devices
@@ -30,12 +30,12 @@ extension Line {
     package mutating func setGPURequest(_ request: GPURequest?, of pool: Int) { gpuRequests[pool] = request }
 
     /// The IDs of the devices that a job gets on each of its nodes if it starts at `start`.
-    package func gpus(for ticket: Ticket, on places: [Int], start: Double, now: Double) -> [[String]] {
-        let count = gpuRequests[ticket.pool]?.count ?? 0
+    package func gpus(for entry: QueueEntry, on places: [Int], start: Double, now: Double) -> [[String]] {
+        let count = gpuRequests[entry.pool]?.count ?? 0
         var members: [Int: Int] = [:]
         return places.map { node in
             members[node, default: 0] += 1
-            let all = gpus(ticket.gpuQuery, on: node, members: members[node] ?? 1, from: start, now: now) ?? []
+            let all = gpus(entry.gpuQuery, on: node, members: members[node] ?? 1, from: start, now: now) ?? []
             return all.suffix(count).map(\.id)
         }
     }
@@ -45,25 +45,25 @@ extension Line {
     }
 
     /// Whether running jobs leave enough of the devices, whatever quota and reservations say.
-    func hasUnusedGPUs(for ticket: Ticket, on node: Int, now: Double) -> Bool {
-        guard ticket.size.gpus > 0, let machine = gpuMachines[node] else { return true }
-        var line = self
-        var query = ticket.gpuQuery
-        line.gpuTimelines[machine]?.limits = [:]
+    func hasUnusedGPUs(for entry: QueueEntry, on node: Int, now: Double) -> Bool {
+        guard entry.size.gpus > 0, let machine = gpuMachines[node] else { return true }
+        var queue = self
+        var query = entry.gpuQuery
+        queue.gpuTimelines[machine]?.limits = [:]
         query.units = .max
-        return line.hasGPUs(query, on: node, now: now)
+        return queue.hasGPUs(query, on: node, now: now)
     }
 
     /// Whether a share would take a device that is still whole.
-    func splitsGPU(_ ticket: Ticket, on node: Int, now: Double) -> Bool {
-        guard ticket.size.gpus > 0, gpuRequests[ticket.pool]?.share != nil,
-            let device = gpus(ticket.gpuQuery, on: node, from: now, now: now)?.first
+    func splitsGPU(_ entry: QueueEntry, on node: Int, now: Double) -> Bool {
+        guard entry.size.gpus > 0, gpuRequests[entry.pool]?.share != nil,
+            let device = gpus(entry.gpuQuery, on: node, from: now, now: now)?.first
         else { return false }
         return gpuTimeline(of: node)?.isInUse(device) == false
     }
 
     /// The first moment at which the devices are free, and `gap` finds everything else free too.
-    func firstMoment(
+    func firstTime(
         with query: GPUQuery,
         on node: Int,
         members: Int = 1,
@@ -83,15 +83,15 @@ extension Line {
 
     /// Gives a job devices, and returns the most that they count as on one node.
     @discardableResult
-    mutating func hold(_ ids: [[String]], for ticket: Ticket, on places: [Int], from: Double, until: Double) -> Int64 {
-        guard let request = gpuRequests[ticket.pool] else { return ticket.size.gpus }
-        var units = ticket.size.gpus
+    mutating func hold(_ ids: [[String]], for entry: QueueEntry, on places: [Int], from: Double, until: Double) -> Int64 {
+        guard let request = gpuRequests[entry.pool] else { return entry.size.gpus }
+        var units = entry.size.gpus
         for (node, ids) in zip(places, ids) {
             guard let machine = gpuMachines[node] else { continue }
             let hold = GPUTimeline.Hold(
-                job: ticket.id,
+                job: entry.id,
                 node: node,
-                account: ticket.account,
+                account: entry.account,
                 share: request.share,
                 from: from,
                 until: until
@@ -118,7 +118,7 @@ extension Line {
             account: query.account,
             share: request.share,
             from: from,
-            until: from + query.length
+            until: from + query.duration
         )
         // A share is a larger fraction of a smaller device, which the quota may not allow.
         let mostUnits = max(query.units, accounts[query.account].quota.free.gpus)
@@ -126,11 +126,11 @@ extension Line {
     }
 }
 
-extension Ticket {
-    var gpuQuery: Line.GPUQuery { Line.GPUQuery(pool: pool, account: account, units: size.gpus, length: length) }
+extension QueueEntry {
+    var gpuQuery: SchedulingQueue.GPUQuery { SchedulingQueue.GPUQuery(pool: pool, account: account, units: size.gpus, duration: duration) }
 }
 
-extension Room {
+extension ResourceVector {
     /// Its GPUs, rounded down.
     package var wholeGPUs: Int { Int(gpus / GPURequest.unitsPerDevice) }
 }

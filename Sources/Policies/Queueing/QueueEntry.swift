@@ -3,7 +3,7 @@ package import ClusterModel
 /// A job as the line sees it.
 ///
 /// Moments and lengths are seconds.
-package struct Ticket: Sendable {
+package struct QueueEntry: Sendable {
     /// Members that start together, each with the ticket's size.
     package struct Gang: Sendable, Hashable {
         /// How many members.
@@ -20,17 +20,17 @@ package struct Ticket: Sendable {
     }
 
     /// The length of a job that names none: a year, so that it ends after all that began before it.
-    package static var unknownLength: Double { 365 * 86400 }
+    package static var unknownDuration: Double { 365 * 86400 }
 
     package var id: JobID
     /// The array whose task it is.
     package var array: JobID?
     /// What it asks for; of a gang, what each member does.
-    package var size: Room
+    package var size: ResourceVector
     /// It runs no longer; back-filling relies on that.
-    package var length = Ticket.unknownLength
+    package var duration = QueueEntry.unknownDuration
     /// How long it will probably run; estimates rely on that.
-    package var expected = Ticket.unknownLength
+    package var expectedDuration = QueueEntry.unknownDuration
     /// As ``Line/addAccount(weight:quota:)`` gave it.
     package var account = 0
     /// The nodes that it may run on.
@@ -41,59 +41,59 @@ package struct Ticket: Sendable {
     /// Infinity without one.
     package var deadline = Double.infinity
     /// Whether its deadline was admitted.
-    package var isPromised = false
+    package var hasAdmittedDeadline = false
     /// Whether it waits for vCPUs of its own, and has room booked when it is first; other jobs share all vCPUs.
     package var holdsCPU = true
     /// Whether it may start in the way of a reservation that is still far.
-    package var makesWay = false
+    package var isPreemptible = false
     /// Whether it needs nodes without other jobs.
     package var isExclusive = false
     /// Whether it is an instance of a service, whose end nobody should wait for.
     package var neverEnds = false
     /// The thousandths of a vCPU that a gang must leave to an instance, also while other jobs share them.
-    package var guaranteedMillis: Int64 = 0
+    package var guaranteedMilliCPUs: Int64 = 0
     /// False for all running members of a gang but the first, since a quota counts them as one job.
     package var countsAsJob = true
     /// Nil for a job on one node.
     package var gang: Gang?
 
-    package init(id: JobID, size: Room) {
+    package init(id: JobID, size: ResourceVector) {
         self.id = id
         self.size = size
     }
 
     /// What it takes of a node.
-    package var need: Room { Self.need(size, holdsCPU: holdsCPU, isExclusive: isExclusive) }
+    package var need: ResourceVector { Self.need(size, holdsCPU: holdsCPU, isExclusive: isExclusive) }
 
     /// What counts against its account.
-    var total: Room { Self.total(size, gang: gang, countsAsJob: countsAsJob) }
+    var accountCharge: ResourceVector { Self.accountCharge(size, gang: gang, countsAsJob: countsAsJob) }
 
     /// What it uses of all its nodes together.
-    var load: Room { Self.need(total, holdsCPU: holdsCPU, isExclusive: false) }
+    var load: ResourceVector { Self.need(accountCharge, holdsCPU: holdsCPU, isExclusive: false) }
 
-    static func total(_ size: Room, gang: Gang?, countsAsJob: Bool = true) -> Room {
-        var total = size
-        if let gang { total = size * gang.count }
-        total.jobs = countsAsJob ? size.jobs : 0
-        return total
+    static func accountCharge(_ size: ResourceVector, gang: Gang?, countsAsJob: Bool = true) -> ResourceVector {
+        var accountCharge = size
+        if let gang { accountCharge = size * gang.count }
+        accountCharge.jobs = countsAsJob ? size.jobs : 0
+        return accountCharge
     }
 
-    static func need(_ size: Room, holdsCPU: Bool, isExclusive: Bool) -> Room {
-        Room(
-            millis: holdsCPU ? size.millis : 0,
-            bytes: size.bytes,
+    static func need(_ size: ResourceVector, holdsCPU: Bool, isExclusive: Bool) -> ResourceVector {
+        ResourceVector(
+            milliCPUs: holdsCPU ? size.milliCPUs : 0,
+            memoryBytes: size.memoryBytes,
             gpus: size.gpus,
-            jobs: isExclusive ? Room.unlimited.jobs : size.jobs
+            jobs: isExclusive ? ResourceVector.unlimited.jobs : size.jobs
         )
     }
 
-    var isGuessed: Bool { length == Self.unknownLength }
+    var hasUnknownDuration: Bool { duration == Self.unknownDuration }
 }
 
 /// The order among jobs of equal priority and share: by deadline, weight, age.
 package struct Rank: Sendable, Comparable {
     /// The deadline, or that of the promise which it must not pass.
-    var turn = -Double.infinity
+    var effectiveDeadline = -Double.infinity
     /// Higher goes first.
     package var weight = 1.0
     /// In any unit; earlier goes first.
@@ -104,7 +104,7 @@ package struct Rank: Sendable, Comparable {
     var serial = 0
 
     package static func < (left: Rank, right: Rank) -> Bool {
-        if left.turn != right.turn { return left.turn < right.turn }
+        if left.effectiveDeadline != right.effectiveDeadline { return left.effectiveDeadline < right.effectiveDeadline }
         if left.weight != right.weight { return left.weight > right.weight }
         if left.submitted != right.submitted { return left.submitted < right.submitted }
         return left.index != right.index ? left.index < right.index : left.serial < right.serial

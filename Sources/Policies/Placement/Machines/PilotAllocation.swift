@@ -2,7 +2,7 @@ import JobModel
 import ClusterState
 
 /// How long a job may stay on a pilot, which ends with its allocation.
-enum Allocation {
+enum PilotAllocation {
     /// A job has to end so long before the allocation, so that its output can still be fetched.
     private static let margin = Duration.seconds(5)
     /// Stands for the end in the record of a pilot that is only planned.
@@ -16,7 +16,7 @@ enum Allocation {
     }
 
     /// Whether a node is a pilot, or a planned one.
-    static func ends(_ node: NodeRecord) -> Bool { timeLeft(on: node, at: .epoch) != nil }
+    static func isPilot(_ node: NodeRecord) -> Bool { timeLeft(on: node, at: .epoch) != nil }
 
     /// What is left for a job that starts now; nil on a node that stays.
     static func timeLeft(on node: NodeRecord, at now: Timestamp) -> Duration? {
@@ -33,13 +33,13 @@ enum Allocation {
     /// Says so when a job neither ends in time nor can leave.
     static func obstacle(to job: PlacementCandidate, on node: NodeRecord) -> UnschedulableReason? {
         guard let left = timeLeft(on: node, at: job.now), !canLeave(job.specification, node) else { return nil }
-        return job.longestStay.map { $0 <= left } == true ? nil : .allocationEnds
+        return job.maximumRunTime.map { $0 <= left } == true ? nil : .allocationEnds
     }
 }
 
 extension PlacementCandidate {
     /// The time within which it ends, by its time limit or its deadline; nil when nothing bounds it.
-    var longestStay: Duration? {
+    var maximumRunTime: Duration? {
         let untilDeadline = deadline.flatMap { $0 > now ? $0 - now : nil }
         return [runTimeLeft, untilDeadline].compactMap(\.self).min()
     }

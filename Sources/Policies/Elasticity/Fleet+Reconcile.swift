@@ -1,0 +1,302 @@
+import ClusterModel
+import MachineRules
+import Queueing
+
+// Which machines to start and to stop.
+extension Fleet {
+    /// While jobs wait, the fleet is looked at after so many seconds at the latest: jobs outlast what was expected.
+    static var recheckInterval: Double { 60 }
+    /// The share of a budget after which administrators are told.
+    static var warningShare: Double { 0.8 }
+
+    /// Decides all that is due; to be called after news, after changes of the queue, and at the plan's deadline.
+    ///
+    /// The orders count as given. Whoever carries them out closes the nodes of machines that are no longer on.
+    package mutating func reconcile(at demand: Demand, now: Double) -> Plan {
+        var plan = Plan()
+        enforceLimits(&plan, now: now)
+        charge(until: now)
+        let allowances = classes.indices.map { enforceBudget(of: $0, &plan, now: now) }
+        let (chosen, forecast) = forecast(demand, allowances: allowances, now: now)
+        for arrival in chosen {
+            let starts = forecast.served[arrival.machine] ?? []
+            let reason = Order.Reason.jobs(
+                first: starts[0].entry.id.rawValue,
+                count: starts.count,
+                ready: arrival.time - now
+            )
+            plan.orders.append(start(arrival.machine, because: reason, now: now))
+        }
+        for classIndex in classes.indices where !classes[classIndex].isFrozen {
+            for number in machines(of: classIndex) where classes[classIndex].hasPilots && machines[number].power == .booting {
+                if demand.hasJobs(demand.queueNode(of: number, classIndex: classIndex).group) { markNeeded(number, now: now) }
+            }
+            let allowance = allowances[classIndex] - chosen.count { $0.classIndex == classIndex }
+            if !isFixed(classIndex) { adjustSize(classIndex, allowance: allowance, forecast, &plan, now: now) }
+            if isBackingOff(classIndex, now: now) { plan.deadline = min(plan.deadline, records[classIndex].backoffUntil) }
+            planBudget(of: classIndex, &plan, now: now)
+        }
+        if demand.queue.waitingCount > 0 || !plan.orders.isEmpty {
+            plan.deadline = min(plan.deadline, now + Self.recheckInterval)
+        }
+        for (_, time) in demand.upcoming {
+            for startupTime in records.flatMap({ [$0.boot, $0.wake] }) where time - passInterval - startupTime > now {
+                plan.deadline = min(plan.deadline, time - passInterval - startupTime + passInterval / 2)
+            }
+        }
+        return plan
+    }
+
+    /// Seconds: jobs that come later than this change nothing now.
+    package var lookahead: Double { 2 * (records.map { max($0.boot, $0.wake) }.max() ?? 0) + Self.recheckInterval + passInterval }
+
+    /// Whether no look can decide anything, whatever the jobs are.
+    package var isFixed: Bool { classes.indices.allSatisfy { isFixed($0) && records[$0].spendings.isEmpty } }
+
+    /// Whether all machines of a class are on and must be, so that none of them need be looked at.
+    private func isFixed(_ classIndex: Int) -> Bool {
+        let count = machines(of: classIndex).count
+        return records[classIndex].onCount == count && classes[classIndex].minimum >= count && records[classIndex].scaleUpDisabledCount == 0
+    }
+
+    // MARK: What the jobs need
+
+    private func forecast(
+        _ demand: Demand,
+        allowances: [Int],
+        now: Double
+    ) -> (chosen: [ScaleUpPlanner.Arrival], forecast: ScaleUpPlanner.Forecast) {
+        var sources = [ScaleUpPlanner.Source]()
+        var booting = [ScaleUpPlanner.Arrival]()
+        var horizon = -Double.infinity
+        let isWanted = demand.pools.indices.map(demand.hasJobs)
+        for classIndex in classes.indices where (demand.queueNodes != nil || isWanted[classIndex]) && !isFixed(classIndex) {
+            let first = sources.count
+            for number in machines(of: classIndex) {
+                let machine = machines[number]
+                let queueNode = demand.queueNode(of: number, classIndex: classIndex)
+                guard isWanted[queueNode.group] else { continue }
+                if machine.power == .booting {
+                    let due = max(readyTime(of: number, now: now), now + passInterval)
+                    booting.append(.init(machine: queueNode.node, classIndex: classIndex, group: queueNode.group, time: due))
+                } else if !machine.power.isPaid, !machine.isScaleUpDisabled, allowances[classIndex] > 0 {
+                    let ready = readyTime(of: number, now: now)
+                    let index = sources[first...].firstIndex { $0.group == queueNode.group && $0.ready == ready }
+                    if index == nil { sources.append(.init(classIndex: classIndex, group: queueNode.group, machines: [], ready: ready)) }
+                    sources[index ?? sources.count - 1].machines.append(queueNode.node)
+                } else if idleEnd(of: number) <= now {
+                    horizon = max(horizon, now + restartTime(of: classIndex))
+                }
+            }
+        }
+        // With nothing to start or to keep, the queue need not be asked.
+        guard !sources.isEmpty || horizon > now else { return ([], .init()) }
+        let simulator = makeSimulator(of: demand, now: now)
+        horizon = (sources.map(\.ready) + booting.map(\.time)).reduce(horizon, max)
+        for index in sources.indices where demand.queueNodes != nil { sources[index].machines.sort() }
+        let found = ScaleUpPlanner(classes: classes, pools: demand.pools, simulator: simulator, horizon: horizon)
+            .choose(from: sources, allowances: allowances, beside: booting)
+        return demand.queueNodes.map { renumbered(found, by: $0) } ?? found
+    }
+
+    /// The queue with all that is known to come, on the machines that are on.
+    func makeSimulator(of demand: Demand, now: Double) -> QueueSimulator {
+        var simulator = QueueSimulator(demand.queue, now: now)
+        for (machine, queueNode) in zip(machines, demand.queueNodes ?? []) where machine.power != .on {
+            simulator.queue.close(queueNode.node)
+        }
+        for backlog in demand.backlogs { simulator.expect(backlog.count, like: backlog.entry, allowed: backlog.allowed) }
+        // A look earlier than they come, so that the look which finds them waiting is in time.
+        for (entry, time) in demand.upcoming { simulator.expect(entry, at: max(now, time - passInterval)) }
+        return simulator
+    }
+
+    /// The same with the numbers of machines in the place of those of nodes.
+    private func renumbered(
+        _ found: (chosen: [ScaleUpPlanner.Arrival], forecast: ScaleUpPlanner.Forecast),
+        by queueNodes: [Demand.QueueNode]
+    ) -> (chosen: [ScaleUpPlanner.Arrival], forecast: ScaleUpPlanner.Forecast) {
+        var chosen = found.chosen
+        var forecast = ScaleUpPlanner.Forecast()
+        for (number, queueNode) in queueNodes.enumerated() {
+            forecast.served[number] = found.forecast.served[queueNode.node]
+            forecast.firstUse[number] = found.forecast.firstUse[queueNode.node]
+        }
+        for index in chosen.indices {
+            chosen[index].machine = queueNodes.firstIndex { $0.node == chosen[index].machine } ?? 0
+        }
+        return (chosen, forecast)
+    }
+
+    /// When a machine takes jobs that boots, or is started now; a moment in the past for one that is late.
+    package func readyTime(of number: Int, now: Double) -> Double {
+        let machine = machines[number]
+        guard machine.power == .booting else {
+            return now + startupTime(of: machine.classIndex, isSuspended: machine.power == .suspended)
+        }
+        return machine.since + startupTime(of: machine.classIndex, isSuspended: machine.suspends)
+    }
+
+    /// Seconds after which a machine that is stopped now could take a job again.
+    private func restartTime(of classIndex: Int) -> Double { startupTime(of: classIndex, isSuspended: classes[classIndex].wake != nil) }
+
+    /// When a machine has been without a job for long enough; infinity unless it is on and has none.
+    ///
+    /// Waiting as long as coming back takes never costs more than twice the best choice (Karlin, Manasse, Rudolph and
+    /// Sleator's rule for renting skis).
+    package func idleEnd(of number: Int) -> Double {
+        guard machines[number].jobCount == 0, !machines[number].isScaleDownDisabled, case .on = machines[number].power else {
+            return .infinity
+        }
+        return machines[number].lastUsed + idleTime(of: machines[number].classIndex)
+    }
+
+    /// Seconds without a job after which a machine goes; the rule does not hold for pilots, whose wait is free.
+    package func idleTime(of classIndex: Int) -> Double {
+        classes[classIndex].idle ?? (classes[classIndex].hasPilots ? 60 : max(60, restartTime(of: classIndex)))
+    }
+
+    // MARK: Minimum, spare and idle machines
+
+    private mutating func adjustSize(
+        _ classIndex: Int,
+        allowance: Int,
+        _ forecast: ScaleUpPlanner.Forecast,
+        _ plan: inout Plan,
+        now: Double
+    ) {
+        let numbers = machines(of: classIndex)
+        // What was stopped by hand is not made up for.
+        let minimum = classes[classIndex].minimum - numbers.prefix(classes[classIndex].maximum).count { machines[$0].isScaleUpDisabled }
+        var count = numbers.count { machines[$0].power == .on || machines[$0].power == .booting }
+        let wanted = max(minimum, sizeWithSpare(of: classIndex, forecast))
+        if count < wanted, !isBackingOff(classIndex, now: now), classes[classIndex].isAvailable {
+            let free =
+                numbers.filter { machines[$0].power == .suspended } + numbers.filter { machines[$0].power == .off }
+            let headroom = max(0, classes[classIndex].maximum - records[classIndex].paidCount)
+            let more = min(headroom, max(minimum - count, min(allowance, wanted - count)))
+            for number in free.filter({ !machines[$0].isScaleUpDisabled }).prefix(more) {
+                plan.orders.append(start(number, because: count < minimum ? .minimum : .spare, now: now))
+                count += 1
+            }
+        }
+        // A pilot may start days after its jobs have ended elsewhere.
+        for number in numbers.reversed() where count > wanted && classes[classIndex].hasPilots {
+            let machine = machines[number]
+            guard machine.power == .booting, !machine.isScaleDownDisabled, machine.jobCount == 0 else { continue }
+            let end = machine.lastUsed + max(passInterval, idleTime(of: classIndex))
+            plan.deadline = min(plan.deadline, max(end, now + passInterval))
+            guard end <= now else { continue }
+            plan.orders.append(destroy(number, because: .unneeded, now: now))
+            count -= 1
+        }
+        // The last ones first: jobs go to the first.
+        for number in numbers.reversed() where count > wanted {
+            let end = idleEnd(of: number)
+            if end > now {
+                plan.deadline = min(plan.deadline, end)
+            } else if forecast.firstUse[number, default: .infinity] <= now + restartTime(of: classIndex) {
+                plan.deadline = min(plan.deadline, now + Self.recheckInterval)
+            } else {
+                plan.orders.append(stop(number, because: .idle(now - machines[number].lastUsed), now: now))
+                count -= 1
+            }
+        }
+    }
+
+    /// How many machines hold the jobs of a class and what it keeps spare; 0 when it keeps nothing.
+    private func sizeWithSpare(of classIndex: Int, _ forecast: ScaleUpPlanner.Forecast) -> Int {
+        let settings = classes[classIndex]
+        guard settings.spare > 0 || settings.spareMilliCPUs > 0 else { return 0 }
+        var busy = 0
+        var milliCPUs = records[classIndex].heldMilliCPUs + settings.spareMilliCPUs
+        for number in machines(of: classIndex) {
+            let starts = forecast.served[number] ?? []
+            if machines[number].jobCount > 0 || !starts.isEmpty { busy += 1 }
+            milliCPUs += min(settings.capacity.milliCPUs, starts.reduce(0) { $0 + $1.entry.size.milliCPUs })
+        }
+        return max(busy + settings.spare, Int((milliCPUs + settings.capacity.milliCPUs - 1) / settings.capacity.milliCPUs))
+    }
+
+    // MARK: Budgets
+
+    /// How many more machines a class may have, by its maximum and by what was left of its budgets at the last look.
+    package func allowance(of classIndex: Int) -> Int {
+        let settings = classes[classIndex]
+        guard settings.isAvailable, !settings.isFrozen else { return 0 }
+        var most = settings.maximum
+        if settings.price > 0, let left = records[classIndex].spendings.map(\.left).min() {
+            let payable = left / startCost(of: classIndex)
+            most = min(most, Int(max(0, min(payable, 1e9))))
+        }
+        return max(0, most - records[classIndex].paidCount)
+    }
+
+    /// Each machine must be able to boot, and to work for as long again.
+    private func startCost(of classIndex: Int) -> Double {
+        classes[classIndex].price * 2 * (classes[classIndex].hasPilots ? 60 : max(60, records[classIndex].boot)) / 3600
+    }
+
+    /// What is left of a class's budget and what must be left to start another machine; nil if it is enough.
+    package func shortfall(of classIndex: Int) -> (left: Double, needed: Double)? {
+        let needed = startCost(of: classIndex) * Double(records[classIndex].paidCount + 1)
+        guard classes[classIndex].price > 0, isBelowMaximum(classIndex),
+            let left = records[classIndex].spendings.map(\.left).min(), left < needed
+        else { return nil }
+        return (max(0, left), needed)
+    }
+
+    /// Whether one more machine of a class may be paid for, whatever its budgets say.
+    package func isBelowMaximum(_ classIndex: Int) -> Bool { records[classIndex].paidCount < classes[classIndex].maximum }
+
+    /// Whether a budget of a class has nothing left.
+    package func isSpent(_ classIndex: Int) -> Bool { records[classIndex].spendings.contains { $0.left <= 0 } }
+
+    /// Adds what all machines have cost until now.
+    package mutating func charge(until now: Double) {
+        for classIndex in classes.indices { records[classIndex].charge(price: classes[classIndex].price, until: now) }
+    }
+
+    /// Drains what a class cannot pay for; returns how many machines it may start for jobs now.
+    private mutating func enforceBudget(of classIndex: Int, _ plan: inout Plan, now: Double) -> Int {
+        let settings = classes[classIndex]
+        let allowance = isBackingOff(classIndex, now: now) ? 0 : allowance(of: classIndex)
+        guard settings.price > 0, !settings.isFrozen, let left = records[classIndex].spendings.map(\.left).min() else {
+            return allowance
+        }
+        var kept = 0
+        for number in machines(of: classIndex) where machines[number].power == .on || machines[number].power == .draining {
+            guard !machines[number].isScaleDownDisabled, !machines[number].isScaleUpDisabled else { continue }
+            kept += 1
+            if left > 0 || kept <= settings.minimum {
+                guard machines[number].power == .draining else { continue }
+                change(number, to: .on, now: now)
+                plan.orders.append(Order(machine: number, action: .undrain, reason: .budgetRenewed))
+            } else if machines[number].jobCount == 0 {
+                plan.orders.append(stop(number, because: .budgetSpent, now: now))
+            } else if machines[number].power == .on {
+                change(number, to: .draining, now: now)
+                plan.orders.append(Order(machine: number, action: .drain, reason: .budgetSpent))
+            }
+        }
+        return allowance
+    }
+
+    /// Warns of budgets that near their end, and asks for a look when one does, ends or is renewed.
+    private mutating func planBudget(of classIndex: Int, _ plan: inout Plan, now: Double) {
+        let rate = Double(records[classIndex].billedCount) * classes[classIndex].price / 3600
+        for (index, spending) in records[classIndex].spendings.enumerated() where spending.amount > 0 || rate > 0 {
+            let toWarning = Self.warningShare * spending.budget.amount - spending.amount
+            if toWarning <= 0, !spending.hasWarned {
+                records[classIndex].spendings[index].hasWarned = true
+                let message =
+                    "\(classes[classIndex].name) has spent \(spending.amount.text(decimals: 2)) of its budget of "
+                    + "\(spending.budget.amount.text(decimals: 2))\(classes[classIndex].currency), which has to last "
+                    + "\(text(spending.end - now)) more."
+                plan.warnings.append(BudgetWarning(className: classes[classIndex].name, message: message))
+            }
+            let next = toWarning > 0 ? toWarning : spending.left
+            plan.deadline = min(plan.deadline, spending.end, rate > 0 && next > 0 ? now + next / rate : .infinity)
+        }
+    }
+}

@@ -1,0 +1,131 @@
+package import JobModel
+package import ClusterState
+import QoS
+import Queueing
+
+// What a change of jobs does to the admitted deadlines of others.
+extension ClusterState {
+    /// What ends the promises of jobs that come back after they were halted, or do work again.
+    ///
+    /// They need more than they were admitted with, and others may have been admitted on their room. A promise that has
+    /// no other beside it stays.
+    package func withdrawals(ofReturning returning: [JobID], now: Timestamp) -> [Command] {
+        let affected = returning.compactMap(job).filter { $0.hasAdmittedDeadline && $0.role.hasOwnAdmission && !$0.state.isFinal }
+        guard !affected.isEmpty else { return [] }
+        let all = (activeJobs + jobs(in: .waitingDeadline)).filter {
+            $0.hasAdmittedDeadline && $0.role.hasOwnAdmission && $0.deadline ?? now > now
+        }
+        let admittedJobs = Set((all + admittedArrays(at: now)).map(\.id))
+        let sentence =
+            "Its deadline is no longer guaranteed: a user's request delayed it, and other deadlines were admitted meanwhile."
+        return affected.filter { admittedJobs.contains($0.id) && admittedJobs.count > 1 }.map {
+            .machine(.withdrawPromise(job: $0.id, sentence: sentence, end: nil, time: now))
+        }
+    }
+}
+
+extension Scheduler {
+    /// An admitted deadline that would be late after these commands, with the changed job that is most to blame.
+    ///
+    /// Nil when all are as well off as before. What the commands do to the deadlines of the jobs that they change is
+    /// the owners' business.
+    package func admittedJob(brokenBy commands: [Command]) -> (admittedJob: JobRecord, cause: JobRecord)? {
+        var admittedJobs = (state.activeJobs + state.jobs(in: .waitingDeadline)).filter {
+            $0.hasAdmittedDeadline && $0.deadline.map { $0 > now } == true
+        }
+        guard !admittedJobs.isEmpty || !admittedArrays.isEmpty else { return nil }
+        var new = state
+        for command in commands { _ = new.apply(command) }
+        let changed = new.changedJobs(since: state).compactMap(new.job)
+        guard let first = changed.first else { return nil }
+        let affected = Set(changed.map(\.id) + changed.compactMap(\.parent))
+        admittedJobs.removeAll { affected.contains($0.id) || $0.arrayID.map(affected.contains) == true }
+        if let (admittedJob, node) = running(admittedJobs, lateIn: new) ?? waiting(admittedJobs, lateIn: new, by: changed) {
+            return (admittedJob, changed.first { $0.occupiedNodes.contains(node) } ?? first)
+        }
+        let array = Placement.array(lateIn: new, since: state, except: affected, suspects: nodeCache.suspects, now: now)
+        return array.map { ($0, first) }
+    }
+
+    /// The earliest of these deadlines on a node that has less for them than before.
+    private func running(_ admittedJobs: [JobRecord], lateIn new: ClusterState) -> (JobRecord, NodeID)? {
+        func views(of state: ClusterState) -> [NodeView] { NodeView.all(of: state, suspects: [], now: now) }
+        for (before, after) in zip(views(of: state), views(of: new)) where after.breaksGuarantees(since: before) {
+            let there = admittedJobs.filter { occupiedNodes($0).contains(after.record.node) }
+            if let admittedJob = there.min(by: { $0.deadline ?? now < $1.deadline ?? now }) {
+                return (admittedJob, after.record.node)
+            }
+        }
+        return nil
+    }
+
+    /// One of these that waits and would have been in time, with the node that it would have had.
+    private func waiting(
+        _ admittedJobs: [JobRecord],
+        lateIn new: ClusterState,
+        by changed: [JobRecord]
+    ) -> (JobRecord, NodeID)? {
+        let waiting = admittedJobs.filter { $0.role.hasOwnAdmission && queue.waitingEntry($0.id)?.hasAdmittedDeadline == true }
+        guard let weight = waiting.map(\.specification.weight).min() else { return nil }
+        var before = self
+        var after = self
+        after.sync(at: new, suspects: nodeCache.suspects, now: now)
+        for record in changed where queue.isRunning(record.id) {
+            guard let old = state.job(record.id) else { continue }
+            if isPreemptible(record, for: weight) {
+                after.reload(old.id, old)
+            } else if after.hasUnknownEnd(record), record.isPaused != old.isPaused || !before.hasUnknownEnd(old) {
+                after.assumeRunsIndefinitely(record)
+            }
+        }
+        let kept = before.nodes(keeping: waiting)
+        let stillKept = after.nodes(keeping: waiting)
+        return waiting.lazy.compactMap { job in stillKept[job.id] == nil ? kept[job.id].map { (job, $0) } : nil }.first
+    }
+
+    /// Whether `RescuePlan` takes a job out of the way of a deadline of this weight; it frees no quota.
+    private func isPreemptible(_ record: JobRecord, for weight: Double) -> Bool {
+        let job = record.specification
+        return record.deadline == nil && record.heldAllocation == nil && job.weight <= weight
+            && job.checkpoint.recovery == .restore && !job.resources.hasUnsavableGPUs && job.scheduling.reservation == nil
+            && ResourceVector(state.shares.rules(of: record.shareAccount).quota) == .unlimited
+    }
+
+    /// Whether nothing says when a job ends, so that a rehearsal guesses.
+    mutating func hasUnknownEnd(_ record: JobRecord) -> Bool { makeEntry(for: record).duration == QueueEntry.unknownDuration }
+
+    /// Lets a job that has room keep it for longer than anybody looks ahead.
+    mutating func assumeRunsIndefinitely(_ record: JobRecord) {
+        var entry = holdingGuaranteedCPUs(makeEntry(for: record), of: record)
+        // Long, and yet no length that a rehearsal would replace by a guess.
+        entry.duration = QueueEntry.unknownDuration / 2
+        entry.expectedDuration = QueueEntry.unknownDuration / 2
+        queue.remove(record.id)
+        nodeCache.remove(record.id)
+        let queueNodes = nodeCache.add(record, to: occupiedNodes(record), in: state, now: now)
+        queue.run(entry, on: queueNodes, gpus: heldGPUs(of: record, on: queueNodes), since: now.seconds)
+    }
+
+    /// The nodes of those waiting jobs that end in time, on the vCPUs that are not pinned when they start.
+    private mutating func nodes(keeping admittedJobs: [JobRecord]) -> [JobID: NodeID] {
+        var open = Dictionary(admittedJobs.map { ($0.id, PlacementCandidate($0, now: now)) }) { first, _ in first }
+        let pinned = state.activeJobs.filter { $0.pinnedAllocation != nil }
+        var simulator = makeSimulator()
+        var places = [JobID: NodeID]()
+        var count = 0
+        while !open.isEmpty, count < Forecast.simulationLimit, let starts = simulator.step() {
+            count += starts.count
+            for start in starts {
+                guard let job = open.removeValue(forKey: start.entry.id), let work = job.work else { continue }
+                let node = nodeCache.views[nodeCache.queueNodes[start.node].view].record
+                let held = pinned.filter {
+                    $0.id != job.id && simulator.queue.isRunning($0.id) && occupiedNodes($0).contains(node.node)
+                }
+                let free = held.reduce(node.vcpus.rawValue) { $0 - ($1.pinnedAllocation?.rawValue ?? 0) }
+                let time = max(start.entry.expectedDuration, held.isEmpty ? 0 : work.work / max(free, 1e-6))
+                if start.time + time <= start.entry.deadline { places[job.id] = node.node }
+            }
+        }
+        return places
+    }
+}

@@ -1,0 +1,401 @@
+package import ClusterModel
+
+/// One walk along the line, from ``Line/beginPass(now:)`` to ``Line/end(_:)``.
+package struct SchedulingPass: Sendable {
+    /// A job whose turn it is.
+    package struct Offer: Sendable {
+        package var entry: QueueEntry
+        /// Where it can start without delaying anybody who has room booked; never empty.
+        ///
+        /// For a gang the preferred come first, and a node occurs once for each member that it can take.
+        package var nodes: [Int]
+        /// For a gang: the same in other sites.
+        package var alternatives: [[Int]] = []
+        /// The time of its pass.
+        var time = 0.0
+    }
+
+    /// Room that is kept for a job which cannot start yet; a gang has one for each member.
+    package struct Booked: Sendable, Equatable {
+        package var job: JobID
+        /// By its number.
+        package var node: Int
+        /// When the room is free at the latest.
+        package var start: Double
+    }
+
+    /// Promises, and pools, for which one pass books room at most: each costs a look at every node.
+    package static let bookingLimit = 32
+
+    /// No job of a lane comes before this.
+    fileprivate struct Cursor: Comparable {
+        var priority: Int
+        var share: Double
+        var rank = Rank()
+        var subqueue: Int
+        /// Whether the lane's first job is still to be looked at.
+        var isAtHead: Bool
+
+        static func < (left: Cursor, right: Cursor) -> Bool {
+            if left.priority != right.priority { return left.priority > right.priority }
+            return left.share != right.share ? left.share < right.share : left.rank < right.rank
+        }
+    }
+
+    /// No node has more for a shape, or for longer.
+    fileprivate struct FreeBound {
+        var resources = ResourceVector()
+        var until = -Double.infinity
+    }
+
+    /// In the order of the line.
+    package fileprivate(set) var booked: [Booked] = []
+    fileprivate let now: Double
+    fileprivate var cursors: Heap<Cursor>?
+    fileprivate var offered: Cursor?
+    fileprivate var admittedCount = 0
+    fileprivate var bookedPools: [Int] = []
+    fileprivate var bookedAccounts: [Int] = []
+    /// By shape; empty when room was taken since.
+    fileprivate var freeBounds: [FreeBound] = []
+}
+
+extension SchedulingQueue {
+    /// Begins a pass.
+    ///
+    /// Until its end nothing may be added but the successor of a job that it has started.
+    package func beginPass(now: Double) -> SchedulingPass { SchedulingPass(now: now) }
+
+    /// The next job that can start; the caller runs it or declines it.
+    package mutating func next(in pass: inout SchedulingPass) -> SchedulingPass.Offer? {
+        guard waitingCount > 0 else { return nil }
+        pass.freeBounds.removeAll(keepingCapacity: true)
+        while pass.cursors == nil, pass.admittedCount < min(admittedEntries.count, SchedulingPass.bookingLimit) {
+            let entry = admittedEntries[pass.admittedCount]
+            if let offer = offer(entry, now: pass.now) { return offer }
+            book(entry, in: &pass)
+            pass.admittedCount += 1
+        }
+        if let cursor = pass.offered.take() { pass.cursors?.push(cursor) }
+        while !pass.freeBounds.isEmpty || computeFreeBounds(&pass) {
+            if pass.cursors == nil { pass.cursors = cursors() }
+            guard var cursor = pass.cursors?.pop() else { break }
+            let key = subqueues[cursor.subqueue].key
+            let mayBook = pass.bookedPools.count < SchedulingPass.bookingLimit && !pass.bookedPools.contains(key.pool)
+            if !mayBook, !accounts[key.account].hasQuota { cursor.isAtHead = false }
+            let found = cursor.isAtHead ? head(of: cursor.subqueue) : firstToFit(of: cursor.subqueue, pass.freeBounds, pass.now)
+            guard let (bucket, rank) = found else { continue }
+            cursor.rank = rank
+            cursor.share = key.priority == .max ? 0 : dominantShare(of: key.account)
+            if let other = pass.cursors?.first, other < cursor {
+                pass.cursors?.push(cursor)
+                continue
+            }
+            let entry = subqueues[cursor.subqueue].buckets[bucket][rank]
+            if let offer = offer(entry, sizeClass: subqueues[cursor.subqueue].buckets[bucket].sizeClass, now: pass.now) {
+                pass.offered = cursor
+                return offer
+            }
+            if !isWithinQuota(entry.accountCharge, entry.duration, of: key.account, now: pass.now) {
+                // No node is kept idle for an account that has all it may have.
+                if let start = quotaStart(of: entry, from: pass.now, now: pass.now) {
+                    bookQuota(entry, from: start, until: start + entry.duration, in: &pass)
+                }
+            } else if mayBook {
+                pass.bookedPools.append(key.pool)
+                book(entry, in: &pass)
+            }
+            cursor.isAtHead = false
+            pass.cursors?.push(cursor)
+        }
+        return nil
+    }
+
+    /// Passes over the job that was offered, and the rest of its lane: something is in the way that the line does not
+    /// know.
+    package func decline(in pass: inout SchedulingPass) {
+        if pass.offered.take() == nil { pass.admittedCount += 1 }
+    }
+
+    /// Forgets what a pass has booked; the next one finds it again.
+    package mutating func end(_ pass: SchedulingPass) {
+        for booked in pass.booked {
+            nodes[booked.node].clearBookings()
+            releaseGPUs(on: booked.node) { $0.from > -.infinity }
+        }
+        for account in pass.bookedAccounts { accounts[account].quota.clearBookings() }
+    }
+
+    /// The nodes that a job takes of an offer.
+    package func preferredNodes(of offer: SchedulingPass.Offer) -> [Int] {
+        offer.entry.gang.map { Array(offer.nodes.prefix($0.count)) } ?? [leastLoadedNode(of: offer)]
+    }
+
+    /// The least busy node of an offer; those with GPUs come last for a job that needs none.
+    private func leastLoadedNode(of offer: SchedulingPass.Offer) -> Int {
+        var best = (node: offer.nodes[0], load: Double.infinity)
+        for node in offer.nodes {
+            let all = nodes[node].capacity
+            var load =
+                Usage(all - nodes[node].free, for: 1).dominantSeconds(of: ResourceVector(milliCPUs: all.milliCPUs, memoryBytes: all.memoryBytes))
+                + (offer.entry.size.gpus == 0 && all.gpus > 0 ? 1 : 0)
+            if splitsGPU(offer.entry, on: node, now: offer.time) { load += 2 }
+            if load < best.load { best = (node, load) }
+        }
+        return best.node
+    }
+
+    // MARK: Searching
+
+    private func cursors() -> Heap<SchedulingPass.Cursor> {
+        var all: [SchedulingPass.Cursor] = []
+        all.reserveCapacity(min(subqueues.count, waitingCount))
+        for subqueue in subqueues.indices where subqueues[subqueue].count > 0 {
+            let key = subqueues[subqueue].key
+            let hasAdmittedDeadline = key.priority == .max
+            let share = hasAdmittedDeadline ? 0 : dominantShare(of: key.account)
+            all.append(.init(priority: key.priority, share: share, subqueue: subqueue, isAtHead: key.holdsCPU && !hasAdmittedDeadline))
+        }
+        return Heap(all)
+    }
+
+    /// False when no node has room for any job.
+    private mutating func computeFreeBounds(_ pass: inout SchedulingPass) -> Bool {
+        var hasCapacity = false
+        pass.freeBounds.reserveCapacity(sizeClasses.count)
+        for sizeClass in sizeClasses.indices {
+            var bound = SchedulingPass.FreeBound()
+            var last = -1
+            while sizeClasses[sizeClass].count > 0, let node = sizeClasses[sizeClass].candidateNodes.next(after: last) {
+                last = node
+                if !nodes[node].hasCapacity(for: sizeClasses[sizeClass].allTimeMinimum) { sizeClasses[sizeClass].candidateNodes[node] = false }
+                let need = nodes[node].clamped(sizeClasses[sizeClass].minimum)
+                var free = nodes[node].free
+                let until = nodes[node].freeUntil(for: need, isPreemptible: sizeClasses[sizeClass].key.isPreemptible, now: pass.now)
+                guard until > pass.now else { continue }
+                if free.milliCPUs == nodes[node].capacity.milliCPUs { free.milliCPUs = ResourceVector.unlimited.milliCPUs }
+                if free.jobs == nodes[node].capacity.jobs { free.jobs = ResourceVector.unlimited.jobs }
+                (bound.resources, bound.until, hasCapacity) = (bound.resources.elementwiseMax(free), max(bound.until, until), true)
+                // Room for every job of the shape: no other node can add to that.
+                if until == .infinity, sizeClasses[sizeClass].maximum.fits(free) { break }
+            }
+            pass.freeBounds.append(bound)
+        }
+        return hasCapacity
+    }
+
+    /// Whether a gang waits that can start once other jobs have ended.
+    package var hasPossibleGang: Bool {
+        subqueues.indices.contains { subqueues[$0].count > 0 && subqueues[$0].key.gang != nil && head(of: $0) != nil }
+    }
+
+    private func head(of subqueue: Int) -> (bucket: Int, rank: Rank)? {
+        let key = subqueues[subqueue].key
+        let buckets = subqueues[subqueue].buckets
+        var best: (bucket: Int, rank: Rank)?
+        for bucket in buckets.indices {
+            let rank = buckets[bucket].first(before: best?.rank) { size, _ in isPossible(size, key) }
+            if let rank { best = (bucket, rank) }
+        }
+        return best
+    }
+
+    private func firstToFit(of subqueue: Int, _ freeBounds: [SchedulingPass.FreeBound], _ now: Double) -> (bucket: Int, rank: Rank)? {
+        let key = subqueues[subqueue].key
+        let buckets = subqueues[subqueue].buckets
+        var best: (bucket: Int, rank: Rank)?
+        for bucket in buckets.indices {
+            let sizeClass = buckets[bucket].sizeClass
+            let minimum = buckets[bucket].minimum
+            let bound = freeBounds[sizeClass]
+            guard now + minimum.duration <= bound.until else { continue }
+            func fits(_ size: ResourceVector, _ duration: Double) -> Bool {
+                let need = key.need(size)
+                guard now + duration <= bound.until, need.fits(bound.resources),
+                    isWithinQuota(QueueEntry.accountCharge(size, gang: key.gang), duration, of: key.account, now: now)
+                else { return false }
+                let query = GPUQuery(pool: key.pool, account: key.account, units: size.gpus, duration: duration)
+                if let gang = key.gang {
+                    return !gangPlacements(
+                        for: gang,
+                        need,
+                        query,
+                        among: sizeClasses[sizeClass].candidateNodes,
+                        now: now
+                    ).isEmpty
+                }
+                return nextFittingNode(for: need, query, sizeClasses[sizeClass].key.isPreemptible, among: sizeClasses[sizeClass].candidateNodes, now: now) != nil
+            }
+            guard fits(minimum.size, minimum.duration) else { continue }
+            if let rank = buckets[bucket].first(before: best?.rank, where: fits) { best = (bucket, rank) }
+        }
+        return best
+    }
+
+    private func nextFittingNode(
+        for need: ResourceVector,
+        _ query: GPUQuery,
+        _ isPreemptible: Bool,
+        among set: NodeSet,
+        after: Int = -1,
+        now: Double
+    ) -> Int? {
+        var last = after
+        while let node = set.next(after: last) {
+            let until = nodes[node].freeUntil(for: nodes[node].clamped(need), isPreemptible: isPreemptible, now: now)
+            if now + query.duration <= until, hasGPUs(query, on: node, now: now) { return node }
+            last = node
+        }
+        return nil
+    }
+
+    private func isWithinQuota(_ size: ResourceVector, _ duration: Double, of account: Int, now: Double) -> Bool {
+        !accounts[account].hasQuota || now + duration <= accounts[account].quota.freeUntil(for: size, now: now)
+    }
+
+    private func offer(_ entry: QueueEntry, sizeClass: Int? = nil, now: Double) -> SchedulingPass.Offer? {
+        guard isWithinQuota(entry.accountCharge, entry.duration, of: entry.account, now: now) else { return nil }
+        let set = sizeClass.map { sizeClasses[$0].candidateNodes } ?? pools[entry.pool].nodes
+        if let gang = entry.gang {
+            let all = gangPlacements(for: gang, entry.need, entry.gpuQuery, among: set, now: now)
+            return all.first.map { SchedulingPass.Offer(entry: entry, nodes: $0, alternatives: Array(all.dropFirst())) }
+        }
+        var found: [Int] = []
+        while let next = nextFittingNode(
+            for: entry.need,
+            entry.gpuQuery,
+            entry.isPreemptible,
+            among: set,
+            after: found.last ?? -1,
+            now: now
+        ) {
+            found.append(next)
+            if usesFirstFit { break }
+        }
+        return found.isEmpty ? nil : SchedulingPass.Offer(entry: entry, nodes: found, time: now)
+    }
+
+    // MARK: Booking
+
+    /// Keeps the earliest room that a node and the quota have at the same time.
+    private mutating func book(_ entry: QueueEntry, in pass: inout SchedulingPass) {
+        guard let (places, start) = earliestStart(for: entry, now: pass.now) else { return }
+        // Where that is too late for a promise, others will make way: nobody may settle there meanwhile.
+        let from = entry.hasAdmittedDeadline ? min(start, entry.deadline - entry.expectedDuration) : start
+        if entry.size.gpus > 0 {
+            let ids = gpus(for: entry, on: places, start: start, now: pass.now)
+            hold(ids, for: entry, on: places, from: from, until: start + entry.duration)
+        }
+        for node in places {
+            nodes[node].book(Booking(nodes[node].clamped(entry.need), from: from, until: start + entry.duration))
+            pass.booked.append(SchedulingPass.Booked(job: entry.id, node: node, start: start))
+        }
+        bookQuota(entry, from: from, until: start + entry.duration, in: &pass)
+        pass.freeBounds.removeAll(keepingCapacity: true)
+    }
+
+    func earliestStart(for entry: QueueEntry, now: Double) -> (nodes: [Int], start: Double)? {
+        var allowed = quotaStart(of: entry, from: now, now: now)
+        // Each round begins at a later end of something.
+        while let from = allowed, let best = earliestStart(for: entry, from: from, now: now) {
+            allowed = quotaStart(of: entry, from: best.start, now: now)
+            if allowed == best.start { return best }
+        }
+        return nil
+    }
+
+    private func earliestStart(for entry: QueueEntry, from: Double, now: Double) -> (nodes: [Int], start: Double)? {
+        if let gang = entry.gang { return earliestStart(for: gang, entry, from: from, now: now) }
+        let need = entry.need
+        let duration = entry.duration
+        let isPreemptible = entry.isPreemptible
+        let set = pools[entry.pool].nodes
+        var best = (node: -1, start: Double.infinity)
+        var last = -1
+        while best.start > from, let node = set.next(after: last) {
+            last = node
+            let need = nodes[node].clamped(need)
+            if nodes[node].isTooFull(for: need, before: best.start) { continue }
+            let start = firstTime(with: entry.gpuQuery, on: node, from: from, now: now) {
+                [limit = best.start] moment in
+                guard moment < limit else { return nil }
+                return nodes[node].firstGap(
+                    for: need,
+                    duration: duration,
+                    isPreemptible: isPreemptible,
+                    from: moment,
+                    before: limit,
+                    now: now
+                )?.from
+            }
+            if let start { best = (node, start) }
+        }
+        return best.node >= 0 ? ([best.node], best.start) : nil
+    }
+
+    private func quotaStart(of entry: QueueEntry, from: Double, now: Double) -> Double? {
+        accounts[entry.account].quota.firstGap(for: entry.accountCharge, duration: entry.duration, from: from, now: now)?.from
+    }
+
+    private mutating func bookQuota(_ entry: QueueEntry, from: Double, until: Double, in pass: inout SchedulingPass) {
+        guard accounts[entry.account].hasQuota else { return }
+        accounts[entry.account].quota.book(Booking(entry.accountCharge, from: from, until: until))
+        pass.bookedAccounts.append(entry.account)
+    }
+}
+
+// MARK: Why a job waits
+
+extension SchedulingQueue {
+    /// What keeps a job waiting.
+    package enum Blocker: Sendable, Equatable {
+        /// Its account would hold so much with it.
+        case quota(ResourceVector)
+        /// No node is for it, or has the memory or the GPUs.
+        case nodes
+        /// The node that lacks nothing else and has most vCPUs free, in thousandths.
+        case vcpus(node: Int, free: Int64)
+        /// The node runs as many jobs as it may, or this job or one there is exclusive.
+        case jobs(node: Int)
+        /// The node has room, which is reserved from some moment on.
+        case reservation(node: Int, from: Double)
+        /// These nodes have room, which jobs before it need.
+        case priority([Int])
+        /// Only so many members of a gang have capacity now or, if it is not possible, on empty nodes.
+        case members(Int, isPossible: Bool)
+    }
+
+    /// Why a job did not start in the last pass.
+    package func blocker(to entry: QueueEntry, now: Double) -> Blocker {
+        let account = accounts[entry.account]
+        guard entry.accountCharge.fits(account.quota.free) else { return .quota(account.held + entry.accountCharge) }
+        if let gang = entry.gang { return blocker(to: gang, entry, now: now) }
+        var found = Blocker.nodes
+        var fittingNodes = [Int]()
+        var last = -1
+        var mostFree = Int64.min
+        while let node = pools[entry.pool].nodes.next(after: last) {
+            last = node
+            let need = nodes[node].clamped(entry.need)
+            let free = nodes[node].free
+            let until = nodes[node].freeUntil(for: need, isPreemptible: entry.isPreemptible, now: now)
+            var unlimited = entry.gpuQuery
+            unlimited.units = need.gpus == 0 ? 0 : .max
+            if now + entry.duration <= until, hasGPUs(entry.gpuQuery, on: node, now: now) {
+                fittingNodes.append(node)
+            } else if now + entry.duration <= until, hasGPUs(unlimited, on: node, now: now) {
+                found = .quota(account.held + ResourceVector(gpus: GPURequest.unitsPerDevice))
+                mostFree = .max
+            } else if !hasUnusedGPUs(for: entry, on: node, now: now) {
+                continue
+            } else if need.fits(free) {
+                found = .reservation(node: node, from: now + entry.duration <= until ? now : max(now, until))
+                mostFree = .max
+            } else if ResourceVector(memoryBytes: need.memoryBytes, gpus: need.gpus).fits(free), free.milliCPUs > mostFree {
+                mostFree = free.milliCPUs
+                found = free.jobs >= need.jobs ? .vcpus(node: node, free: max(0, free.milliCPUs)) : .jobs(node: node)
+            }
+        }
+        return fittingNodes.isEmpty ? found : .priority(fittingNodes)
+    }
+}
