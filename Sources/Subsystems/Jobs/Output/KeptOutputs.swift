@@ -1,7 +1,6 @@
 package import JobModel
 package import ControlMessages
 import FoundationEssentials
-import Glibc
 import LinuxSystem
 import Methods
 package import Peers
@@ -19,7 +18,6 @@ package struct KeptOutputs: Sendable {
     /// How long the result of a direct call is kept.
     package static let resultRetention = Duration.seconds(86400)
     private static let resultPrefix = "result."
-    private static let pieceBytes = 256 << 10
 
     private let stateFolder: String
     private var root: String { stateFolder + "/kept-output" }
@@ -39,12 +37,12 @@ package struct KeptOutputs: Sendable {
 
     private func ids(in root: String) -> [String] {
         guard FileSystem.exists(root) else { return [] }
-        return ((try? FileSystem.list(root)) ?? []).filter { !$0.hasSuffix(".json") && OutputFolders.isPlain($0) }
+        return ((try? FileSystem.list(root)) ?? []).filter { !$0.hasSuffix(".json") && FolderTransfer.isSafeName($0) }
     }
 
     /// Where one is, or would be.
     package func folder(of id: String) throws(RPCFailure) -> String {
-        guard OutputFolders.isPlain(id), !id.hasSuffix(".json") else {
+        guard FolderTransfer.isSafeName(id), !id.hasSuffix(".json") else {
             throw RPCFailure(.invalid, "this is not an ID of kept output; `godwit output list` shows them")
         }
         return "\(id.hasPrefix(Self.resultPrefix) ? resultsRoot : root)/\(id)"
@@ -146,10 +144,7 @@ package struct KeptOutputs: Sendable {
             }
             try await emit(piece)
             guard piece.kind == .file, !order.withoutData else { continue }
-            let file = try OwnedDescriptor(opening: path + entry.path, O_RDONLY | O_NOFOLLOW)
-            while case let bytes = try file.read(upTo: Self.pieceBytes), !bytes.isEmpty {
-                try await emit(.with { $0.data = Data(bytes) })
-            }
+            try await FolderTransfer.sendFile(path + entry.path) { chunk in try await emit(.with { $0.data = chunk }) }
         }
     }
 
@@ -202,21 +197,20 @@ package struct KeptOutputs: Sendable {
         var order = WireKeptOutputOrder.with { $0.id = kept.id }
         // An earlier try may have come so far.
         if try !FileSystem.exists(folder(of: kept.id)) {
-            let arriving = OutputFolders(stateFolder: stateFolder).newArrival(from: node)
-            defer { try? FileSystem.removeAll(arriving) }
-            try FileSystem.createFolder(arriving, mode: 0o700)
-            let receiver = Receiver(root: arriving)
-            try await link.stream(.keptRead, order, from: node) { piece in
-                try OutputFolders.requireRoom(at: arriving)
-                try await requireRoom?()
-                try receiver.take(piece)
-            }
-            try await tryOnThread {
-                try receiver.writer.withLock { try $0.finish() }
-                guard FileSystem.status("\(arriving)/\(kept.id)")?.kind == .folder else {
-                    throw RPCFailure(.conflict, "node \(node) did not send the kept output \(kept.id)")
+            try await FolderTransfer(stateFolder: stateFolder).withStagingFolder(for: node) { [order] staging in
+                let receiver = Receiver(root: staging)
+                try await link.stream(.keptRead, order, from: node) { piece in
+                    try FolderTransfer.requireSpace(in: staging)
+                    try await requireRoom?()
+                    try receiver.take(piece)
                 }
-                try keep("\(arriving)/\(kept.id)", as: kept)
+                try await tryOnThread {
+                    try receiver.writer.withLock { try $0.finish() }
+                    guard FileSystem.status("\(staging)/\(kept.id)")?.kind == .folder else {
+                        throw RPCFailure(.conflict, "node \(node) did not send the kept output \(kept.id)")
+                    }
+                    try keep("\(staging)/\(kept.id)", as: kept)
+                }
             }
         }
         order.step = .discard
