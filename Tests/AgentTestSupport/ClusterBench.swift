@@ -40,7 +40,7 @@ final class ClusterBench: Sendable {
     let clock = PatientClock()
     /// How long an early copy waits to be asked for: longer than a busy machine takes, unless a test waits for it.
     @TaskLocal static var earlyTimeout: Duration = .seconds(300)
-    @TaskLocal static var requireRoom: @Sendable (JobID) async throws -> Void = { _ in }
+    @TaskLocal static var requireSpace: @Sendable (JobID) async throws -> Void = { _ in }
     /// Whether the agents can store uploads, data sets and kept output on disk.
     @TaskLocal static var hasNodeFiles = false
     let fencing: FencingConfiguration
@@ -289,7 +289,7 @@ final class ClusterAgent: Sendable {
         settings.copies.retry = .milliseconds(100)
         settings.copies.retryTimeout = .milliseconds(500)
         settings.copies.earlyTimeout = ClusterBench.earlyTimeout
-        settings.copies.requireRoom = ClusterBench.requireRoom
+        settings.copies.requireSpace = ClusterBench.requireSpace
         settings.copies.limits.pause = .milliseconds(20)
         settings.copies.scrubPeriod = .milliseconds(500)
         return settings

@@ -7,7 +7,7 @@ struct NoSupplier: JobSupplier, DatasetSupplier {
     private struct UnexpectedCall: Error {}
 
     func imageAccess(of job: JobID) -> ImageAccess { ImageAccess() }
-    func requireRoom(for job: JobID, keeping folder: String?) {}
+    func requireSpace(for job: JobID, keeping folder: String?) {}
 
     func supplies(of job: JobID, environment: [JobSpecification.EnvironmentVariable]) throws -> JobSupplies { throw UnexpectedCall() }
     func sharedFiles(of job: JobID) throws -> [ContainerFile] { throw UnexpectedCall() }

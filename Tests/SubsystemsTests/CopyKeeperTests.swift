@@ -221,7 +221,7 @@ struct CopyKeeperTests {
 
     @Test("a copy beyond its owner's share of the disk is declined")
     func beyondShare() async throws {
-        try await ClusterBench.$requireRoom.withValue({ _ in throw CancellationError() }) {
+        try await ClusterBench.$requireSpace.withValue({ _ in throw CancellationError() }) {
             try await declineForShare()
         }
     }

@@ -23,7 +23,7 @@ struct ObjectStorageTests {
 
     private let scratch = ScratchStore()
     private let place: StoragePlace
-    private let tries = Persistence(pauses: [.zero, .zero])
+    private let tries = TransferRetries(pauses: [.zero, .zero])
     private let moved = HTTPAnswer(status: 301, headers: ["x-amz-bucket-region": "eu-west-1"])
 
     init() throws { place = try #require(StoragePlace(text: "s3://b/k")) }

@@ -19,14 +19,14 @@ struct RealStorageTests {
 
     private func put(_ bytes: [UInt8], at place: StoragePlace, with storage: ObjectStorage) async throws -> [Int64] {
         var pieces: [Int64] = []
-        try await storage.put(scratch.add(bytes).content, at: place, through: http, Persistence(pauses: [])) {
+        try await storage.put(scratch.add(bytes).content, at: place, through: http, TransferRetries(pauses: [])) {
             if $0 > 0 { pieces.append($0) }
         }
         return pieces
     }
 
     private func get(_ place: StoragePlace, with storage: ObjectStorage) async throws -> [UInt8] {
-        let download = Download(store: scratch.store, http: http, persistence: Persistence(pauses: []))
+        let download = Download(store: scratch.store, http: http, persistence: TransferRetries(pauses: []))
         let digest = try await download.fetch("\(place)", for: ScratchStore.owner, expecting: nil, Progress()) {
             storage.request("GET", place)
         }
@@ -48,7 +48,7 @@ struct RealStorageTests {
     @Test func `A probe leaves neither an object nor an upload`() async throws {
         let storage = try ObjectStorage(secret: login, named: "s3")
         let bucket = try #require(StoragePlace(text: "s3://results"))
-        try await storage.probe(bucket.appending("probed"), through: http, Persistence(pauses: []))
+        try await storage.probe(bucket.appending("probed"), through: http, TransferRetries(pauses: []))
         for query in ["list-type=2", "uploads="] {
             let answer = try await http.send(storage.request("GET", bucket, query: query))
             #expect(answer.isSuccess && !answer.text.contains("probed"), "\(answer.text)")
@@ -65,7 +65,7 @@ struct RealStorageTests {
             let problem = await #expect(throws: FileProblem.self) { try await put([1], at: place, with: storage) }
             #expect(problem?.description.contains(code) == true)
             let early = await #expect(throws: FileProblem.self) {
-                try await storage.probe(place, through: http, Persistence(pauses: []))
+                try await storage.probe(place, through: http, TransferRetries(pauses: []))
             }
             #expect(early?.description.contains(code) == true)
         }

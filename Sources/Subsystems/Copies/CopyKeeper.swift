@@ -40,7 +40,7 @@ package struct CopySettings: Sendable {
     /// How long what came of such a checkpoint waits to be asked for.
     var earlyTimeout: Duration = .seconds(30)
     /// Throws if a job's owner stores too much on this node.
-    package var requireRoom: @Sendable (JobID) async throws -> Void = { _ in }
+    package var requireSpace: @Sendable (JobID) async throws -> Void = { _ in }
     /// The file of ``UnknownJobs``; nil in memory.
     package var unknownJobsPath: String?
     /// The jobs that have logs on this node.
@@ -205,7 +205,7 @@ package actor CopyKeeper: CopySource, Service {
     }
 
     private func runIfRoom(_ fetch: CopyFetch, for job: JobID) async -> CopyTransferOutcome {
-        do { try await settings.requireRoom(job) } catch { return await abandon(fetch, because: "\(error)") }
+        do { try await settings.requireSpace(job) } catch { return await abandon(fetch, because: "\(error)") }
         return await fetch.run()
     }
 

@@ -28,7 +28,7 @@ package struct BucketListing: Sendable {
         bucket.key = ""
         let storage = storage
         let query = query
-        let answer = try await storage.send(through: http, Persistence(pauses: [.milliseconds(500)])) {
+        let answer = try await storage.send(through: http, TransferRetries(pauses: [.milliseconds(500)])) {
             storage.request("GET", bucket, query: query)
         }
         guard let root = XMLElement.parse(answer.body), root.name == "ListBucketResult" else {

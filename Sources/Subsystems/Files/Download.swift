@@ -8,7 +8,7 @@ package import Synchronization
 struct Download: Sendable {
     let store: FileStore
     let http: any HTTPClient
-    let persistence: Persistence
+    let persistence: TransferRetries
 
     /// What one answer has come to.
     private struct Arrival {
@@ -100,7 +100,7 @@ struct Download: Sendable {
 
     private func begin(_ head: HTTPAnswer, into entry: FileStore.Entry, at offset: Int64) throws -> Arrival {
         let length = head.headers["content-length"].flatMap { Int64($0) }.map { min(max(0, $0), 1 << 60) }
-        try store.requireRoom(for: length ?? 0, of: entry.owner)
+        try store.requireSpace(for: length ?? 0, of: entry.owner)
         guard head.status == 206 else {
             let writer = try store.writer(to: entry, anew: true)
             let tag = head.headers["etag"].flatMap { Self.isTag($0) ? $0 : nil }

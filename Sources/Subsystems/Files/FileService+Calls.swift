@@ -59,7 +59,7 @@ extension FileService {
         try FileSystem.createFolder(folder, mode: 0o700)
         var inputs: [LocalInput] = []
         for (number, input) in zip(1..., specification.files.call?.inputs ?? []) {
-            let local = try await bringing("input \(number)", to: job) { progress in
+            let local = try await providing("input \(number)", to: job) { progress in
                 guard FunctionCall.Input.isName(input.name) else {
                     throw FileProblem("its name is not a relative path")
                 }
@@ -72,7 +72,7 @@ extension FileService {
                 }
                 let path = "\(folder)/\(number)"
                 let context = await replica.state.securityContext(of: job)
-                try store.requireRoom(for: input.size.rawValue, of: job.submitter)
+                try store.requireSpace(for: input.size.rawValue, of: job.submitter)
                 try await nodeFiles.userFiles.copyIn(input.name, from: source, to: path, under: context)
                 return LocalInput(name: input.name, path: path)
             }
@@ -114,7 +114,7 @@ extension FileService {
         var specification = job.specification
         // Only a destination needs the names of the inputs.
         if specification.files.output != nil {
-            specification = try await outlastingElections { try await secrets.specification(of: job) }
+            specification = try await retryingDuringElections { try await secrets.specification(of: job) }
         }
         return try await storeResult(folder, of: job, specification)
     }
@@ -145,7 +145,7 @@ extension FileService {
     ) async throws -> [String] {
         do {
             guard let output = specification.files.output else {
-                try await requireRoom(for: job.id, keeping: folder)
+                try await requireSpace(for: job.id, keeping: folder)
                 let sites = job.specification.allowedSites
                 try await requireNodeFiles().keptOutputs.keep(
                     folder,
@@ -168,7 +168,7 @@ extension FileService {
     /// Posts the input of a warm call to its function's service, and stores the answer as its result.
     package func callService(for id: JobID) async throws -> [String] {
         let job = try await record(id)
-        let specification = try await outlastingElections { try await secrets.specification(of: job) }
+        let specification = try await retryingDuringElections { try await secrets.specification(of: job) }
         let folder = "\(try requireNodeFiles().callsFolder)/\(id)/result"
         if try ![Marker.storing, .stored].contains(where: { try FileSystem.exists(path(of: $0, for: id)) }) {
             try await collectAnswers(for: job, specification, in: folder)

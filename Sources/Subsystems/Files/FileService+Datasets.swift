@@ -64,7 +64,7 @@ extension FileService {
     }
 
     /// A check that throws unless so much more fits into a folder, within the reserve and a user's share.
-    package func roomCheck(in folder: String, of user: UserID) async -> @Sendable (DiskUse) throws -> Void {
+    package func spaceCheck(in folder: String, of user: UserID) async -> @Sendable (DiskUse) throws -> Void {
         let isLimited = await replica.state.access.isClosed(.privacy) && store.sharesDisk(with: folder)
         let share = isLimited ? await share(of: user) : nil
         return { more in

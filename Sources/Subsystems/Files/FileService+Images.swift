@@ -86,7 +86,7 @@ extension FileService {
         return try await store.holding(entry) {
             if let digest = entry[note: "known"], store.entry(digest, of: job.submitter).hasContent { return digest }
             await limitStorage(of: job.submitter, isLimited: job.specification.isIsolated)
-            try store.requireRoom(for: image.size.rawValue, of: job.submitter)
+            try store.requireSpace(for: image.size.rawValue, of: job.submitter)
             try await nodeFiles?.images.pack(image, to: entry.part)
             let digest = try await store.settle(entry, of: job.submitter, expecting: nil)
             try entry.set(note: "known", to: digest)

@@ -142,7 +142,7 @@ extension FileService {
             try await storage.probe(place, through: http(storingFor: job), persistence)
             // Only the node of a running job is given its secrets, so the output comes to the key.
             if holder != node {
-                try await nodeFiles.keptOutputs.take(kept, from: holder, through: link, requireRoom: roomCheck(for: job.id))
+                try await nodeFiles.keptOutputs.take(kept, from: holder, through: link, requireSpace: spaceCheck(for: job.id))
             }
             kept.node = node.rawValue
             let links = try await upload(nodeFiles.keptOutputs.folder(of: id), to: place, in: storage, for: job)

@@ -44,7 +44,7 @@ extension FileService {
         let owner = try await entry(ofUserIn: request, call).owner
         await limitStorage(of: owner, isLimited: request.isLimited)
         try await failing {
-            try store.requireRoom(for: 0, of: owner)
+            try store.requireSpace(for: 0, of: owner)
             try await fetch(request.sha256, of: owner, from: call.request.callingNode())
         }
     }
@@ -75,7 +75,7 @@ extension FileService {
 
     private func fetch(_ digest: String, of owner: UserID, from holder: NodeID) async throws {
         let request = WireFileFetchRequest(digest, of: owner)
-        _ = try await fetch(request, of: owner, Progress(), tries: Persistence(pauses: [.seconds(1)])) { holder }
+        _ = try await fetch(request, of: owner, Progress(), tries: TransferRetries(pauses: [.seconds(1)])) { holder }
     }
 
     /// None unless this node votes: an owned node keeps its owner's uploads.

@@ -10,7 +10,7 @@ import Waiting
 // Holds the owners of isolated jobs to their ``StorageShare``.
 extension FileService {
     /// Throws when the job is isolated and its owner has used up their share of this node's disk.
-    package func requireRoom(for id: JobID, keeping folder: String?) async throws {
+    package func requireSpace(for id: JobID, keeping folder: String?) async throws {
         guard let job = await replica.state.job(id), job.specification.isIsolated else { return }
         let user = job.submitter
         let added = await DiskUse.of(folder.map { [$0] } ?? [])
@@ -18,15 +18,15 @@ extension FileService {
     }
 
     /// A check that throws once the job's owner stores too much here; nil if the job is not isolated.
-    package func roomCheck(for id: JobID) async -> (@Sendable () async throws -> Void)? {
+    package func spaceCheck(for id: JobID) async -> (@Sendable () async throws -> Void)? {
         guard let job = try? await replica.job(id), job.specification.isIsolated else { return nil }
-        return roomCheck(of: job.submitter)
+        return spaceCheck(of: job.submitter)
     }
 
     /// A check to repeat while something arrives or is unpacked.
     ///
     /// It measures once, since it could not count what is half written.
-    func roomCheck(of user: UserID) -> @Sendable () async throws -> Void {
+    func spaceCheck(of user: UserID) -> @Sendable () async throws -> Void {
         let known = Shared<StorageShare?>(nil)
         return { [self] in
             var share = known.value.withLock { $0 }

@@ -29,7 +29,7 @@ extension FileService {
         let owner = job.submitter
         try await withTaskCancellationHandler {
             try await nodeFiles.userFiles.stageIn(path, to: copy, under: replica.state.securityContext(of: job)) { [store] size in
-                try store.requireRoom(for: size, of: owner)
+                try store.requireSpace(for: size, of: owner)
                 try state.value.withLock {
                     if $0.isCancelled { throw CancellationError() }
                     progress.note($0.byteCount, of: nil)
@@ -47,7 +47,7 @@ extension FileService {
     /// An input for each object of a folder in storage; any other input as it is.
     func expanded(_ input: InputFile, of job: JobRecord) async throws -> [InputFile] {
         guard case .storageFolder(let place) = input.source else { return [input] }
-        return try await bringing(input.target, to: job) { _ in
+        return try await providing(input.target, to: job) { _ in
             let login = input.login ?? ""
             var listing = try await BucketListing(of: place, secret: secret(login, of: job), named: login)
             var inputs: [InputFile] = []
@@ -88,10 +88,10 @@ extension FileService {
         let job = try await record(id)
         var outputs = job.specification.files.stageOut ?? []
         if outputs.contains(where: { if case .url(_, _?) = $0.destination { true } else { false } }) {
-            outputs = try await outlastingElections { try await secrets.specification(of: job) }.files.stageOut ?? []
+            outputs = try await retryingDuringElections { try await secrets.specification(of: job) }.files.stageOut ?? []
         }
         let names = Set(outputs.compactMap(\.login)).sorted()
-        let logins = names.isEmpty ? [:] : try await outlastingElections { try await secrets.secrets(names, of: job) }
+        let logins = names.isEmpty ? [:] : try await retryingDuringElections { try await secrets.secrets(names, of: job) }
         var report = StagingReport()
         for match in matches {
             try Task.checkCancellation()

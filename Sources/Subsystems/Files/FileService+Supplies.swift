@@ -24,14 +24,14 @@ extension FileService: JobSupplier {
             access.distrustsPin = await replica.state.nodes.contains { $0.owner != nil } || !policy.ownerRules.isEmpty
         }
         await connect(&access, for: job.isolatedAccount)
-        if job.specification.isIsolated { access.requireSpace = roomCheck(of: job.submitter) }
+        if job.specification.isIsolated { access.requireSpace = spaceCheck(of: job.submitter) }
         if let name = files.registryLogin { access.login = (name, { try await self.secret(name, of: job) }) }
         // A node that only lends the image is not given the login.
         if access.login != nil, access.pull == .newer, !job.needsSupplies(on: node) { access.pull = .missing }
         if let digest = files.imageDigest {
             access.upload = (
                 digest,
-                { try await self.bringing("its image", to: job) { try await self.copy(digest, of: job, $0).content } }
+                { try await self.providing("its image", to: job) { try await self.copy(digest, of: job, $0).content } }
             )
         } else {
             access.fetchFromPeer = { try await self.borrow(for: job, pinned: $0, $1) }
@@ -105,12 +105,12 @@ extension FileService: JobSupplier {
     package func store(_ folder: String, at place: StoragePlace, for id: JobID) async throws -> [String] {
         let job = try await record(id)
         let name = job.specification.files.output?.login ?? ""
-        let login = try await outlastingElections { try await secret(name, of: job) }
+        let login = try await retryingDuringElections { try await secret(name, of: job) }
         return try await upload(folder, to: place, in: ObjectStorage(secret: login, named: name), for: job)
     }
 
     /// Repeats a request while no leader answers it: an election is no reason to fail hours of work.
-    package func outlastingElections<Value>(_ request: () async throws -> Value) async throws -> Value {
+    package func retryingDuringElections<Value>(_ request: () async throws -> Value) async throws -> Value {
         try await persistence.run {
             do { return try await request() } catch let failure as RPCFailure {
                 throw FileProblem(failure.message, mayPass: failure.code == .unavailable)
@@ -168,7 +168,7 @@ extension FileService: JobSupplier {
         of job: JobRecord,
         _ variables: [String: String]
     ) async throws -> ContainerFile {
-        try await bringing(input.target, to: job) { progress in
+        try await providing(input.target, to: job) { progress in
             func written(_ bytes: [UInt8]) throws -> ContainerFile {
                 let text = input.isTemplate ? try InputFile.filled(bytes, with: variables) : bytes
                 return ContainerFile(.bytes(text, mode: input.isExecutable ? 0o755 : 0o644), at: input.target)
@@ -183,7 +183,7 @@ extension FileService: JobSupplier {
                 do { entry = try await download(input, of: job, progress) } catch let problem as FileProblem {
                     // A link may have expired since the job began, and the node that it comes from still has the file.
                     guard let digest = input.digest,
-                        let copy = try? await copy(digest, of: job, progress, tries: Persistence(pauses: []))
+                        let copy = try? await copy(digest, of: job, progress, tries: TransferRetries(pauses: []))
                     else { throw problem }
                     entry = copy
                 }
@@ -220,7 +220,7 @@ extension FileService: JobSupplier {
     }
 
     /// Tells a job how far one of its files has come, and names that in what goes wrong.
-    package func bringing<Value>(
+    package func providing<Value>(
         _ what: String,
         to job: JobRecord,
         _ body: (Progress) async throws -> Value

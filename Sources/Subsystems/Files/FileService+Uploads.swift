@@ -32,7 +32,7 @@ extension FileService {
                 let isLimited = await replica.state.access.isClosed(.privacy) && replies.call.peer.right != .admin
                 await limitStorage(of: owner, isLimited: isLimited)
                 // Before its folder is made, which takes an inode even if nothing follows.
-                try store.requireRoom(for: size - min(size, entry.partSize), of: owner)
+                try store.requireSpace(for: size - min(size, entry.partSize), of: owner)
             }
             try await store.holding(entry) {
                 guard !entry.hasContent else { return }
@@ -121,7 +121,7 @@ extension FileService {
         _ digest: String,
         of job: JobRecord,
         _ progress: Progress,
-        tries: Persistence? = nil
+        tries: TransferRetries? = nil
     ) async throws -> FileStore.Entry {
         try await fetch(digest, of: job, progress, tries: tries ?? persistence) {
             let request = WireFileFetchRequest.with { ($0.job, $0.sha256) = (job.id.rawValue, digest) }
@@ -148,7 +148,7 @@ extension FileService {
         _ digest: String,
         of job: JobRecord,
         _ progress: Progress,
-        tries: Persistence,
+        tries: TransferRetries,
         holder: () async throws -> NodeID
     ) async throws -> FileStore.Entry {
         var request = WireFileFetchRequest()
@@ -162,7 +162,7 @@ extension FileService {
         _ file: WireFileFetchRequest,
         of owner: UserID,
         _ progress: Progress,
-        tries: Persistence,
+        tries: TransferRetries,
         holder: () async throws -> NodeID
     ) async throws -> FileStore.Entry {
         let entry = store.entry(file.sha256, of: owner)

@@ -36,7 +36,7 @@ package final class FileService: Service {
         threadLimit: 256
     )
     let registries = RegistryProbe()
-    let persistence = Persistence()
+    let persistence = TransferRetries()
     let logger: Logger
     /// The kept output that a command is storing or discarding.
     let busyOutputs = Mutex<Set<String>>([])
@@ -107,7 +107,7 @@ package final class FileService: Service {
                     do {
                         if !entry.hasContent {
                             await limitStorage(of: job.submitter, isLimited: job.specification.isIsolated)
-                            _ = try await copy(digest, of: job, Progress(), tries: Persistence(pauses: []))
+                            _ = try await copy(digest, of: job, Progress(), tries: TransferRetries(pauses: []))
                         }
                         isHere[entry] = true
                     } catch {

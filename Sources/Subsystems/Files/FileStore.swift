@@ -113,7 +113,7 @@ package final class FileStore: Sendable {
         return PartWriter(try FileSystem.create(path, mode: 0o644), size: 0, of: owner, in: self)
     }
 
-    func requireRoom(for byteCount: Int64, of owner: UserID) throws {
+    func requireSpace(for byteCount: Int64, of owner: UserID) throws {
         guard let space else { return }
         if let refusal = self[shareOf: owner]?.refusal(of: byteCount, by: owner, free: space.free) {
             throw FileProblem(refusal)
@@ -167,7 +167,7 @@ package final class FileStore: Sendable {
     /// A copy that can be run: links to one file have one mode.
     func executable(_ entry: Entry) async throws -> String {
         try await form("executable", of: entry) { path in
-            try requireRoom(for: FileSystem.status(entry.content)?.size.rawValue ?? 0, of: entry.owner)
+            try requireSpace(for: FileSystem.status(entry.content)?.size.rawValue ?? 0, of: entry.owner)
             try await tryOnThread {
                 try OwnedDescriptor(opening: entry.content, O_RDONLY).copy(
                     to: FileSystem.create(path, mode: 0o755),
@@ -180,8 +180,8 @@ package final class FileStore: Sendable {
     /// The folder with what an archive holds, readable for all.
     func unpacked(_ entry: Entry) async throws -> String {
         try await form("unpacked", of: entry) { path in
-            try requireRoom(for: FileSystem.status(entry.content)?.size.rawValue ?? 0, of: entry.owner)
-            try await withSpaceCheck({ try self.requireRoom(for: 0, of: entry.owner) }) {
+            try requireSpace(for: FileSystem.status(entry.content)?.size.rawValue ?? 0, of: entry.owner)
+            try await withSpaceCheck({ try self.requireSpace(for: 0, of: entry.owner) }) {
                 let result = try await Extractor(into: path, timeout: Self.timeLimit).unpackInput(
                     HeldFile(entry.content)
                 )
@@ -261,7 +261,7 @@ final class PartWriter: Sendable {
     func append(_ bytes: [UInt8]) throws {
         let (before, after) = written.add(Int64(bytes.count), ordering: .relaxed)
         // Once for each 4 MiB.
-        if before >> 22 != after >> 22 { try store.requireRoom(for: 0, of: owner) }
+        if before >> 22 != after >> 22 { try store.requireSpace(for: 0, of: owner) }
         try file.write(bytes)
     }
 }

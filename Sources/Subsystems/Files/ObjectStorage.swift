@@ -83,7 +83,7 @@ struct ObjectStorage: Sendable {
     /// Sends the request that `make` gives, which is called for each try since a body can be read only once.
     func send(
         through http: any HTTPClient,
-        _ persistence: Persistence,
+        _ persistence: TransferRetries,
         accepting statuses: [Int] = [],
         _ make: () throws -> HTTPRequest
     ) async throws -> HTTPAnswer {
@@ -119,7 +119,7 @@ struct ObjectStorage: Sendable {
     /// Throws unless objects can be written below a prefix.
     ///
     /// It begins an upload and aborts it, which leaves no object and needs no right to list or delete.
-    func probe(_ prefix: StoragePlace, through http: any HTTPClient, _ persistence: Persistence) async throws {
+    func probe(_ prefix: StoragePlace, through http: any HTTPClient, _ persistence: TransferRetries) async throws {
         let place = prefix.appending(JobOutput.streamNames.output)
         // Storage without multipart uploads may still take small files.
         let answer = try await send(through: http, persistence, accepting: [405, 501]) { post(place, "uploads=", "") }
@@ -152,7 +152,7 @@ struct ObjectStorage: Sendable {
         _ path: String,
         at place: StoragePlace,
         through http: any HTTPClient,
-        _ persistence: Persistence,
+        _ persistence: TransferRetries,
         sent: (Int64) -> Void
     ) async throws {
         func put(_ part: Range<Int64>, query: String = "") async throws -> HTTPAnswer {

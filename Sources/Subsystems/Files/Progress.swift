@@ -41,7 +41,7 @@ package final class Progress: Sendable {
 }
 
 /// Tries again what may pass.
-package struct Persistence: Sendable {
+package struct TransferRetries: Sendable {
     /// Between the tries; they begin anew after one that came further than all before.
     var pauses: [Duration]
 

@@ -67,7 +67,7 @@ struct ResultDelivery {
 
     private func store(_ own: Content, inBucket place: StoragePlace) async throws -> [String] {
         let login = specification.files.output?.login ?? ""
-        let secret = try await files.outlastingElections { try await files.secret(login, of: call) }
+        let secret = try await files.retryingDuringElections { try await files.secret(login, of: call) }
         let storage = try ObjectStorage(secret: secret, named: login)
         let http = await files.http(storingFor: call)
         func send(_ method: String, _ path: String, accepting statuses: [Int]) async throws -> Bool {

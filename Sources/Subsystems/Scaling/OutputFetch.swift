@@ -62,7 +62,7 @@ struct OutputFetch: Sendable {
             if await means.replica.state.version >= NodeRecord.keptOutputMovesSince {
                 lack = try await output.kept.takeAll(from: record.name, through: means.link) {
                     try await check($0, on: record)
-                    return await means.roomCheck(JobID(rawValue: $0.job))
+                    return await means.spaceCheck(JobID(rawValue: $0.job))
                 }
             }
             try await fetchLogs(request, from: record, into: output)
@@ -85,7 +85,7 @@ struct OutputFetch: Sendable {
                 )
                 guard try await mayHaveOutput(record, of: key.job) else { return }
                 var check = limited.checks.withLock { $0[key.job] }
-                if check == nil { check = await means.roomCheck(key.job) }
+                if check == nil { check = await means.spaceCheck(key.job) }
                 limited.checks.withLock { [check] in $0[key.job] = check }
                 do { try await check?() } catch { return }
                 try take(piece)

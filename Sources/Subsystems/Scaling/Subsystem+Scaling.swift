@@ -25,7 +25,7 @@ package struct ScalingMeans: Sendable {
     /// Nil where jobs write to no disk.
     package var output: OutputFolders?
     /// Gives a check that throws once a job's owner stores too much on this node; nil if there is no limit.
-    package var roomCheck: @Sendable (JobID) async -> (@Sendable () async throws -> Void)? = { _ in nil }
+    package var spaceCheck: @Sendable (JobID) async -> (@Sendable () async throws -> Void)? = { _ in nil }
     /// Counts the archived logs of a container against a user's limit.
     package var chargeLogs: @Sendable (ContainerKey, UserID) async throws -> Void = { _, _ in }
 

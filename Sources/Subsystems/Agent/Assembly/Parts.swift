@@ -53,7 +53,7 @@ struct Parts: Sendable {
         var copies = settings.copies
         copies.jobsWithLogs = { [host = dependencies.host] in try await host.archivedJobs() }
         if dependencies.systemHost != nil {
-            copies.requireRoom = { try await files.requireRoom(for: $0, keeping: nil) }
+            copies.requireSpace = { try await files.requireSpace(for: $0, keeping: nil) }
         }
         return CopyKeeper(
             node: base.node,
@@ -209,7 +209,7 @@ struct Parts: Sendable {
         means.providers = dependencies.providers
         means.output = dependencies.outputFolders
         means.addresses = dependencies.addresses
-        means.roomCheck = { await files.roomCheck(for: $0) }
+        means.spaceCheck = { await files.spaceCheck(for: $0) }
         means.chargeLogs = { [host = dependencies.systemHost] in try await host?.chargeLogs(of: $0, to: $1) }
         return .scaling(means, notice: dependencies.reclaimNotice)
     }

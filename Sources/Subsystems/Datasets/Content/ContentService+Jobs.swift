@@ -14,8 +14,8 @@ extension ContentService: DatasetSupplier {
         let job = try await files.record(id)
         for (version, _) in try await inputs(of: job) {
             if has(version), entry(of: version).hasTree || version.isInFolder { continue }
-            try await files.bringing("data set \(version.id)", to: job) { progress in
-                try await fetch(version, for: id, progress, tries: Persistence())
+            try await files.providing("data set \(version.id)", to: job) { progress in
+                try await fetch(version, for: id, progress, tries: TransferRetries())
                 guard case .storage(_, let login) = version.content.origin else { return }
                 try await cacheBucket(of: version, key: key(named: login, of: version, for: id), progress)
             }
@@ -53,7 +53,7 @@ extension ContentService: DatasetSupplier {
             try await self.copy(missing, from: folder, into: target)
         }
         let content = DatasetContent(manifest)
-        try await files.outlastingElections {
+        try await files.retryingDuringElections {
             let command = DatasetCommand.addDatasetOutput(
                 content,
                 job: key.job,

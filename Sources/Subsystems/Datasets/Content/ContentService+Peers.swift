@@ -77,7 +77,7 @@ extension ContentService {
     // MARK: Taking
 
     /// Gets all that a holder has, unless it is here.
-    func fetch(_ version: DatasetVersion, for job: JobID?, _ progress: Progress, tries: Persistence) async throws {
+    func fetch(_ version: DatasetVersion, for job: JobID?, _ progress: Progress, tries: TransferRetries) async throws {
         // Apart from the entry itself, so that of many jobs only one loads the manifest.
         try await store.holding(store.entry("fetch-" + version.content.manifest, of: version.id.name)) {
             guard !has(version) else { return }
@@ -85,13 +85,13 @@ extension ContentService {
             guard version.isStored else { return }
             let total = manifest.size
             try await fromPeers(version, for: job, tries: tries, reached: { progress.done }) { source in
-                try await keep(manifest, of: keeping(version)) { target, missing, requireRoom in
+                try await keep(manifest, of: keeping(version)) { target, missing, requireSpace in
                     let size = missing.size(in: manifest)
                     var request = WireDatasetReadRequest(version.id, for: job)
                     request.files = missing.wire
                     try await WritePipeline.fill(target, with: missing) { pipeline in
                         try await self.link.stream(.datasetFetch, request, from: source) { piece in
-                            try requireRoom(.zero)
+                            try requireSpace(.zero)
                             try await pipeline.add(piece.data)
                             progress.note(total - size + pipeline.received, of: total)
                         }
@@ -104,7 +104,7 @@ extension ContentService {
     }
 
     /// The manifest of a version, which is fetched and saved unless it is here.
-    func manifest(of version: DatasetVersion, for job: JobID?, tries: Persistence) async throws -> Manifest {
+    func manifest(of version: DatasetVersion, for job: JobID?, tries: TransferRetries) async throws -> Manifest {
         if let known = try? await entry(of: version).manifest() { return known }
         let manifest = try await fromPeers(version, for: job, tries: tries) { source in
             let received = Shared<[UInt8]>([])
@@ -143,7 +143,7 @@ extension ContentService {
     private func fromPeers<Value>(
         _ version: DatasetVersion,
         for job: JobID?,
-        tries: Persistence,
+        tries: TransferRetries,
         reached: () -> Int64 = { 0 },
         _ body: (NodeID) async throws -> Value
     ) async throws -> Value {

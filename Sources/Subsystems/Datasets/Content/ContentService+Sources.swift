@@ -167,7 +167,7 @@ extension ContentService {
         return try await listed.concurrentMap(limit: Self.objectsAtOnce) { entry in
             guard entry.isFile, entry.content.isEmpty else { return entry }
             var hashed = entry
-            hashed.content = try await Persistence().run {
+            hashed.content = try await TransferRetries().run {
                 let digest = try ObjectDigest(of: entry)
                 try await bucket.read(entry.path) { try digest.add($0) }
                 return try digest.finish()
@@ -185,11 +185,11 @@ extension ContentService {
         let isConfined = version.content.isConfined == true
         let bucket = try await files.bucket(place, key: key, named: login, of: version.creator, isConfined: isConfined)
         let manifest = try await entry(of: version).manifest()
-        try await keep(manifest, of: keeping(version)) { target, missing, requireRoom in
+        try await keep(manifest, of: keeping(version)) { target, missing, requireSpace in
             progress.note(0, of: missing.size(in: manifest) + missing.offset)
             try await missing.indices.concurrentMap(limit: Self.objectsAtOnce) { index in
-                try await Persistence().run {
-                    try requireRoom(DiskUse(bytes: manifest.entries[index].size, files: 1))
+                try await TransferRetries().run {
+                    try requireSpace(DiskUse(bytes: manifest.entries[index].size, files: 1))
                     try await Self.download(index, from: bucket, into: target)
                 }
                 progress.add(manifest.entries[index].size)
@@ -211,7 +211,7 @@ extension ContentService {
 
     /// Asks the leader for the key of a version's bucket.
     func key(named login: String, of version: DatasetVersion, for job: JobID) async throws -> [UInt8] {
-        try await files.outlastingElections {
+        try await files.retryingDuringElections {
             guard let member = await replica.leader, let leader = await replica.state.node(withMember: member.rawValue)
             else { throw RPCFailure(.unavailable, "no leader gives the key of its bucket; see `godwit status`") }
             if leader.node == node { return try await secrets.secret(login, of: version.creator) }

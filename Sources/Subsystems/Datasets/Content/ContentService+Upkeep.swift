@@ -123,7 +123,7 @@ extension ContentService: Service {
 
     private func replicate(_ version: DatasetVersion) async {
         do {
-            try await fetch(version, for: nil, Progress(), tries: Persistence(pauses: [.seconds(1), .seconds(4)]))
+            try await fetch(version, for: nil, Progress(), tries: TransferRetries(pauses: [.seconds(1), .seconds(4)]))
         } catch {
             if Task.isCancelled { return }
             logger.warning("dataset.replica.failed", metadata: ["version": "\(version.id)", "error": "\(error)"])

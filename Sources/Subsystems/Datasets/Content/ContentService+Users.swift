@@ -34,11 +34,11 @@ extension ContentService {
             }
             let manifest = try await tryOnThread { [bytes] in try Manifest(bytes: bytes) }
             if !request.allowWithdrawn { try dataset.refuseWithdrawnFiles(in: manifest) }
-            try await keep(manifest, of: dataset) { target, missing, requireRoom in
+            try await keep(manifest, of: dataset) { target, missing, requireSpace in
                 try await replies.send(.with { $0.missing = missing.wire })
                 try await WritePipeline.fill(target, with: missing) { pipeline in
                     while let piece = try await pieces.next(isolation: #isolation) {
-                        try requireRoom(.zero)
+                        try requireSpace(.zero)
                         try await pipeline.add(piece.data)
                     }
                 }
@@ -114,7 +114,7 @@ extension ContentService {
     }
 
     private func searchedManifest(of version: DatasetVersion) async throws -> Manifest {
-        do { return try await manifest(of: version, for: nil, tries: Persistence(pauses: [])) } catch let problem
+        do { return try await manifest(of: version, for: nil, tries: TransferRetries(pauses: [])) } catch let problem
             as FileProblem
         {
             throw FileProblem("\(version.id) cannot be searched (\(problem)); try again later, or withdraw it whole")

@@ -150,14 +150,14 @@ package final class ContentService: Sendable {
         _ manifest: Manifest,
         of dataset: Dataset,
         adopting output: String? = nil,
-        fill: ((TargetFolder, Selection, _ requireRoom: @escaping RoomCheck) async throws -> Void)? = nil
+        fill: ((TargetFolder, Selection, _ requireSpace: @escaping SpaceCheck) async throws -> Void)? = nil
     ) async throws {
         let entry = store.entry(manifest.digest, of: dataset.name)
         defer { requestUpkeep() }
         try await store.holding(entry) {
             if fill != nil, entry.isDamaged { try entry.beginRepair() }
             let inodes = Int64(fill == nil || entry.hasTree ? 0 : manifest.entries.count)
-            _ = try await makeRoom(for: DiskUse(bytes: Int64(manifest.bytes.count), files: inodes), of: dataset)
+            _ = try await freeSpace(for: DiskUse(bytes: Int64(manifest.bytes.count), files: inodes), of: dataset)
             try await entry.save(manifest, purgeCount: dataset.purgeCount(for: manifest.digest))
             guard let fill, !entry.hasTree else { return }
             let target = try entry.target(for: manifest)
@@ -166,7 +166,7 @@ package final class ContentService: Sendable {
             let siblings = dataset.versions.reversed().filter { isVersion || $0.isUsable }.map(self.entry(of:))
             var missing = try await store.prepare(target, siblings: siblings)
             if let output { missing = try await tryOnThread { [missing] in try target.adopt(missing, from: output) } }
-            let check = try await makeRoom(for: DiskUse(bytes: missing.size(in: manifest), files: 0), of: dataset)
+            let check = try await freeSpace(for: DiskUse(bytes: missing.size(in: manifest), files: 0), of: dataset)
             try await fill(target, missing, check)
             try await entry.complete()
         }
@@ -181,15 +181,15 @@ package final class ContentService: Sendable {
     }
 
     /// Throws unless so much more fits the disk and the share of the data set's owner.
-    typealias RoomCheck = @Sendable (DiskUse) throws -> Void
+    typealias SpaceCheck = @Sendable (DiskUse) throws -> Void
 
     /// Evicts cached versions if that is needed to fit more.
-    func makeRoom(for more: DiskUse, of dataset: Dataset) async throws -> RoomCheck {
+    func freeSpace(for more: DiskUse, of dataset: Dataset) async throws -> SpaceCheck {
         try FileSystem.createFolder(store.folder, mode: 0o700)
-        var check = await files.roomCheck(in: store.folder, of: dataset.owner)
+        var check = await files.spaceCheck(in: store.folder, of: dataset.owner)
         if (try? check(more)) == nil {
             try await collect(evictingDownTo: .zero)
-            check = await files.roomCheck(in: store.folder, of: dataset.owner)
+            check = await files.spaceCheck(in: store.folder, of: dataset.owner)
             try check(more)
         }
         return check

@@ -21,7 +21,7 @@ package protocol JobSupplier: Sendable {
     /// Posts the inputs of a warm call to its service, stores the answers as its result, and returns warnings.
     func callService(for call: JobID) async throws -> [String]
     /// Throws if the job's owner stores too much on this node, with a `folder` that is to be kept for them.
-    func requireRoom(for job: JobID, keeping folder: String?) async throws
+    func requireSpace(for job: JobID, keeping folder: String?) async throws
 }
 
 /// What `stageOut` has stored.

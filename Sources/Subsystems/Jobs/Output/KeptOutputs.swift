@@ -150,7 +150,7 @@ package struct KeptOutputs: Sendable {
 
     /// Moves all that a node keeps to this one.
     ///
-    /// `check` throws for one that the node must not have, or gives the `requireRoom` for it. Those without room stay
+    /// `check` throws for one that the node must not have, or gives the `requireSpace` for it. Those without room stay
     /// there, and the others are moved all the same.
     ///
     /// - Returns: why the first had no room; nil if all were moved.
@@ -169,8 +169,8 @@ package struct KeptOutputs: Sendable {
             !outputs.isEmpty
         {
             for kept in outputs {
-                let requireRoom = try await check(kept)
-                do { try await take(kept, from: node, through: link, requireRoom: requireRoom) } catch {
+                let requireSpace = try await check(kept)
+                do { try await take(kept, from: node, through: link, requireSpace: requireSpace) } catch {
                     var refusal: String? = (error as? ContainerError)?.reason
                     if let failure = error as? RPCFailure, failure.reason.code == .dataResidency {
                         refusal =
@@ -187,12 +187,12 @@ package struct KeptOutputs: Sendable {
 
     /// Moves one to this node; the other node deletes its copy only when this one's is on disk.
     ///
-    /// `requireRoom` is called before each piece, and throws a `ContainerError` to end the transfer.
+    /// `requireSpace` is called before each piece, and throws a `ContainerError` to end the transfer.
     package func take(
         _ kept: WireKeptOutput,
         from node: NodeID,
         through link: any PeerLink,
-        requireRoom: (@Sendable () async throws -> Void)?
+        requireSpace: (@Sendable () async throws -> Void)?
     ) async throws {
         var order = WireKeptOutputOrder.with { $0.id = kept.id }
         // An earlier try may have come so far.
@@ -201,7 +201,7 @@ package struct KeptOutputs: Sendable {
                 let receiver = Receiver(root: staging)
                 try await link.stream(.keptRead, order, from: node) { piece in
                     try FolderTransfer.requireSpace(in: staging)
-                    try await requireRoom?()
+                    try await requireSpace?()
                     try receiver.take(piece)
                 }
                 try await tryOnThread {

@@ -15,7 +15,7 @@ extension SystemContainerHost: CheckpointHost {
     ) async throws -> CheckpointFolders {
         // CRIU would wait for the file server while the job is frozen.
         try await nodeFiles.requireResponsive(specification.mounts.map(\.source))
-        try await supplier.requireRoom(for: key.job, keeping: nil)
+        try await supplier.requireSpace(for: key.job, keeping: nil)
         let folders = try makeFolders(key, "checkpoint")
         do {
             try await precopyStreams(of: key, into: folders)

@@ -125,7 +125,7 @@ extension SystemContainerHost {
                 $0.reason = String(reason.prefix(400))
                 $0.keptUnixSeconds = Date.now.timeIntervalSince1970
             }
-            do { try await supplier.requireRoom(for: key.job, keeping: folder) } catch {
+            do { try await supplier.requireSpace(for: key.job, keeping: folder) } catch {
                 report.failure = "\(reason)\(reason.hasSuffix(".") ? "" : ".") \(error)"
                 return report
             }
