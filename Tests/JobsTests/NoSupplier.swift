@@ -1,3 +1,4 @@
+import ClusterState
 import Containers
 import JobModel
 import Jobs
@@ -7,6 +8,7 @@ struct NoSupplier: JobSupplier, DatasetSupplier {
     private struct UnexpectedCall: Error {}
 
     func imageAccess(of job: JobID) -> ImageAccess { ImageAccess() }
+    func leftoverWarning(for job: JobRecord, beside folder: String) -> String? { nil }
     func requireSpace(for job: JobID, keeping folder: String?) {}
 
     func supplies(of job: JobID, environment: [JobSpecification.EnvironmentVariable]) throws -> JobSupplies { throw UnexpectedCall() }

@@ -1,8 +1,13 @@
 package import HTTPClient
 package import JobModel
+import LinuxSystem
 
 /// Lists the objects below a prefix of S3-compatible storage, a page at a time (ListObjectsV2).
 package struct BucketListing: Sendable {
+    /// Storage may round times down to seconds.
+    static let timeResolution = Duration.seconds(1)
+    private static let pageLimit = 1000
+
     private let storage: ObjectStorage
     private let place: StoragePlace
     /// Nil after the last page.
@@ -43,6 +48,27 @@ package struct BucketListing: Sendable {
         continuation = token
         let isEncoded = root["EncodingType"].text == "url"
         return root.children.filter { $0.name == "Contents" }.map { object(from: $0, isEncoded: isEncoded) }
+    }
+
+    /// Returns when each object was stored, by its path with a leading slash; nil if there are too many objects.
+    func modificationTimes(through http: any HTTPClient) async throws -> [String: Timestamp]? {
+        var listing = self
+        var times: [String: Timestamp] = [:]
+        for _ in 0..<Self.pageLimit {
+            guard let page = try await listing.next(through: http) else { return times }
+            // No job has written any other name, and it could lead a request out of the prefix.
+            for case let object? in page where FunctionCall.Input.isName(object.name) {
+                times["/" + object.name] = object.arrived
+            }
+        }
+        return nil
+    }
+
+    /// Returns the sorted paths of the objects that were stored since a time and that a local folder lacks.
+    func leftovers(beside folder: String, since: Timestamp, through http: any HTTPClient) async throws -> [String] {
+        let own = try await tryOnThread { Set(try FileSystem.tree(at: folder).map(\.path)) }
+        let stored = try await modificationTimes(through: http) ?? [:]
+        return stored.filter { !own.contains($0.key) && $0.value + Self.timeResolution >= since }.keys.sorted()
     }
 
     private func object(from element: XMLElement, isEncoded: Bool) -> SourceObject? {

@@ -13,10 +13,6 @@ struct ResultDelivery {
     /// Paths below a result's folder, each with its slash, and when they were stored.
     private typealias Content = [String: Timestamp]
 
-    /// Storage may round times down to seconds.
-    private static let timeResolution = Duration.seconds(1)
-    private static let pageLimit = 1000
-
     let files: FileService
     let call: JobRecord
     /// With the names of the inputs.
@@ -82,7 +78,7 @@ struct ResultDelivery {
                 earlier?[path] = .epoch
             }
         } else {
-            earlier = try? await content(of: BucketListing(of: place, secret: secret, named: login), through: http)
+            earlier = try? await BucketListing(of: place, secret: secret, named: login).modificationTimes(through: http)
         }
         let links = try await files.upload(folder, to: place, in: storage, for: call)
         let others = earlier?.filter { own[$0.key] == nil }
@@ -108,7 +104,7 @@ struct ResultDelivery {
             $0.id != function.id && $0.specification.files.output?.destination.overlaps(place) == true
         }
         guard !isShared else { return "another function has the same `output.to`" }
-        guard others.values.allSatisfy({ $0 + Self.timeResolution >= function.submitted }) else {
+        guard others.values.allSatisfy({ $0 + BucketListing.timeResolution >= function.submitted }) else {
             return "its folder has files that are older than the function"
         }
         if !others.isEmpty, (try? await hasInputsBelow()) != false { return "other inputs may have results below it" }
@@ -134,19 +130,6 @@ struct ResultDelivery {
             (overwritten > 0 ? ["overwrote existing files (\(overwritten))"] : [])
             + (others.isEmpty ? [] : ["is stored beside other files (\(others.count))"])
         return effects.isEmpty ? [] : ["Its result \(effects.joined(separator: " and ")): \(obstacle)."]
-    }
-
-    private func content(of listing: BucketListing, through http: any HTTPClient) async throws -> Content? {
-        var listing = listing
-        var content = Content()
-        for _ in 0..<Self.pageLimit {
-            guard let page = try await listing.next(through: http) else { return content }
-            // Any other name is not from a result, and could lead a request out of the prefix.
-            for case let object? in page where FunctionCall.Input.isName(object.name) {
-                content["/" + object.name] = object.arrived
-            }
-        }
-        return nil
     }
 
     private static func content(_ entries: [FileSystem.TreeEntry]) -> Content {

@@ -1,3 +1,4 @@
+package import ClusterState
 package import JobModel
 package import Containers
 
@@ -14,6 +15,8 @@ package protocol JobSupplier: Sendable {
     func sharedFiles(of job: JobID) async throws -> [ContainerFile]
     /// Puts the files of a folder into storage, and gives the links among them, which that cannot hold.
     func store(_ folder: String, at place: StoragePlace, for job: JobID) async throws -> [String]
+    /// Returns a warning if a failed attempt may have left files beside the output that was stored from `folder`.
+    func leftoverWarning(for job: JobRecord, beside folder: String) async -> String?
     /// Copies what was taken out of a container into `folder` to the destinations in the job's `stageOut`.
     func stageOut(_ matches: [OutputPlan.Match], from folder: String, for job: JobID) async throws -> StagingReport
     /// Stores the content of a folder as the result of a call, or keeps it for the caller, and returns warnings.

@@ -85,7 +85,6 @@ extension SystemContainerHost {
                 switch output.destination {
                 case .folder(let path):
                     try await runtime.userFiles.deliver(folder, to: path, below: names, under: securityContext)
-                    report.warnings += await leftoverWarnings(of: job, beside: folder, under: securityContext)
                 case .dataset:
                     // Other jobs would read an incomplete version at once.
                     let lacksRequired = output.requiredPaths?.contains(where: report.missing.contains) == true
@@ -100,6 +99,7 @@ extension SystemContainerHost {
                         for: key.job
                     )
                 }
+                if let warning = await supplier.leftoverWarning(for: job, beside: folder) { report.warnings.append(warning) }
             } else {
                 report.staging = try await supplier.stageOut(plan?.staged ?? [], from: folder, for: key.job)
                 links = report.staging.skippedLinks
@@ -134,28 +134,6 @@ extension SystemContainerHost {
             report.isKept = keptOutputs.ids.contains(id)
         }
         return report
-    }
-
-    /// Names what a failed attempt may have stored; it is not deleted, because others can write there too.
-    private func leftoverWarnings(
-        of job: JobRecord,
-        beside folder: String,
-        under securityContext: SecurityContext?
-    ) async -> [String] {
-        // The other members of a gang store below the first one's folder.
-        guard job.retriesUsed > 0, job.role != .member, !job.specification.files.outputPaths.isEmpty,
-            let since = job.firstStarted,
-            let found = try? await runtime.userFiles.leftovers(
-                beside: folder,
-                in: job.outputPlace,
-                since: since,
-                under: securityContext
-            ),
-            let first = found.first
-        else { return [] }
-        return [
-            "Its output is beside files that a failed attempt may have stored (\(found.count)), such as \(job.outputPlace)\(first.prefix(200))."
-        ]
     }
 
 }
