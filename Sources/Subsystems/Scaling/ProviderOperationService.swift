@@ -219,7 +219,7 @@ actor ProviderOperationService: Service {
     private func list(for settings: ClassSettings, every period: Duration, in term: Term) {
         let source = Source(settings)
         let listing = listings[source] ?? Listing()
-        let pause = max(period, min(.seconds(listing.failureCount * 2), Self.pauseLimit))
+        let pause = max(period, min(.seconds(listing.failureCount * 2), Self.backoff.maximum))
         guard listing.canList, listing.task == nil, listing.last.map({ $0.duration(to: .now) >= pause }) ?? true else {
             return
         }

@@ -1,6 +1,6 @@
 internal import Synchronization
 
-/// The destination for failures of best-effort steps, for code that has no logger.
+/// The destination for failures of best-effort steps.
 package enum BestEffortLog {
     /// Receives the name of a failed step, the ID of what it concerned, and the reason.
     package typealias Handler = @Sendable (_ step: String, _ subject: String?, _ reason: String) -> Void
@@ -20,18 +20,30 @@ package enum BestEffortLog {
     }
 }
 
-/// Runs a step whose failure must not stop the caller, and logs the failure.
+/// Runs a step whose failure must not stop the caller; logs a failure and returns nil.
 ///
 /// Cancellation and a file or process that is already gone are expected, and are not logged.
-package func bestEffort(_ step: String, of subject: (any CustomStringConvertible)? = nil, _ body: () throws -> Void) {
-    do { try body() } catch { BestEffortLog.report(error, step: step, subject: subject) }
-}
-
-/// Runs an asynchronous step whose failure must not stop the caller, and logs the failure.
-package func bestEffort(
+@discardableResult
+package func bestEffort<Value>(
     _ step: String,
     of subject: (any CustomStringConvertible)? = nil,
-    _ body: () async throws -> Void
-) async {
-    do { try await body() } catch { BestEffortLog.report(error, step: step, subject: subject) }
+    _ body: () throws -> Value
+) -> Value? {
+    do { return try body() } catch {
+        BestEffortLog.report(error, step: step, subject: subject)
+        return nil
+    }
+}
+
+/// Runs an asynchronous step whose failure must not stop the caller; logs a failure and returns nil.
+@discardableResult
+package func bestEffort<Value>(
+    _ step: String,
+    of subject: (any CustomStringConvertible)? = nil,
+    _ body: () async throws -> Value
+) async -> Value? {
+    do { return try await body() } catch {
+        BestEffortLog.report(error, step: step, subject: subject)
+        return nil
+    }
 }
