@@ -233,14 +233,14 @@ extension JobSpecificationParser {
             job.mounts.map(\.target) + job.volumes.map(\.target) + [
                 "/proc", "/sys", "/dev", "/etc/hosts", "/etc/hostname", "/etc/resolv.conf",
             ]
-        if !job.isMirrored, let mount = covered.first(where: { text == $0 || text.hasPrefix($0 + "/") }) {
+        if job.execution.hasRootFolder, let mount = covered.first(where: { text == $0 || text.hasPrefix($0 + "/") }) {
             reader.report(
                 node.place,
                 path,
                 "\(mount) is mounted over the container's own files; choose a path outside of it"
             )
         } else if text == "/" {
-            let whole = job.isMirrored ? "working folder" : "container"
+            let whole = job.execution.hasRootFolder ? "container" : "working folder"
             reader.report(node.place, path, "it cannot be the whole \(whole); name a folder in it")
         }
         return text

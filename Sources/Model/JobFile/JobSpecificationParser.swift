@@ -57,7 +57,7 @@ package struct JobSpecificationParser {
 
 extension JobSpecificationParser {
     mutating func name(_ root: DocumentMapping) {
-        let key = job.function != nil ? "function" : job.service == nil ? "name" : "service"
+        let key = job.type.nameKey
         guard let node = root[key] else {
             return reader.report(root.place, "name", "the job has no name; add name: my-job")
         }
@@ -332,7 +332,7 @@ extension JobSpecificationParser {
         guard let text = reader.text(node, path: path, expected: "a path"), isPlain(text, at: node.place, path) else {
             return nil
         }
-        guard text.hasPrefix("/") || job.isMirrored else {
+        guard text.hasPrefix("/") || !job.execution.hasRootFolder else {
             reader.report(node.place, path, "'\(text)' must be absolute inside the container; write /\(text)")
             return nil
         }

@@ -43,6 +43,22 @@ package enum JobExecution: Sendable {
         }
     }
 
+    /// Whether only an agent on a login node can start it, which acts with its own Unix user's rights.
+    package var needsLoginNode: Bool {
+        switch self {
+        case .mirrored: true
+        case .container, .warmCall: false
+        }
+    }
+
+    /// Whether the paths of its files start at a root folder of its own, and not at its working folder.
+    package var hasRootFolder: Bool {
+        switch self {
+        case .mirrored: false
+        case .container, .warmCall: true
+        }
+    }
+
     /// The job's message while it is starting.
     package var startingMessage: String {
         switch self {

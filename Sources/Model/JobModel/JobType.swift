@@ -13,6 +13,15 @@ package enum JobType: Sendable {
     case workspace
     case function
 
+    /// The key of a job file that holds the name.
+    package var nameKey: String {
+        switch self {
+        case .batch, .gang: "name"
+        case .service, .workspace: "service"
+        case .function: "function"
+        }
+    }
+
     /// Whether users apply and update it under a lasting name, instead of submitting it.
     package var isApplied: Bool {
         switch self {

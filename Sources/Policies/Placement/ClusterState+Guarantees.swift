@@ -10,7 +10,7 @@ extension ClusterState {
 
     /// Whether a job is an instance of a service with `everyNode`, which must not keep an idle machine running.
     func runsOnEveryNode(_ job: JobRecord) -> Bool {
-        guard job.instance != nil, let service = job.parent.flatMap(self.job) else { return false }
+        guard let service = job.serviceID.flatMap(self.job) else { return false }
         return (service.service?.scaledTo ?? service.specification.service?.instances) == .everyNode
     }
 

@@ -116,7 +116,7 @@ package struct NodeView: Sendable {
         }
         // It gets one when it begins.
         if let wanted = job.specification.network, wanted.address == nil, job.address == nil { freeAddresses -= 1 }
-        if job.specification.gang != nil, let gang = job.id.lineage?.parent { gangs.insert(gang) }
+        if job.specification.type.isCoscheduled, let gang = job.id.lineage?.parent { gangs.insert(gang) }
         if !job.spreadKey.isEmpty { spreadCounts[job.spreadKey, default: 0] += 1 }
     }
 

@@ -76,7 +76,7 @@ extension Placement {
         let sites = job.spread == .sites ? counts(like: job, among: nodes) : [:]
         let isLate = job.deadline != nil && job.pinned == nil && job.demand == nil
         let candidates = allowed ?? Array(nodes.indices)
-        let packs = (job.spread != .sites || job.isInstance) && candidates.contains { nodes[$0].capacity.machineRank != nil }
+        let packs = (job.spread != .sites || job.role.spreadsOverMachines) && candidates.contains { nodes[$0].capacity.machineRank != nil }
         let size = preferredSize(for: job, among: candidates.lazy.map { nodes[$0].capacity })
         for index in candidates where canTake(job, index, of: nodes) {
             feasible.append(index)
@@ -182,7 +182,7 @@ private struct NodeScore {
         let vcpus = max(0.01, capacity.vcpus)
         let hasCapacity = load + min(wanted, vcpus) / vcpus <= 1 + 1e-9
         // Instances prefer permanent nodes too, but spread over machines instead of filling them.
-        let rank = job.isInstance ? capacity.machineRank.map { _ in 0 } : capacity.machineRank
+        let rank = job.role.spreadsOverMachines ? capacity.machineRank.map { _ in 0 } : capacity.machineRank
         packingRank = !packs ? 0 : hasCapacity || job.holdsCPU ? rank ?? -1 : .max
         isLargeEnough = capacity.vcpus >= size ?? .infinity && hasCapacity
         if let ranking = job.siteRanking, ranking.hasPreference {

@@ -35,8 +35,8 @@ package struct PlacementCandidate: Sendable {
     package let address: IPv4Prefix?
     /// Equal for jobs with the same labels, and for the instances of one service; empty otherwise.
     private(set) var spreadKey: String
-    /// Whether it is an instance of a service.
-    private(set) var isInstance = false
+    /// The role of its record; a submission that has none yet counts as an ordinary job.
+    private(set) var role = JobRole.job
     /// Drawn from the identity, for ties.
     let seed: UInt64
     /// Mean vCPUs that it must have from now to its deadline, or for ever when they are pinned.
@@ -89,8 +89,8 @@ package struct PlacementCandidate: Sendable {
             for node in record.occupiedNodes where node != record.migration?.destination || record.gpus(on: node) != nil
             { heldGPUs[node] = record.gpuClaims(on: node) }
         }
-        guard record.instance != nil, let service = record.parent else { return }
-        isInstance = true
+        role = record.role
+        guard let service = record.serviceID else { return }
         spreadKey = service.rawValue
         if spread == .nodes { spread = .sites }
     }
@@ -143,7 +143,7 @@ package struct PlacementCandidate: Sendable {
             && specification.constraints == JobSpecification.Constraints()
             && specification.scheduling.queue == nil && specification.resources.gpus == 0
             && specification.container.addedCapabilities == nil && specification.container.disk == nil
-            && specification.requiredCPUs == nil && !specification.isMirrored && !specification.isExclusive
+            && specification.requiredCPUs == nil && !specification.execution.needsLoginNode && !specification.isExclusive
             && specification.volumes.isEmpty
     }
 
@@ -190,7 +190,7 @@ package struct PlacementCandidate: Sendable {
     }
 
     /// Whether it gets what others leave.
-    var isBestEffort: Bool { pinned == nil && demand == nil && !isInstance }
+    var isBestEffort: Bool { pinned == nil && demand == nil && !role.hasCPUGuarantee }
 }
 
 /// How a job comes by the checkpoint that it goes on from.

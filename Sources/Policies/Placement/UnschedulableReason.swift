@@ -245,7 +245,7 @@ package enum UnschedulableReason: Sendable, Equatable {
     /// What the job's constraints say against a node of the cluster; nil when they allow it.
     package static func constraint(of specification: JobSpecification, on record: NodeRecord) -> UnschedulableReason? {
         if let sites = specification.allowedSites, !record.isInside(sites) { return .residency(sites) }
-        if specification.isMirrored, !record.takesMirroredJobs { return .batchSystem }
+        if specification.execution.needsLoginNode, !record.takesMirroredJobs { return .batchSystem }
         for mount in specification.volumes where mount.nodes.map(record.hasStorage) == false {
             return .volume(mount.name)
         }

@@ -19,7 +19,7 @@ extension ClusterState {
         if let instances = service(job.id)?.instances {
             return instances.first(where: \.isServing) ?? instances.first { $0.state == .running } ?? job
         }
-        return job.role.isGang && job.state.mayHaveContainer ? self.job(job.id.child(0)) ?? job : job
+        return job.role.isGang && job.state.mayHaveContainer ? self.job(job.mainPartID) ?? job : job
     }
 
     /// What a leader proposes for the gangs whose start timeout has passed.

@@ -123,7 +123,7 @@ extension ClusterState {
     /// The longest grace that a job or one of its children names; nil when none names any.
     package func ownGrace(of job: JobRecord) -> Duration? {
         // Tasks and turns are as their parent.
-        let steps = job.flow?.steps == nil ? [] : Array(jobs(in: .children(of: job.id)))
+        let steps = job.role.hasDistinctChildren ? Array(jobs(in: .children(of: job.id))) : []
         return ([job] + steps).compactMap(\.specification.container.stopGrace).max()
     }
 

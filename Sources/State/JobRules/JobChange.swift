@@ -234,7 +234,7 @@ extension JobChange {
     /// Decides what follows now that the container is gone; `cause` is told instead of what the exit says.
     mutating func ended(_ exit: ContainerExit, vcpus: VCPUCount? = nil, cause: String? = nil) {
         if let failure = takeGPUFailure(exit) { return ended(.lost, cause: failure) }
-        guard record.role != .member else { return memberEnded(exit, cause: cause) }
+        if record.role == .member { return memberEnded(exit, cause: cause) }
         let ran = record.incarnationStarted.map { time - $0 }
         let base = record.iterationBase
         record.ledger.settle()

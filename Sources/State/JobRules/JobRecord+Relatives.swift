@@ -8,6 +8,9 @@ extension JobRecord {
     /// The gang of a member; nil for other records.
     package var gangID: JobID? { role == .member ? parent : nil }
 
+    /// The service of an instance; nil for other records.
+    package var serviceID: JobID? { role == .instance ? parent : nil }
+
     /// The parent through which it is found, if it has no job number of its own.
     package var indexingParent: JobID? { role.hasOwnNumber ? nil : parent }
 

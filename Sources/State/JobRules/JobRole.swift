@@ -149,6 +149,26 @@ extension JobRole {
         }
     }
 
+    /// Whether it avoids sharing an autoscaled machine, so that one failure takes few of its siblings.
+    package var spreadsOverMachines: Bool {
+        switch self {
+        case .instance: true
+        case .job, .task, .call, .member, .gang, .gangTask, .array, .schedule, .workflow, .service, .function,
+            .stepTemplate, .serviceVersion:
+            false
+        }
+    }
+
+    /// Whether each of its children was submitted with a specification of its own.
+    package var hasDistinctChildren: Bool {
+        switch self {
+        case .workflow: true
+        case .job, .task, .call, .instance, .member, .gang, .gangTask, .array, .schedule, .service, .function,
+            .stepTemplate, .serviceVersion:
+            false
+        }
+    }
+
     /// Whether it feeds many similar children into the queue, which share an estimate of their run time.
     package var queuesChildren: Bool {
         switch self {

@@ -90,7 +90,7 @@ package final class TriggerLister: TriggerSource {
         guard !state.isSingleNode else { return [node] }
         let specification = function.specification
         // The calls of a mirrored function read its folder on a login node.
-        let needsLoginNode = specification.isMirrored && specification.files.trigger?.folder != nil
+        let needsLoginNode = specification.execution.needsLoginNode && specification.files.trigger?.folder != nil
         let allowed = state.nodes.filter { record in
             guard record.takesMirroredJobs || !needsLoginNode else { return false }
             return record.state == .active && record.admits(function)

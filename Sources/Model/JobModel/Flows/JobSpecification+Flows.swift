@@ -62,7 +62,10 @@ extension JobSpecification {
     }
 
     /// Whether it comes in numbers, repeats, depends or starts later.
-    package var hasFlow: Bool { array != nil || schedule != nil || after != nil || startsHeld || notBefore != nil }
+    package var hasFlow: Bool { array != nil || startsOnEvent || startsHeld || notBefore != nil }
+
+    /// Whether a schedule or another job starts it, so that its inputs need not exist when it is submitted.
+    package var startsOnEvent: Bool { schedule != nil || after != nil }
 
     /// The same as a job that stands alone, which is what an exported checkpoint becomes.
     package var standalone: JobSpecification {

@@ -45,7 +45,7 @@ package struct SubmissionForecast: Sendable {
             wait(because: reason, isTransient: dryRun.laterNode != nil || job.objective == nil && reason.expectsMachine)
         }
         guard job.objective != nil else {
-            if job.gang != nil, obstacle == nil { admission.reason = "No deadline: each member has fixed vCPUs." }
+            if job.type.requiresAllCPUs, obstacle == nil { admission.reason = "No deadline: each member has fixed vCPUs." }
             return
         }
         let gangs = GangAdmission(state: state, suspects: suspects, now: now)
@@ -58,7 +58,7 @@ package struct SubmissionForecast: Sendable {
         }
         if job.hasFixedCPUs {
             take(gangs.verdict(on: submission))
-            if admission.verdict == .infeasible, job.gang == nil { _ = preemptForGPUs(submission, gangs) }
+            if admission.verdict == .infeasible, !job.type.isCoscheduled { _ = preemptForGPUs(submission, gangs) }
         } else if admission.verdict == .infeasible {
             addMachine(for: job, of: user, in: state, suspects: suspects, now: now)
             if admission.verdict == .infeasible { preemptGangs(for: submission, in: state, suspects: suspects) }

@@ -35,7 +35,7 @@ extension ClusterState {
             _ = try state.dataset(name, for: user, to: .write, at: time)
         }
         for job in jobs where job.usesDatasets {
-            guard job.after != nil || job.schedule != nil else {
+            guard job.startsOnEvent else {
                 _ = try state.pins(of: job, for: user, at: time)
                 continue
             }

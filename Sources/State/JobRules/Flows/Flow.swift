@@ -44,7 +44,7 @@ package struct Flow: Sendable, Codable, Equatable {
 
     // A field that is missing here is not stored.
     private enum CodingKeys: String, CodingKey {
-        case parent, index, isThrottled, variables, awaited, tasks, block, steps, templates, role.isTemplate, isSkipped
+        case parent, index, isThrottled, variables, awaited, tasks, block, steps, templates, isTemplate, isSkipped
         case service, instance, function, call, member, memberNodes
         case schedule = "turns"
     }
@@ -187,7 +187,7 @@ extension JobRecord {
 
     /// Refuses what needs a container.
     package func requireNoParent() throws(Refusal) {
-        guard !role.isRunnable else { return }
+        if role.isRunnable { return }
         if role == .stepTemplate { throw templateRefusal }
         let name = specification.name
         let first = specification.array?.indices[0] ?? max(1, service?.lastInstance ?? function?.lastCall ?? 1)

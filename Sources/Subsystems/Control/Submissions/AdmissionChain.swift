@@ -128,7 +128,7 @@ package struct AdmissionChain: Sendable {
                 }
             case .isolation:
                 let state = await replica.state
-                if job.isMirrored {
+                if job.execution.needsLoginNode {
                     // In a cluster it runs only on a node of its owner.
                     guard call.peer.right != .admin, state.isStandalone,
                         state.nodes.contains(where: \.takesMirroredJobs)
@@ -147,7 +147,7 @@ package struct AdmissionChain: Sendable {
                 guard job.usesDatasets else { continue }
                 job.allowedSites = nil
                 // The state checks a job that starts later together with those that write its data.
-                guard job.after == nil, job.schedule == nil else { continue }
+                guard !job.startsOnEvent else { continue }
                 let state = await replica.state
                 _ = try state.admitDatasets(of: [job], for: owner, at: now())
                 job.allowedSites = try state.pins(of: job, for: owner, at: now()).sites

@@ -38,7 +38,7 @@ struct Forecaster: Sendable {
     /// What becomes of the first task of an array that depends on nothing; nil for any other submission.
     func dryRun(ofArray submission: Submission, isThorough: Bool = false) async -> DryRun? {
         let job = submission.specification
-        guard job.array != nil, job.schedule == nil, job.after == nil, !job.startsHeld, job.notBefore == nil else {
+        guard job.array != nil, !job.startsOnEvent, !job.startsHeld, job.notBefore == nil else {
             return nil
         }
         return await dryRun(of: job, by: submission.submitter, suspects: [], isThorough: isThorough)
