@@ -29,7 +29,7 @@ package struct MigrationPlan: Sendable {
             return
                 "it is \(job.state.rawValue), and only a running job can migrate; see `godwit job show \(name)`"
         }
-        if job.isGang { return "its members migrate one at a time; name one, such as '\(name)[0]'" }
+        if job.role.isGang { return "its members migrate one at a time; name one, such as '\(name)[0]'" }
         if let migration = job.migration {
             return "it is already migrating from \(migration.source) to \(migration.destination)"
         }

@@ -33,7 +33,7 @@ extension Scheduler {
 
     /// The record that says which nodes suit a job: the members of a gang have its checkpoints and addresses.
     func representative(of record: JobRecord) -> JobRecord {
-        guard record.isGang, let first = state.job(record.id.child(0)) else { return record }
+        guard record.role.isGang, let first = state.job(record.id.child(0)) else { return record }
         // Files that cannot be copied tie each member to another node.
         let isTied = first.resumption.flatMap { first.checkpoint($0.generation) }.map { $0.seal == nil } ?? false
         return isTied ? record : first

@@ -143,7 +143,7 @@ package struct Scheduler: Sendable {
         if let deadline = record.deadline, deadline > now { setTimer(id, at: deadline) }
         guard nodes.isEmpty else { return run(record, on: nodes) }
         guard isReady(record) else { return }
-        if record.isGang || record.hasAdmittedDeadline && record.specification.hasFixedCPUs {
+        if record.role.isGang || record.hasAdmittedDeadline && record.specification.hasFixedCPUs {
             waitingGangs[id] = record.hasAdmittedDeadline
         }
         if record.assignment != nil || !record.role.isSummarizedByParent && explainedJobs.count < explainedLimit {
@@ -174,7 +174,7 @@ package struct Scheduler: Sendable {
     /// Whether a job lacks nothing but its moment and room; one that waits for a lost node was told so then.
     func isReady(_ record: JobRecord) -> Bool {
         record.state == .queued && !record.isGated && !record.isOnHold && state.absentHolders(for: record).isEmpty
-            && (!record.isGang || state.members(of: record.id).allSatisfy { state.absentHolders(for: $0).isEmpty })
+            && (!record.role.isGang || state.members(of: record.id).allSatisfy { state.absentHolders(for: $0).isEmpty })
     }
 
     /// The moment of a job's next try or of its reservation, while that is to come.
@@ -305,7 +305,7 @@ extension JobRecord {
     var holdsCPU: Bool {
         guard specification.hasContainer else { return false }
         guard !role.hasCPUGuarantee else { return specification.requiredCPUs != nil }
-        return isTask || specification.array != nil || specification.function != nil
+        return role.isTask || specification.array != nil || specification.function != nil
             || specification.hasFixedCPUs || specification.isExclusive
             || specification.objective == nil
                 && (specification.scheduling != SchedulingOptions() || specification.requiredCPUs != nil)

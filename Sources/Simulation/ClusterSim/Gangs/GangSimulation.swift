@@ -69,11 +69,11 @@ package struct GangSimulation {
                 arrive()
                 if profile == .faults { injectFault() }
             } else {
-                guard let open = state.jobs(in: .live).first(where: { $0.isGang || $0.deadline != nil }) else { break }
+                guard let open = state.jobs(in: .live).first(where: { $0.role.isGang || $0.deadline != nil }) else { break }
                 check(second < timeLimit, "starved: \(open.id) is \(open.state.rawValue). \(open.message)")
             }
             if second.isMultiple(of: 20) { repairNodes() }
-            while state.waitingJobs.count(where: { !$0.isGang }) < 2 { submitSmallJob() }
+            while state.waitingJobs.count(where: { !$0.role.isGang }) < 2 { submitSmallJob() }
             lead()
             second += 1
             runNodes()
@@ -94,7 +94,7 @@ package struct GangSimulation {
 
     private mutating func judge(_ job: JobRecord) {
         check(job.state == .completed, "failed: \(job.id). \(job.message)")
-        if job.isGang {
+        if job.role.isGang {
             (report.gangs, report.attempts) = (report.gangs + 1, report.attempts + Int(job.incarnation.rawValue))
         }
         guard job.hasAdmittedDeadline, let ended = job.ended, let deadline = job.deadline else { return }
