@@ -127,18 +127,6 @@ extension ClusterState {
     }
 }
 
-extension Acceptance {
-    fileprivate mutating func append(_ other: Acceptance) {
-        decisions += other.decisions
-        usage += other.usage
-        changed += other.changed
-        pruned += other.pruned
-        archived += other.archived
-        changedNodes += other.changedNodes
-        changedTrust = changedTrust || other.changedTrust
-    }
-}
-
 extension AuditLog {
     fileprivate mutating func add(machine name: NodeID, _ message: String, at time: Timestamp) {
         add(message, reason: Reason(.machineChanged, node: name), by: MachineTable.author, at: time)

@@ -35,6 +35,20 @@ package struct Acceptance: Sendable, Equatable {
 
     /// Nothing changed.
     package init() {}
+
+    /// Adds the effects of a later step of the same command.
+    ///
+    /// The lists are not sorted again, because later rules visit ``changed`` in order, and old logs must replay alike.
+    package mutating func append(_ other: Acceptance) {
+        decisions += other.decisions
+        changed += other.changed
+        pruned += other.pruned
+        archived += other.archived
+        usage += other.usage
+        provenance += other.provenance
+        changedNodes += other.changedNodes
+        changedTrust = changedTrust || other.changedTrust
+    }
 }
 
 /// A record on its way from the state to an agent's archive.

@@ -40,7 +40,8 @@ extension ClusterState {
             for id in pending { review(id, at: time, into: &round) }
             // A job that fails here can let others start.
             jobTable.settle(&round, at: time, in: context)
-            acceptance.add(round)
+            acceptance.append(round)
+            if !round.changed.isEmpty { acceptance.changed = Set(acceptance.changed).sorted() }
             pending = Set(round.changed).sorted()
         }
     }
@@ -107,16 +108,6 @@ extension ClusterState {
         guard job.state.isFinal else { return }
         acceptance.provenance.append(ProvenanceRecord(job))
         jobTable.updateDatasets(of: job.id) { $0.isRecorded = true }
-    }
-}
-
-extension Acceptance {
-    mutating func add(_ other: Acceptance) {
-        if !other.changed.isEmpty { changed = Set(changed + other.changed).sorted() }
-        decisions += other.decisions
-        usage += other.usage
-        archived += other.archived
-        provenance += other.provenance
     }
 }
 

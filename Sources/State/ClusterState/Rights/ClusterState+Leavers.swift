@@ -93,7 +93,9 @@ extension ClusterState {
             // It may have ended with a job that it depends on.
             guard self.job(job.id)?.state.isFinal == false else { continue }
             let cancel = JobCommand.requestCancel(job: job.id, grace: nil, by: actor, time: time)
-            acceptance.add(try jobTable.apply(cancel, in: context))
+            let cancelled = try jobTable.apply(cancel, in: context)
+            acceptance.append(cancelled)
+            if !cancelled.changed.isEmpty { acceptance.changed = Set(acceptance.changed).sorted() }
         }
         jobTable.settle(&acceptance, at: time, in: context)
         guard work(where: { $0.submitter == user }).isEmpty else {
