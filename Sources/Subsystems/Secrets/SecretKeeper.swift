@@ -44,13 +44,15 @@ package struct SecretKeeper: Sendable {
 
     /// The submission as it may enter the log.
     package func sealed(_ submission: Submission) async throws -> Submission {
-        var values = submission.specification.environment.map(\.value)
-        var parts = submission.specification.privateParts
-        let gangSeed = submission.specification.gang == nil ? [] : [try SecureRandom.bytes(32).base64]
-        guard !values.isEmpty || !parts.isEmpty || !gangSeed.isEmpty else { return submission }
+        var secrets = JobSecrets(
+            environment: submission.specification.environment.map(\.value),
+            privateParts: submission.specification.privateParts
+        )
+        if JobSecrets.hasGangSeed(submission.specification) { secrets.gangSeed = try SecureRandom.bytes(32).base64 }
+        guard !secrets.values.isEmpty else { return submission }
         let state = await replica.state
-        if !state.sealsParts { parts = [] }
-        values += parts + gangSeed
+        if !state.sealsParts { secrets.privateParts = [] }
+        let values = secrets.values
         guard !SealingPlan.isTooLong(values) else {
             throw RPCFailure(
                 .invalid,
@@ -58,13 +60,13 @@ package struct SecretKeeper: Sendable {
                     + "put what is long into a file, and name that in `files` with `from`"
             )
         }
-        guard state.sealsSecrets && !values.isEmpty || !gangSeed.isEmpty else { return submission }
+        guard state.sealsSecrets && !values.isEmpty || secrets.gangSeed != nil else { return submission }
         guard state.sealsSecrets, let key = keys.open(state.checkpointKeys.last) else {
             throw RPCFailure(.unavailable, "node \(node) has no encryption key yet; try again", wasNotBegun: true)
         }
         var sealed = submission
-        sealed.sealedEnvironment = try key.seal(values, of: submission.id, hasParts: !parts.isEmpty)
-        sealed.specification = submission.specification.withoutValues(andParts: !parts.isEmpty)
+        sealed.sealedEnvironment = try key.seal(values, of: submission.id, hasParts: !secrets.privateParts.isEmpty)
+        sealed.specification = submission.specification.withoutValues(andParts: !secrets.privateParts.isEmpty)
         return sealed
     }
 
@@ -74,25 +76,27 @@ package struct SecretKeeper: Sendable {
         within timeout: Duration = defaultTimeout
     ) async throws -> JobSpecification {
         guard let sealed = record.sealedEnvironment else { return record.specification }
-        var values = try await values(of: record, under: sealed.key, within: timeout)
-        if record.specification.gang != nil { _ = values.popLast() }
+        let stored = try await values(of: record, under: sealed.key, within: timeout)
+        let secrets = JobSecrets(values: stored, of: record.specification)
         var specification = record.specification
         let count = specification.environment.count
-        guard values.count == count + (sealed.hasParts ? specification.privateParts.count : 0) else {
+        guard secrets.environment.count == count,
+            secrets.privateParts.count == (sealed.hasParts ? specification.privateParts.count : 0) else {
             throw RPCFailure(
                 .internal,
                 "the encrypted values do not match the job's environment variables; submit it again"
             )
         }
-        for index in 0..<count { specification.environment[index].value = values[index] }
-        if sealed.hasParts { specification.privateParts = Array(values[count...]) }
+        for index in 0..<count { specification.environment[index].value = secrets.environment[index] }
+        if sealed.hasParts { specification.privateParts = secrets.privateParts }
         return specification
     }
 
-    /// The secret of a member's gang and attempt, derived from the last value in the box of its environment.
+    /// The secret of a member's gang and attempt, derived from the gang's seed.
     package func gangSecret(of record: JobRecord) async throws -> [UInt8] {
         guard let gang = record.parent, let member = record.member, let sealed = record.sealedEnvironment,
-            let seed = try await values(of: record, under: sealed.key, within: Self.defaultTimeout).last
+            case let stored = try await values(of: record, under: sealed.key, within: Self.defaultTimeout),
+            let seed = JobSecrets(values: stored, of: record.specification).gangSeed
         else { throw RPCFailure(.notFound, "the job has no secret for its members; submit it again") }
         return try KeyDerivation.expand(
             [UInt8](base64: seed),

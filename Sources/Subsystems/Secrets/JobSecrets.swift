@@ -1,0 +1,29 @@
+import JobModel
+
+/// The values of a job that are encrypted in the replicated state.
+///
+/// They are stored as one list without names, so reading them needs the job's specification.
+struct JobSecrets {
+    /// The values of the environment variables, in the specification's order.
+    var environment: [String]
+    var privateParts: [String]
+    /// The Base64 seed from which a gang's secret is derived for each attempt; nil for other jobs.
+    var gangSeed: String?
+
+    /// The stored form.
+    var values: [String] { environment + privateParts + (gangSeed.map { [$0] } ?? []) }
+
+    /// Whether a job's secrets include a gang seed.
+    static func hasGangSeed(_ job: JobSpecification) -> Bool { job.type.isCoscheduled }
+}
+
+extension JobSecrets {
+    /// Splits the stored form; the caller checks that the counts match the job.
+    init(values: [String], of job: JobSpecification) {
+        let seed = Self.hasGangSeed(job) ? values.last : nil
+        let rest = values.dropLast(seed == nil ? 0 : 1)
+        environment = Array(rest.prefix(job.environment.count))
+        privateParts = Array(rest.dropFirst(job.environment.count))
+        gangSeed = seed
+    }
+}
