@@ -49,9 +49,9 @@ final class Bench: Sendable {
         settings.period = .seconds(3600)
         settings.controlPeriod = .zero
         settings.recordPeriod = .zero
-        settings.writeRetry = (.milliseconds(1), .milliseconds(1))
+        settings.writeRetry = .constant(.milliseconds(1))
         settings.stopRetry = .milliseconds(1)
-        settings.restoreRetry = (.milliseconds(1), .milliseconds(1))
+        settings.restoreRetry = .constant(.milliseconds(1))
         settings.checkpointLimits.thawBackoff = .milliseconds(1)
         change(&settings)
         self.settings = settings

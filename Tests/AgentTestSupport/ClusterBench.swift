@@ -283,7 +283,7 @@ final class ClusterAgent: Sendable {
         (settings.proposalTimeout, settings.leaderTimeout) = (.seconds(60), .seconds(60))
         settings.nodeTimeout = .seconds(60)
         settings.controller.period = .milliseconds(100)
-        settings.controller.writeRetry = (.milliseconds(10), .milliseconds(100))
+        settings.controller.writeRetry = Backoff(first: .milliseconds(10), maximum: .milliseconds(100))
         settings.controller.diskProblem = { disk.problem }
         settings.copies.sweepPeriod = .seconds(1)
         settings.copies.retry = .milliseconds(100)

@@ -47,7 +47,8 @@ extension NodeController {
         of found: [FoundContainer],
         _ state: ClusterState
     ) -> (own: [(container: FoundContainer, record: JobRecord)], strays: [FoundContainer], gone: [JobRecord]) {
-        var (own, strays): ([(container: FoundContainer, record: JobRecord)], [FoundContainer]) = ([], [])
+        var own: [(container: FoundContainer, record: JobRecord)] = []
+        var strays: [FoundContainer] = []
         var seen: Set<JobID> = []
         for container in found {
             let key = container.key

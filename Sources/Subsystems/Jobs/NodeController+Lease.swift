@@ -31,7 +31,7 @@ extension NodeController {
         guard fence.hasExpired else { return [:] }
         var fates: [JobID: FateWithoutLease] = [:]
         for record in records where record.node == node && record.state.mayHaveContainer {
-            if record.specification.isMirrored { continue }
+            if record.specification.execution.isExternallyManaged { continue }
             guard let status = runners[record.id]?.container else {
                 fates[record.id] = .stopped
                 continue

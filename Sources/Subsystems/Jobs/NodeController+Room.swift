@@ -27,7 +27,7 @@ extension NodeController {
             else { continue }
             let record = state.job(job) ?? state.implicitTask(job)
             guard let specification = record?.specification ?? submitted[job], record?.state ?? .queued == .queued,
-                !specification.isMirrored,
+                !specification.execution.isExternallyManaged,
                 // Only the applied assignment says which GPUs it has.
                 specification.resources.gpus == 0 || state.node(node)?.gpuDevices == nil,
                 claimRoom(
@@ -170,7 +170,7 @@ extension NodeController {
         memoryLimit: ByteCount?,
         gpus allocation: GPUAllocation?
     ) -> (reason: Reason, message: String)? {
-        guard settings.startsContainers || specification.isMirrored else {
+        guard settings.startsContainers || !specification.execution.usesClusterResources else {
             let message = "Waits: this node starts no containers (limits.schedulesJobs), and there is no other."
             return (Reason(.noEligibleNode, node: node), message)
         }

@@ -7,6 +7,7 @@ import Placement
 import QoS
 import ResourceSamples
 import Telemetry
+import Waiting
 
 // Reading the counters, deciding allocations, and writing both down.
 extension NodeController {
@@ -125,7 +126,7 @@ extension NodeController {
         guard let status = runner?.container, status.exit == nil else {
             // A container that is being made will want its share within milliseconds.
             let kind = runner?.operation?.kind
-            view.isRunning = kind == .start && !record.specification.isWarm || kind == .restore || kind == .migrate
+            view.isRunning = kind == .start && record.specification.execution.hasContainer || kind == .restore || kind == .migrate
             return view
         }
         view.isRunning =
@@ -289,7 +290,7 @@ extension NodeController {
             now: moment
         )
         var summary = AdmissionSummary(answer)
-        if specification.isMirrored { summary.reason = "The batch system decides when it runs." }
+        if specification.execution.isExternallyManaged { summary.reason = "The batch system decides when it runs." }
         return summary
     }
 
@@ -327,11 +328,9 @@ extension NodeController {
     ///   runs yet.
     package func applyNow(_ job: JobID, memory: ByteCount? = nil) async -> (duration: Duration, problem: String?) {
         // A container that is just being made gets its limits when it is there; whoever asked wants to see them.
-        let patience = ContinuousClock.now + .seconds(5)
-        while let operation = runners[job]?.operation, operation.kind == .start || operation.kind == .restore,
-            ContinuousClock.now < patience
-        {
-            try? await Task.sleep(for: .milliseconds(5))
+        _ = try? await waitUntil(within: .seconds(5), every: .milliseconds(5)) {
+            let kind = runners[job]?.operation?.kind
+            return kind != .start && kind != .restore
         }
         let state = await newestState
         let began = ContinuousClock.now

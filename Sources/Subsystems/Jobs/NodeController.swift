@@ -137,8 +137,11 @@ package import Waiting
         self.replica = replica
         self.host = host
         self.images = images
-        (self.copies, self.unsealed, self.gangSecret) = (copies, unsealed, gangSecret)
-        (self.link, self.endpoint) = (link, endpoint)
+        self.copies = copies
+        self.unsealed = unsealed
+        self.gangSecret = gangSecret
+        self.link = link
+        self.endpoint = endpoint
         self.qos = settings.policyMemory.recall(with: qos) ?? QoSController(configuration: qos)
         subscription = hub.subscribe()
         estimator = StartEstimator(replica: replica, hub: hub, now: now)

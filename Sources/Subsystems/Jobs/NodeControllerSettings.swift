@@ -57,9 +57,9 @@ package struct NodeControllerSettings: Sendable {
     var checkpointLimits = CheckpointLimits()
     var restoreLimits = RestoreLimits()
     /// Waits before a failed write is tried again: at first, and doubled up to the second.
-    var writeRetry: (first: Duration, maximum: Duration) = (.milliseconds(200), .seconds(10))
+    var writeRetry = Backoff(first: .milliseconds(200), maximum: .seconds(10))
     /// Waits before a restore that lacked something is tried again, as `writeRetry`.
-    var restoreRetry: (first: Duration, maximum: Duration) = (.seconds(1), .seconds(60))
+    var restoreRetry = Backoff(first: .seconds(1), maximum: .seconds(60))
     /// Wait before a container that could not be stopped is stopped again.
     var stopRetry: Duration = .seconds(2)
     /// How long an agent that stops waits for the checkpoints that it has called off.

@@ -23,7 +23,7 @@ package struct PolicyMemory: Sendable {
     /// Replaces what is kept.
     func keep(_ policy: QoSController) {
         guard let path, let bytes = try? StateCoding.encode(policy), bytes.count <= Self.limit else { return }
-        try? FileSystem.replace(path, with: String(decoding: bytes, as: UTF8.self))
+        bestEffort("save the CPU policy's state") { try FileSystem.replace(path, with: String(decoding: bytes, as: UTF8.self)) }
     }
 
     /// What was kept, with the configuration of now; nil when nothing was, or it cannot be read.

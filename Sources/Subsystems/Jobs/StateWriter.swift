@@ -21,7 +21,7 @@ import Replication
 
     private let replica: Replica
     private let batcher: ProposalBatcher
-    private let retry: (first: Duration, maximum: Duration)
+    private let retry: Backoff
     private let backlogLimit: Int
     private let logger: Logger
 
@@ -37,7 +37,7 @@ import Replication
 
     nonisolated init(
         replica: Replica,
-        retry: (first: Duration, maximum: Duration),
+        retry: Backoff,
         backlogLimit: Int = 10_000,
         logger: Logger
     ) {
@@ -154,15 +154,15 @@ import Replication
             let mustWait = write?.jobs.contains(job) == true
             earlier = mustWait ? await withCheckedContinuation { reports.append((job, $0)) } : take(job)
         }
-        var wait = retry.first
+        var backoff = retry
         while true {
+            let wait = backoff.next()
             do {
                 let outcomes = try await batcher.propose(earlier + commands)
                 problem = nil
                 return Array(outcomes.dropFirst(earlier.count))
             } catch { failed(error, ["retry": "\(wait.text)"]) }
             do { try await Task.sleep(for: wait) } catch { return [] }
-            wait = min(wait * 2, retry.maximum)
         }
     }
 

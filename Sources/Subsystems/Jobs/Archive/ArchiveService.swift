@@ -72,7 +72,10 @@ package actor ArchiveService: Service {
         let voters = group.membership.voters.filter { $0 != group.member }.compactMap {
             state.node(withMember: $0.rawValue)
         }
-        let request = WireArchiveFetchRequest.with { ($0.first, $0.beyond) = (gap.lowerBound, gap.upperBound) }
+        let request = WireArchiveFetchRequest.with {
+            $0.first = gap.lowerBound
+            $0.beyond = gap.upperBound
+        }
         var failure: (any Error)?
         var batch = StateBatch()
         for voter in voters.shuffled() where batch.settled.isEmpty {

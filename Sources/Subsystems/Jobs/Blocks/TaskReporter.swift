@@ -72,7 +72,11 @@ import ClusterState
     }
 
     private func close() -> [Command] {
-        defer { (open, runs, returns) = (nil, [], []) }
+        defer {
+            open = nil
+            runs = []
+            returns = []
+        }
         let reports: [Command] = stride(from: 0, to: runs.count, by: Self.runsPerCommand).map {
             .flow(.reportTasks(Array(runs[$0...].prefix(Self.runsPerCommand)), node: node, time: now()))
         }

@@ -57,7 +57,9 @@ actor CheckpointShell {
         self.images = images
         self.logger = logger
         self.now = now
-        (self.onFreeze, self.onGrowing, self.onRecord) = (onFreeze, onGrowing, onRecord)
+        self.onFreeze = onFreeze
+        self.onGrowing = onGrowing
+        self.onRecord = onRecord
     }
 
     /// Tells the core that the container is gone.
@@ -135,7 +137,7 @@ actor CheckpointShell {
             let moment = CheckpointMoment(taken: taken ?? now(), ledger: ledger, frozen: frozen, elapsed: elapsed)
             compress(moment)
         case .record(let stored): await onRecord(stored)
-        case .stop where record.specification.gang != nil:
+        case .stop where record.specification.type.isCoscheduled:
             // A member stays frozen: none may end before all have stored their parts.
             events.send(.stopped)
         case .stop:

@@ -3,6 +3,7 @@ import ClusterState
 import Copies
 import CoreMetrics
 import JobModel
+import LinuxSystem
 import Logging
 import Metrics
 import Telemetry
@@ -28,7 +29,7 @@ import Telemetry
                 return await restoreFailed(key, generation, "it is not in the catalog")
             }
             let candidate = CheckpointRecord(entry, of: key.job)
-            var pause = settings.restoreRetry.first
+            var backoff = settings.restoreRetry
             var otherCopies = Self.copyTries
             var isTold = false
             while true {
@@ -65,8 +66,7 @@ import Telemetry
                     // Some node does not know jobs that wait so, while the cluster is being upgraded.
                     if !isTold { await tellPostponement(key, generation, code, reason) }
                     isTold = true
-                    await rest(pause)
-                    pause = min(pause * 2, settings.restoreRetry.maximum)
+                    await waitBeforeRetry(backoff.next())
                 }
             }
         }
@@ -125,7 +125,7 @@ import Telemetry
         if let (outcome, code) = await putBackFiles(to: candidate.generation, plan, of: record, on: host) {
             return (outcome, nil, nil, code)
         }
-        if plan.specification.gang != nil, await !runner.waitToRestoreWithGang(candidate.generation, plan.key) {
+        if plan.specification.type.isCoscheduled, await !runner.waitToRestoreWithGang(candidate.generation, plan.key) {
             return (.failed(reason: "its attempt has ended", passedOver: []), nil, nil, .restoreBlocked)
         }
         // Which generation is tried when this one fails is the replicated state's to say, not this node's.
@@ -136,7 +136,7 @@ import Telemetry
             host: host,
             images: images,
             logger: logger,
-            lazyObstacle: plan.specification.service != nil && candidate.rawBytes < Self.eagerWakeLimit
+            lazyObstacle: plan.specification.type.servesRequests && candidate.rawBytes < Self.eagerWakeLimit
                 ? "page faults would delay its first request" : nil,
             onDamage: { generation, reason in await self.noteDamage(generation, reason) }
         )
@@ -162,7 +162,7 @@ import Telemetry
             case .wait(let reason): return (.failed(reason: reason, passedOver: []), .filesChanged)
             }
         } catch RestoreProblem.damaged(let reason) {
-            try? await images.markDamaged(job: job, generation: generation, reason: reason)
+            await bestEffort("mark a checkpoint as damaged", of: job) { try await images.markDamaged(job: job, generation: generation, reason: reason) }
             await noteDamage(generation, reason)
             return (
                 .failed(reason: reason, passedOver: [.init(generation: generation, reason: reason)]), .restoreBlocked
@@ -206,7 +206,7 @@ import Telemetry
     }
 
     /// Waits, unless the job is to be stopped.
-    private func rest(_ pause: Duration) async {
+    private func waitBeforeRetry(_ pause: Duration) async {
         let nap = Task(name: "restore.pause") { try? await Task.sleep(for: pause) }
         await runner.offerGivingUp { _ in nap.cancel() }
         await nap.value
@@ -301,7 +301,7 @@ import Telemetry
             )
             await note(.memoryLost(from: "checkpoint \(checkpoint.generation)", problem.reason))
             if case .damaged(let reason) = problem {
-                try? await images.markDamaged(job: key.job, generation: checkpoint.generation, reason: reason)
+                await bestEffort("mark a checkpoint as damaged", of: job) { try await images.markDamaged(job: key.job, generation: checkpoint.generation, reason: reason) }
                 await noteDamage(checkpoint.generation, reason)
             }
             runner.postCopy = nil
@@ -333,7 +333,7 @@ import Telemetry
 
     /// Whether the container runs as a clone; if not, nothing of it exists and it can be started cold.
     func startClone(_ plan: ContainerPlan, of record: JobRecord) async -> Bool {
-        guard record.instance != nil, let host = host.checkpoints,
+        guard record.specification.type.servesRequests, let host = host.checkpoints,
             let (source, entry) = await newestState.cloneSource(for: record)
         else { return false }
         let failure: String

@@ -8,7 +8,8 @@ final class EarlyDump<Value: Sendable>: Sendable {
     init(_ body: @escaping @Sendable (_ whenReady: @escaping DumpPause) async throws -> Value) {
         let ready = AsyncStream<Void>.makeStream()
         let leave = AsyncStream<Void>.makeStream()
-        (self.ready, self.leave) = (ready.stream, leave.continuation)
+        self.ready = ready.stream
+        self.leave = leave.continuation
         task = Task(name: "dump.early") {
             defer { ready.continuation.finish() }
             return try await body {

@@ -1,6 +1,7 @@
 import Checkpointing
 import JobModel
 import Copies
+import LinuxSystem
 import Logging
 
 /// Carries out the effects of one restore, in order, and answers its core.
@@ -89,7 +90,7 @@ actor RestoreShell {
                 logger.warning("restore.quota.failed", metadata: ["job": "\(job)", "error": "\(error)"])
             }
         case .markDamaged(let generation, let reason):
-            try? await images.markDamaged(job: job, generation: generation, reason: reason)
+            await bestEffort("mark a checkpoint as damaged", of: job) { try await images.markDamaged(job: job, generation: generation, reason: reason) }
             await onDamage(generation, reason)
         case .cleanUp:
             step?.cancel()

@@ -1,5 +1,6 @@
 import ClusterState
 import JobModel
+import LinuxSystem
 
 import struct Containers.PreparedImage
 
@@ -60,7 +61,7 @@ struct BlockRun {
         let key = plan.key
         let moment = now()
         let allocation = runner.blockRun?.allocation ?? runner.runtimeStatus?.allocation ?? plan.allocation
-        try? host.setAllocation(allocation, of: key)
+        bestEffort("set the CPU weight", of: key) { try host.setAllocation(allocation, of: key) }
         runner.blockRun?.allocation = allocation
         if runner.runtimeStatus == nil { runner.runtimeStatus = JobRuntimeStatus() }
         let write = controller.taskReporter.add(TaskRun(job: job, incarnation: key.incarnation, started: moment))

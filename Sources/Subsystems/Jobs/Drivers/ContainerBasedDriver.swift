@@ -31,8 +31,6 @@ struct ContainerEnd: Sendable {
 }
 
 extension ContainerBasedDriver {
-    var runsExternally: Bool { false }
-
     /// Runs the prestart hooks, starts the container, and adds its image to the plan.
     ///
     /// Returns false if the start has failed or must wait. A failure is then already reported.

@@ -1,5 +1,6 @@
 import ClusterState
 import JobModel
+import LinuxSystem
 import Logging
 
 /// Runs a job in its own container, and writes its start and its exit to the log as they happen.
@@ -37,7 +38,7 @@ import Logging
         if let refusal = outcomes?.last?.refusal, await !isStartRecorded(plan.key) {
             // Somebody else's word is newer; this container has no right to run.
             logger.warning("job.start.stale", metadata: ["job": "\(plan.key)", "reason": "\(refusal)"])
-            try? await host.stop(plan.key, grace: .zero)
+            await bestEffort("kill a stale container", of: plan.key) { try await host.stop(plan.key, grace: .zero) }
         }
         await controller.decideNow()
     }

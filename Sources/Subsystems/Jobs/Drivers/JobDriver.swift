@@ -3,23 +3,23 @@ import JobModel
 
 /// One way of running a job, like a task driver in Nomad.
 @NodeActor protocol JobDriver: RunnerComponent {
-    /// Whether the job runs in another system, where it outlives this agent without a container to adopt.
-    ///
-    /// The runner then leaves every state from starting to stopping to ``start(_:_:)``, which must continue a run that
-    /// has already begun.
-    var runsExternally: Bool { get }
-
     /// Starts an incarnation as the runner's operation; the driver reports its start and its end.
+    ///
+    /// An externally managed job outlives the agent and leaves no container to adopt. For such a job this is called in
+    /// every state from starting to stopping, and must continue a run that has already begun.
     func start(_ record: JobRecord, _ key: ContainerKey)
 }
 
 extension JobRunner {
     /// Chooses the driver of a job.
     func driver(for record: JobRecord) -> any JobDriver {
-        if record.specification.isMirrored { return MirrorDriver(runner: self) }
-        if record.specification.isWarm { return WarmCallDriver(runner: self) }
-        guard let block = record.lease ?? record.heldBlock else { return ContainerDriver(runner: self) }
-        return BlockTaskDriver(runner: self, block: block.first)
+        switch record.specification.execution {
+        case .mirrored: return MirrorDriver(runner: self)
+        case .warmCall: return WarmCallDriver(runner: self)
+        case .container:
+            guard let block = record.lease ?? record.heldBlock else { return ContainerDriver(runner: self) }
+            return BlockTaskDriver(runner: self, block: block.first)
+        }
     }
 
     /// The driver that reports the exit of a container.

@@ -5,14 +5,13 @@ import LinuxSystem
 import Logging
 import Synchronization
 import Transport
+import Waiting
 
 /// Runs a mirrored job: a batch script that this node submits to an external batch system, and then follows.
 ///
 /// One operation lasts from the submission to the end. A restarted agent continues it from the job's journal.
 @NodeActor struct MirrorDriver: JobDriver {
     let runner: JobRunner
-
-    var runsExternally: Bool { true }
 
     func start(_ record: JobRecord, _ key: ContainerKey) {
         runner.operate(.mirror) { [self] in
@@ -155,9 +154,7 @@ extension NodeController {
     func endStrayMirrors() async {
         guard let mirroring = host.mirroring else { return }
         let keys = await onThread { mirroring.keys() }
-        while !keys.isEmpty, !fence.mayRun {
-            do { try await Task.sleep(for: .milliseconds(200)) } catch { return }
-        }
+        do { try await waitUntil(every: .milliseconds(200)) { keys.isEmpty || fence.mayRun } } catch { return }
         for key in keys where await mirroredJob(key) == nil && !mirroring.followed.withLock({ $0.contains(key) }) {
             logger.warning("mirror.stray", metadata: ["job": "\(key)"])
             Task(name: "mirror.stray") {

@@ -17,8 +17,6 @@ import class Containers.WritePermit
         let description: String
     }
 
-    var runsExternally: Bool { false }
-
     func start(_ record: JobRecord, _ key: ContainerKey) {
         runner.operate(.start) { [self] in
             let began = now()

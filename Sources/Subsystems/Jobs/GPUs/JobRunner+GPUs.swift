@@ -5,6 +5,7 @@ import GPU
 import JobModel
 import ResourceSamples
 import Telemetry
+import Waiting
 
 /// What is known of a container's use of its GPUs.
 struct GPUStatus {
@@ -119,10 +120,9 @@ extension JobRunner {
         guard let failed = heldGPUs.first(where: { $0.record.fault != nil && $0.record.fault?.keepsJobs != true })
         else { return nil }
         // Until the fault is registered, the job could be placed on the same device.
-        for _ in 0..<100 {
+        _ = try? await waitUntil(within: .seconds(10), every: .milliseconds(100)) {
             let registered = await newestState.node(node)?.gpuDevices ?? []
-            guard registered.contains(where: { $0.id == failed.record.id && $0.fault == nil }) else { break }
-            try? await Task.sleep(for: .milliseconds(100))
+            return !registered.contains { $0.id == failed.record.id && $0.fault == nil }
         }
         // The state counts any exit of a job that it stops for the fault as a loss. A block would start its next task.
         let isStopping = await newestState.job(job)?.state == .stopping

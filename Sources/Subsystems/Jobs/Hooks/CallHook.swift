@@ -46,7 +46,7 @@ struct CallHook: JobHook {
 
     /// The record of a call that still waits for this container's result.
     private func call(of key: ContainerKey, in context: HookContext) async -> JobRecord? {
-        guard let record = await context.newestState.job(key.job), record.call != nil,
+        guard let record = await context.newestState.job(key.job), record.role.returnsResult,
             record.incarnation == key.incarnation, record.node == context.node, record.state.mayHaveContainer,
             record.state != .stopping
         else { return nil }

@@ -28,7 +28,12 @@ struct CheckProgress {
 
     /// Takes the failure, or nil for a pass, of a check that began `age` after the container's start.
     mutating func take(_ failure: String?, age: Duration) {
-        guard let failure else { return (verdict, hasPassed, failureCount) = (.passing, true, 0) }
+        guard let failure else {
+            verdict = .passing
+            hasPassed = true
+            failureCount = 0
+            return
+        }
         if !hasPassed, purpose == .readiness {
             // It is not ready in any case. The verdict only tells users why, once a start is no longer quick.
             if reportsFailure(age: age) { verdict = .failing(failure) }

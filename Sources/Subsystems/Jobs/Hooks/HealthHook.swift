@@ -83,7 +83,7 @@ struct HealthHook: JobHook {
         var failure: String?
         // Without a port and a check, an instance is ready as soon as it runs.
         if let host, port != nil || check.probe != .tcp {
-            let address = before.specification.isWorkspace ? IPv4Address("127.0.0.1") : before.address?.address
+            let address = before.specification.type.isOwnerOnly ? IPv4Address("127.0.0.1") : before.address?.address
             failure = await host.run(check, port: port, at: address, in: key, explains: explains)
         }
         guard let record = await context.newestState.job(key.job), context.mayCheck(key, record) else { return nil }

@@ -21,7 +21,7 @@ struct OutputHook: JobHook {
         let state = await context.newestState
         let node = context.node
         let now = context.now
-        guard let record = state.job(key.job), record.specification.files.hasOutput, record.call == nil,
+        guard let record = state.job(key.job), record.specification.files.hasOutput, !record.role.returnsResult,
             record.incarnation == key.incarnation, record.node == node, record.endsForGood(with: exit)
         else { return [] }
         let isDataset = record.specification.outputDataset != nil

@@ -38,7 +38,7 @@ struct ImageHook: JobHook {
     let host: any ContainerHost
 
     func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: HookContext) async throws {
-        guard record.specification.hasContainer else { return }
+        guard record.specification.execution.hasContainer else { return }
         plan.array = record.role.isTask ? record.parent : nil
         plan.image = try await host.image(for: plan)
     }

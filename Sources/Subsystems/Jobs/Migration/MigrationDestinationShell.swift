@@ -1,5 +1,6 @@
 import Checkpointing
 import JobModel
+import LinuxSystem
 import struct Containers.HeldFrames
 import Copies
 import ImageStore
@@ -150,13 +151,14 @@ actor MigrationDestinationShell {
         case .cleanUp:
             step?.cancel()
             begin(.cleaningUp, then: .cleanedUp) { [self] in
+                // After a failed restore there may be no container to disconnect.
                 try? await host.network?.cutNetwork(plan.key)
                 try await host.remove(plan.key)
                 await removeFiles()
             }
         case .stop:
             begin(.stopping, then: .stopped) { [self] in
-                try? await host.network?.cutNetwork(plan.key)
+                await bestEffort("disconnect a container", of: plan.key) { try await host.network?.cutNetwork(plan.key) }
                 try await host.stop(plan.key, grace: .zero)
             }
         case .removeWorkFiles: await removeFiles()

@@ -68,7 +68,10 @@ package struct PeerMigrationLink: MigrationLink {
         from node: NodeID,
         receiving receive: @escaping @Sendable (HeldFrames) async throws -> Void
     ) async throws {
-        let wire = WireMigrationFramesRequest.with { ($0.job, $0.number) = (request.job.rawValue, request.number) }
+        let wire = WireMigrationFramesRequest.with {
+            $0.job = request.job.rawValue
+            $0.number = request.number
+        }
         try await peers.stream(.migrationFrames, wire, from: node, connectingWithin: .seconds(1)) {
             try await receive(HeldFrames($0))
         }

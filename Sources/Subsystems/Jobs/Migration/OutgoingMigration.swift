@@ -171,7 +171,11 @@ import ResourceSamples
         }
         let outcomes = await report([.migration(.releaseLocks(job: job, number: number, time: now()))])
         guard outcomes.last?.acceptance != nil else { return false }
-        return (try? await host.stop(key, grace: .zero)) != nil
+        do { try await host.stop(key, grace: .zero) } catch {
+            logger.warning("container.stop.failed", metadata: ["container": "\(key)", "error": "\(error)"])
+            return false
+        }
+        return true
     }
 
     private func warn(aboutLockFiles paths: Set<String>) async {

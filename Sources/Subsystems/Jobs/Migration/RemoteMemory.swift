@@ -81,13 +81,15 @@ final class RemoteMemory: PageSource {
         patience: Duration = .seconds(20),
         fetch: @escaping @Sendable (PagesRequest) async throws -> [DumpPiece]
     ) throws(SystemError) {
-        (job, number) = move
+        job = move.job
+        number = move.number
         self.patience = patience
         self.fetch = fetch
         let pageBytes = memory.pageBytes
         self.pageBytes = pageBytes
         let pageLimit = PagesRequest.byteLimit / pageBytes
-        var (batches, places): ([Batch], [UInt64: [Place]]) = ([], [:])
+        var batches: [Batch] = []
+        var places: [UInt64: [Place]] = [:]
         for (process, map) in memory.processes.sorted(by: { $0.key < $1.key }) {
             var batch = Batch(process: process, runs: [], byteCount: 0)
             for run in map.runs where !run.flags.contains(.present) {
@@ -101,7 +103,8 @@ final class RemoteMemory: PageSource {
                     )
                     batch.runs.append(part)
                     batch.byteCount += Int(part.pageCount * pageBytes)
-                    (address, left) = (address + part.pageCount * pageBytes, left - part.pageCount)
+                    address += part.pageCount * pageBytes
+                    left -= part.pageCount
                     if UInt64(batch.byteCount) == pageLimit * pageBytes {
                         batches.append(batch)
                         batch = Batch(process: process, runs: [], byteCount: 0)
@@ -110,7 +113,8 @@ final class RemoteMemory: PageSource {
             }
             if !batch.runs.isEmpty { batches.append(batch) }
         }
-        (self.batches, self.places) = (batches, places)
+        self.batches = batches
+        self.places = places
         byteCount = .bytes(batches.reduce(0) { $0 + Int64($1.byteCount) })
         let pageCounts = batches.map { $0.byteCount / Int(pageBytes) }
         state = Mutex(State(cache: PageCache(pageCounts: pageCounts, pageBytes: Int(pageBytes))))

@@ -125,7 +125,7 @@ struct MirrorFolder: Sendable {
             }
             return plan
         } catch let error as SystemError {
-            try? FileSystem.move(work, to: aside)
+            bestEffort("set a mirrored job's files aside") { try FileSystem.move(work, to: aside) }
             let reason = "It cannot be copied from the job's folder: \(error.reason)."
             throw ContainerError(.settingInvalid, reason, remedy: "Its files stay in \(aside).")
         }

@@ -36,7 +36,9 @@ struct MirrorLog: Sendable {
             if size < cursor.offsets[index] { cursor.offsets[index] = 0 }
             if case let start = size - fileSize * Int64(fileCount), start > cursor.offsets[index] {
                 // It would be rotated away at once. Readers tell of the file that is skipped.
-                (cursor.offsets[index], cursor.file, cursor.size) = (start, cursor.file + 2, 0)
+                cursor.offsets[index] = start
+                cursor.file += 2
+                cursor.size = 0
             }
             while cursor.offsets[index] < size {
                 try file.seek(to: cursor.offsets[index])

@@ -56,7 +56,7 @@ import Waiting
                 await problem(trouble)
             }
             // Only the count of attempts must be durable; the rest can mostly be learned again.
-            if core.journal != before { try? await store(core.journal) }
+            if core.journal != before { await bestEffort("store a mirrored job's journal", of: key) { try await store(core.journal) } }
             guard core.journal.end == nil else { break }
             if core.journal.progress?.started != nil { await copyLog(isLast: false) }
             if let known = core.journal.progress { await progress(known) }
@@ -108,6 +108,9 @@ import Waiting
         let log = mirroring.log(of: key)
         let time = now()
         // What could not be copied is copied next time, and the stored output does not depend on it.
-        await onThread { try? log.update(at: time, isLast: isLast) }
+        guard isLast else { return await onThread { try? log.update(at: time, isLast: false) } }
+        await bestEffort("copy a mirrored job's log", of: key) {
+            try await tryOnThread { try log.update(at: time, isLast: true) }
+        }
     }
 }

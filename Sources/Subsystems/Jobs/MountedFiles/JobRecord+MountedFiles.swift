@@ -7,7 +7,7 @@ extension JobSpecification {
     ///
     /// Never those of a service or work space: they were acknowledged to somebody.
     package var comparesFiles: Bool {
-        service == nil
+        !type.servesRequests
             && (runsOnNodeFiles || mounts.contains { !$0.isReadOnly } || volumes.contains { !$0.isReadOnly })
     }
 
@@ -16,8 +16,8 @@ extension JobSpecification {
     /// A job without checkpoints may keep its own in those files.
     var tracksFiles: Bool {
         comparesFiles && checkpoint.recovery == .restore && !resources.hasUnsavableGPUs && !reusesContainer
-            && container.devices == nil && container.isAttended != true && !isMirrored
-            && (gang == nil || container.usesHostNetwork != true)
+            && container.devices == nil && container.isAttended != true && !execution.isExternallyManaged
+            && (!type.isCoscheduled || container.usesHostNetwork != true)
     }
 }
 
@@ -62,7 +62,7 @@ extension ClusterState {
     /// The other jobs that could write this one's mounts or volumes after a time.
     func neighbours(of record: JobRecord, since time: Timestamp) -> Neighbours {
         // Their siblings may be in the archive already.
-        if attemptOwner(of: record).isTask || record.call != nil { return .unknown }
+        if attemptOwner(of: record).arrayID != nil || record.role.returnsResult { return .unknown }
         let others = jobs(in: .all).filter { other in
             other.id != record.id && other.id != record.parent && attemptOwner(of: other).firstStarted != nil
                 && other.ended ?? time >= time && record.sharesFiles(with: other)

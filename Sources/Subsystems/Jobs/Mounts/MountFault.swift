@@ -70,7 +70,7 @@ extension ClusterState {
     /// The paths that a node touches for a job.
     func mountNeeds(of job: JobRecord, on node: NodeID) -> [MountNeed] {
         let specification = job.specification
-        guard specification.hasContainer else { return [] }
+        guard specification.execution.hasContainer else { return [] }
         var needs = specification.usedNodePaths.map { path in
             let isRequired =
                 specification.image == .rootFolder(path: path) || specification.mounts.contains { $0.source == path }

@@ -1,6 +1,7 @@
 import Checkpointing
 import JobModel
 import ClusterState
+import LinuxSystem
 
 // Taking over one job from the previous agent.
 extension JobRunner {
@@ -27,8 +28,8 @@ extension JobRunner {
             // A container whose checkpoint was to stop it, and is complete, does nothing more.
             guard await newestState.job(key.job)?.state.mayHaveContainer == true else { return }
             // Whatever was being done with it when the last agent ended, only a pause lets it stand still.
-            if !host.isPaused(key) { try? await host.checkpoints?.thaw(key) }
-            try? host.setCPULimit(record.cpuLimit, of: key)
+            if !host.isPaused(key) { await bestEffort("thaw a container", of: key) { try await host.checkpoints?.thaw(key) } }
+            bestEffort("set the CPU limit", of: key) { try host.setCPULimit(record.cpuLimit, of: key) }
             for hook in controller.hooks { await hook.running(key, of: record, since: nil, in: hookContext) }
             await report([.job(.adopted(job: key.job, incarnation: key.incarnation, time: now()))])
         }
@@ -36,7 +37,7 @@ extension JobRunner {
 
     /// Reports a container that the record names and the host does not have.
     func reportGone(_ record: JobRecord, stored: [CheckpointRecord]) async {
-        guard !driver(for: record).runsExternally else { return }
+        guard !record.specification.execution.isExternallyManaged else { return }
         switch record.state {
         case .running, .checkpointing, .stopping:
             await settleInterruptedCheckpoint(record, stored: stored)

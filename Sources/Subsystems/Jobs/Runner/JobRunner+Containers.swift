@@ -36,7 +36,7 @@ extension JobRunner {
             plan.volumes = await newestState.volumeFolders(of: record, on: node)
         }
         plan.storesStreams =
-            record.specification.files.output != nil && record.specification.outputDataset == nil && record.call == nil
+            record.specification.files.output != nil && record.specification.outputDataset == nil && !record.role.returnsResult
         plan.completedIterations = record.completedIterations
         if record.specification.tracksFiles, !settings.missingFeatures.contains(record.specification.checkpointFeature)
         {
@@ -44,7 +44,7 @@ extension JobRunner {
         }
         if record.role == .member { plan.member = await newestState.containerMember(record) }
         // A user's services call each other `db`, as they do under Compose and Kubernetes.
-        if record.specification.service != nil || plan.isolation != nil { plan.nameOwner = record.submitter }
+        if record.specification.type.servesRequests || plan.isolation != nil { plan.nameOwner = record.submitter }
         return plan
     }
 

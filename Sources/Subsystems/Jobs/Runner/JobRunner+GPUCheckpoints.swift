@@ -1,5 +1,6 @@
 import ClusterState
 import JobModel
+import LinuxSystem
 import Logging
 
 /// What a runner knows of a container whose GPUs are suspended, or partly so.
@@ -25,8 +26,11 @@ extension JobRunner {
         }
         await container?.suspendedGPUs?.resuming?.value
         // A shutdown saves paused jobs too.
-        if container?.isPaused == true, (try? await host.setPaused(false, of: key)) != nil {
-            container?.isPaused = false
+        if container?.isPaused == true {
+            await bestEffort("unpause a container", of: key) {
+                try await host.setPaused(false, of: key)
+                container?.isPaused = false
+            }
         }
         if container?.suspendedGPUs == nil { container?.suspendedGPUs = SuspendedGPUs() }
         let began = ContinuousClock.now
@@ -152,7 +156,7 @@ extension JobRunner {
         if isLost {
             await note(.gpuStateLost("\(error)"))
             // A kill counts as a loss, so the job's recovery rule applies.
-            try? await host.stop(key, grace: .zero)
+            await bestEffort("kill a container that lost its GPU state", of: key) { try await host.stop(key, grace: .zero) }
         }
         try? await Task.sleep(for: settings.stopRetry)
     }

@@ -1,5 +1,6 @@
 import ClusterState
 import JobModel
+import LinuxSystem
 import Logging
 
 // A member's part in the checkpoints and restores of its gang.
@@ -40,7 +41,7 @@ extension JobRunner {
         }
         if let record { return record.openCheckpoint?.generation == generation }
         // Before the report, which waits for a leader.
-        try? await host.network?.unlockNetwork(key)
+        await bestEffort("unlock the network", of: key) { try await host.network?.unlockNetwork(key) }
         let isLate = ContinuousClock.now >= deadline
         let reason = isLate ? await latecomers() : "it was interrupted before the dump"
         await checkpointFailed(generation, reason, isInterrupted: !isLate)
@@ -55,7 +56,7 @@ extension JobRunner {
         // The end of a post-copy reconciles the job, which repeats the test.
         let record = await waitForRecord { postCopy == nil || $0.openCheckpoint?.generation != generation }
         if let record { return record.openCheckpoint?.generation == generation }
-        try? await host.network?.unlockNetwork(key)
+        await bestEffort("unlock the network", of: key) { try await host.network?.unlockNetwork(key) }
         await checkpointFailed(generation, "it was interrupted before the dump", isInterrupted: true)
         return false
     }
@@ -80,14 +81,14 @@ extension JobRunner {
             do {
                 try await host.checkpoints?.thaw(key)
                 try await host.network?.unlockNetwork(key)
-                try? host.setCPULimit(cpuLimit, of: key)
+                bestEffort("set the CPU limit", of: key) { try host.setCPULimit(cpuLimit, of: key) }
                 return await setFrozen(key, false, cpuLimit: cpuLimit)
             } catch {
                 logger.warning("container.thaw.failed", metadata: ["container": "\(key)", "error": "\(error)"])
                 try? await Task.sleep(for: settings.stopRetry)
             }
         }
-        try? await host.stop(key, grace: .zero)
+        await bestEffort("kill a frozen member", of: key) { try await host.stop(key, grace: .zero) }
     }
 
     /// Waits until all members have the files of a generation; false if the restore is called off.

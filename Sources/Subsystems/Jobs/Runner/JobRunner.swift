@@ -133,8 +133,8 @@ import Waiting
     }
 
     private func carryOut(_ record: JobRecord, _ state: ClusterState) {
-        if record.state.mayHaveContainer, record.node == node, case let driver = driver(for: record), driver.runsExternally {
-            return driver.start(record, ContainerKey(job: job, incarnation: record.incarnation))
+        if record.specification.execution.isExternallyManaged, record.state.mayHaveContainer, record.node == node {
+            return driver(for: record).start(record, ContainerKey(job: job, incarnation: record.incarnation))
         }
         if carryOutGPUResume(record) || carryOutPause(record) { return }
         let status = container

@@ -3,6 +3,7 @@ import Containers
 package import JobModel
 import LinuxSystem
 import Synchronization
+import Waiting
 
 // Calls that can block for long, and must not hold up other jobs.
 extension SystemContainerHost {
@@ -13,13 +14,10 @@ extension SystemContainerHost {
 
     /// Gives a file server ten minutes to come back, unless the job is being stopped.
     func waitUntilResponsive(_ paths: [String], for job: JobRecord) async throws {
-        let deadline = ContinuousClock.now + .seconds(job.state == .stopping ? 0 : 600)
-        while true {
-            do { return try await nodeFiles.requireResponsive(paths) } catch is ContainerError
-                where ContinuousClock.now < deadline
-            {
-                try await Task.sleep(for: .seconds(2))
-            }
+        let timeout = Duration.seconds(job.state == .stopping ? 0 : 600)
+        let isUnresponsive: (any Error) -> Bool = { $0 is ContainerError }
+        try await withRetries(.constant(.seconds(2)), within: timeout, if: isUnresponsive) {
+            try await nodeFiles.requireResponsive(paths)
         }
     }
 

@@ -56,9 +56,9 @@ extension SystemContainerHost: CheckpointHost {
         try await runtime.lockNetwork(of: id(key))
         // A throttled process can be frozen only when its next period begins, so the quota goes first.
         let group = try runtime.group(of: id(key))
-        try? group.setCPULimit(nil)
+        bestEffort("lift the CPU limit", of: key) { try group.setCPULimit(nil) }
         do { try await freezeOutsideVfork(key) } catch {
-            try? await unlockNetwork(key)
+            await bestEffort("unlock the network", of: key) { try await unlockNetwork(key) }
             throw error
         }
     }
@@ -132,5 +132,5 @@ extension SystemContainerHost: CheckpointHost {
         await runtime.takeMovedDatabases(of: id(key))
     }
 
-    package func removeFolders(_ folders: CheckpointFolders) async { try? FileSystem.removeAll(folders.root) }
+    package func removeFolders(_ folders: CheckpointFolders) async { bestEffort("remove a dump folder") { try FileSystem.removeAll(folders.root) } }
 }

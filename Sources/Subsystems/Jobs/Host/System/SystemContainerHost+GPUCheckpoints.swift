@@ -131,6 +131,7 @@ extension SystemContainerHost: GPUCheckpointHost {
             // The fault may be the device's, so the checkpoint does not count as damaged.
             throw RestoreProblem.refused(reason: reason)
         }
+        // The runner writes the limit again, and reports it if the job does not fit.
         try? setMemoryLimit(plan.memoryLimit, of: plan.key)
     }
 

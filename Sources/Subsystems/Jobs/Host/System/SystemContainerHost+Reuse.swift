@@ -48,7 +48,7 @@ extension SystemContainerHost {
             )
             container.counters = try counters(of: id)
         } catch {
-            try? await runtime.remove(id)
+            await bestEffort("remove a container", of: id) { try await runtime.remove(id) }
             throw error
         }
         container.environment = request.environment
@@ -139,7 +139,7 @@ extension SystemContainerHost {
     }
 
     /// Also when the lease has frozen it.
-    private func kill(_ id: ContainerID) async { try? await runtime.group(of: id).kill() }
+    private func kill(_ id: ContainerID) async { await bestEffort("kill a reused container", of: id) { try await runtime.group(of: id).kill() } }
 
     /// Kills a container that takes no more tasks, and removes it after the last of them, whose ends and logs it holds.
     private func removeWhenSpent(_ id: ContainerID) {

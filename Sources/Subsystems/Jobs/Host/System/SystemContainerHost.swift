@@ -144,7 +144,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         // those that went on without their agent are over, too. Only what was handed over, or may have been, is still
         // wanted.
         for name in (try? FileSystem.list(scratch)) ?? [] where Self.isFolderName(name) && !kept.contains(name) {
-            try? FileSystem.removeAll("\(scratch)/\(name)")
+            bestEffort("remove a dump folder") { try FileSystem.removeAll("\(scratch)/\(name)") }
         }
         var found: [FoundContainer] = []
         for container in adopted {
@@ -164,7 +164,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
                     continue
                 }
                 // The runtime thaws what one of its own checkpoints froze; this also ends a freeze that had just begun.
-                if !isPaused(key) { try? runtime.unfreeze(container.id) }
+                if !isPaused(key) { bestEffort("thaw a container", of: key) { try runtime.unfreeze(container.id) } }
                 found.append(FoundContainer(key: key, state: .running, devices: devices))
             case .exited(let exit):
                 // Its cgroup is still there, and with it the CPU time that it used.
@@ -255,7 +255,9 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         } catch { throw RestoreProblem.unavailable(reason: "\(error)") }
         let root = FileSystem.parent(of: folder)
         let pinned = PinnedImage(text: try FileSystem.readText("\(folder)/\(Self.imageKeyName)"))
-        let (image, files, datasets): (PreparedImage, [ContainerFile], [SuppliedMount])
+        let image: PreparedImage
+        let files: [ContainerFile]
+        let datasets: [SuppliedMount]
         do {
             datasets = try await datasetMounts(of: plan.key.job, plan.specification)
             files = try await sharedFiles(of: plan.key.job, plan.specification)
@@ -290,7 +292,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         request.staysLocked = plan.staysLocked
         request.devices = containerDevices(of: plan)
         // Requests wait in the proxy while an instance wakes. Only its migration has connections to keep.
-        request.holdsFrames = plan.staysLocked || plan.specification.service == nil
+        request.holdsFrames = plan.staysLocked || !plan.specification.type.servesRequests
         request.isFenced = plan.isFenced
         request.pages = pages
         request.member = plan.member
@@ -373,10 +375,10 @@ package final class SystemContainerHost: ContainerHost, LogSource {
                 _ = try await runtime.stop(id(key), grace: grace)
             } else {
                 // Its job may have been restored elsewhere, whose connections its end would reset.
-                if frozenForLease().contains(key) { try? await runtime.cutNetwork(of: id(key)) }
+                if frozenForLease().contains(key) { await bestEffort("disconnect a container", of: key) { try await runtime.cutNetwork(of: id(key)) } }
                 try await runtime.kill(id(key))
                 // On cgroup v1 a process dies only when it is thawed, and without a lease the shim freezes it again.
-                if frozenForLease().contains(key) { try? await runtime.group(of: id(key)).kill() }
+                if frozenForLease().contains(key) { await bestEffort("kill a fenced container", of: key) { try await runtime.group(of: id(key)).kill() } }
                 try? runtime.group(of: id(key)).thaw()
                 _ = try await runtime.exit(of: id(key))
             }
@@ -397,7 +399,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
             logger.warning("container.logs.lost", metadata: ["container": "\(key)", "error": "\(error)"])
         }
         if case let output = outputFolder(of: key), FileSystem.exists(output) {
-            await onThread { try? FileSystem.removeAll(output) }
+            await onThread { bestEffort("remove an output folder", of: key) { try FileSystem.removeAll(output) } }
         }
         if reused == nil { try await runtime.remove(id(key)) } else { pool.withLock { $0.processes[key] = nil } }
         if hasSuspendedGPUs(key) { try FileSystem.removeAll(gpuSuspensionFile(key)) }
