@@ -14,14 +14,14 @@ extension BundleBuilder {
     ) throws {
         let writable = request.mounts.filter { !$0.isReadOnly }.map { $0.source + "/." }
         guard let unixUser, !writable.isEmpty else { return }
-        // The dot tells a path in a mount from one in a root folder that lies below the mount's source.
+        // The trailing "/." distinguishes paths in a mount from paths in a root file system below the mount's source.
         var mounts = mounts
         for index in mounts.indices where writable.contains(mounts[index].source + "/.") {
             if FileSystem.status(mounts[index].source, followingLinks: true)?.kind != .file {
                 mounts[index].source += "/."
             }
         }
-        // Some sources are the agent's own, and closed to that user.
+        // Examine the sources as the agent, because the job's Unix user cannot access some of them.
         let kinds = mounts.map { FileSystem.status($0.source, followingLinks: true)?.kind ?? .folder }
         try looking(into: request.image) { root in
             func create(_ path: String, isFile: Bool, below outer: [RuntimeSpecification.Mount]) throws {

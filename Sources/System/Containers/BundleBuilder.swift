@@ -2,32 +2,30 @@ internal import AccessRules
 internal import JobModel
 internal import LinuxSystem
 
-/// Makes the runtime configuration of one container.
+/// Builds the OCI runtime specification (`config.json`) of one container.
 struct BundleBuilder {
-    /// What the container's folder holds for its bundle.
     let folder: ContainerFolder
     let cgroupPath: String
-    /// The network namespace that the container has for itself, by path; nil means the node's.
+    /// The path of the container's network namespace; nil uses the node's network.
     var networkPath: String?
     /// Whether a memory limit can forbid swap too.
     var limitsSwap = false
-    /// Whether programs are to run below godwit-init.
+    /// Whether the job's program runs as a child of godwit-init.
     var hasInit = false
-    /// As whom it runs, without a way to become another; nil leaves that to the job and its image.
+    /// The Unix user that the container must run as, without capabilities; nil lets the job and its image choose.
     var unixUser: UnixUser?
-    /// Godwit's own, hidden where the node's folders show them.
+    /// The agent's private paths, which are masked where mounts of the node's folders would expose them.
     var privatePaths: [String] = []
-    /// Whether it gets a user namespace.
     var hasUserNamespace = false
-    /// For a ``PortableContainer``: the user of the node that is root in it, and the folder with CRIU.
+    /// For a ``PortableContainer``: the host UID that its root maps to, and the folder that contains CRIU.
     var portable: (hostUser: UInt32, criu: String)?
     var privileges = Privileges.current
     var cdiFolders = DeviceEdits.standardFolders
 
-    /// Everything but what a restore changes; checks what can be checked before runc would fail on it.
+    /// Builds the specification for a new container, and rejects settings that runc would fail on.
     func specification(for request: StartRequest) throws -> RuntimeSpecification {
         let image = request.image
-        // As Kubernetes has it with `command` and `args`.
+        // These are the rules of Kubernetes for `command` and `args`.
         let isGiven = !request.command.isEmpty || !request.arguments.isEmpty
         var arguments =
             (request.command.isEmpty ? image.entryPoint : request.command)
@@ -65,7 +63,7 @@ struct BundleBuilder {
         let hidden = privatePaths.filter { path in ofNode.contains { path.hasPrefix($0.destination + "/") } }
         let binds = try (request.mounts + request.suppliedMounts.map(\.mount)).map(bind)
         let mounts = try ofNode + standardMounts(request) + Self.nested(binds + devices.mounts)
-        // The folders above a supplied one are closed to the job's Unix user.
+        // The job's Unix user cannot traverse the parents of a supplied mount, so reach it through its descriptor.
         let reachable = mounts.replacingSources(of: request.suppliedMounts) { $0.folder.path + "/." }
         try createMountPoints(of: request, mounts: reachable, directory: directory, user: user)
         let environment = environment(request, home: home, devices: devices.environment)
@@ -79,7 +77,7 @@ struct BundleBuilder {
                     in: ContainerFiles(root: root, mounts: reachable, user: user)
                 )
             } : arguments
-        // The init looks for a member's program, since its `ssh` is not in the image.
+        // godwit-init looks up a gang member's program, because the member's `ssh` is not in the image.
         if request.member != nil { words = InitProcess.forced(arguments) }
         if portable != nil || request.id.isReused { words = InitProcess.forced(words) }
         if request.setup.stopsAllProcesses == true || request.member?.isIdle == true {
@@ -89,11 +87,11 @@ struct BundleBuilder {
             try requireInit()
             words = InitProcess.attending + arguments
         }
-        // The init and CRIU are none of the processes that a job may have.
+        // godwit-init and CRIU do not count against the job's process limit.
         let processLimit =
             request.processLimit + (words.first == InitProcess.path ? 1 : 0) + (portable == nil ? 0 : 8)
             + (request.id.isReused ? 1 : 0)
-        // Each goes before those that are there, and the init expects them by their descriptors.
+        // Each option is prepended, and godwit-init expects them in the order of their descriptors.
         for stream in ["stderr", "stdout", "stdin"] {
             guard let file = request.extraKeys[stream]?.text else { continue }
             try requireInit()
@@ -130,7 +128,7 @@ struct BundleBuilder {
             hooks: devices.hooks == .init() ? nil : devices.hooks,
             annotations: ["org.criu.config": folder.criuOptions],
             linux: .init(
-                // Without one of its own, a batch job uses the node's network as any process of it does.
+                // A container without a network namespace uses the node's network.
                 namespaces: ["pid", "ipc", "uts", "mount", "cgroup"].map { .init(type: $0) }
                     + (networkPath.map { [.init(type: "network", path: $0)] } ?? []),
                 cgroupsPath: cgroupPath,
@@ -168,18 +166,19 @@ struct BundleBuilder {
         return (.init(uid: unixUser.uid, gid: unixUser.gid, additionalGids: unixUser.groups), "/")
     }
 
-    /// Looks at the container's files with no more rights than it will have: what is found is told in errors.
+    /// Runs `body` on the image's root with the job's permissions, because error messages reveal what it finds.
     func looking<Value>(into image: PreparedImage, _ body: (_ root: String) throws -> Value) throws -> Value {
         guard let unixUser else { return try body(image.rootFolder) }
-        // Read once, and the account may not be able to.
+        // Initialize this static now, because the Unix user may not be able to read the agent's executable.
         _ = ContainerFiles.own
         if image.key.isOfFolder { return try unixUser.withRights { try body(image.rootFolder) } }
-        // The folders above an unpacked image are closed.
+        // The Unix user cannot traverse the parents of an unpacked image, so reach it through a descriptor.
         let root = try HeldFile(image.rootFolder)
         return try withExtendedLifetime(root) { try unixUser.withRights { try body(root.path) } }
     }
 
-    /// Fits a dumped container's configuration to its new folder and cgroup, without limits.
+    /// Adapts a checkpointed container's specification to its new folder and cgroup, and removes its CPU and memory
+    /// limits.
     static func adapt(
         _ dumped: RuntimeSpecification,
         to folder: ContainerFolder,
@@ -232,7 +231,7 @@ struct BundleBuilder {
         set("PATH", "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin")
         set("HOME", home)
         set("HOSTNAME", request.hostname)
-        // Open MPI warns without it when the image does not know the user.
+        // Open MPI warns if SHELL is unset and the user is not in the image's /etc/passwd.
         if request.member != nil { set("SHELL", "/bin/sh") }
         set(request.image.environment)
         set(devices)
@@ -250,7 +249,7 @@ struct BundleBuilder {
         let period: UInt64 = 100_000
         return .init(
             devices: devices.rules,
-            // Swap would keep a job that needs more than it asked for alive, and slow down everybody.
+            // Forbid swap: it would keep a job alive above its memory request, and slow down the whole node.
             memory: request.memoryLimit.map { .init(limit: $0.rawValue, swap: limitsSwap ? $0.rawValue : nil) },
             cpu: .init(
                 shares: UInt64(min(262_144, max(2, (request.cpuAllocation.rawValue * 1024).rounded()))),
@@ -278,8 +277,8 @@ struct BundleBuilder {
                 source: "devpts",
                 options: ["nosuid", "noexec", "newinstance", "ptmxmode=0666", "mode=0620", "gid=5"]
             ),
-            // Unless the job says otherwise as large as the memory limit, which it counts against: frameworks that
-            // share memory between processes need it.
+            // /dev/shm defaults to the size of the memory limit, which it counts against. Frameworks that share memory
+            // between processes need that much.
             .init(
                 destination: "/dev/shm",
                 type: "tmpfs",
@@ -300,7 +299,7 @@ struct BundleBuilder {
                 options: ["nosuid", "noexec", "nodev", "relatime", "ro"]
             ),
         ]
-        // Copies, so that a container keeps its own over a move to another node.
+        // Each container has its own copy of these files, so that it can migrate to another node.
         for file in ["hosts", "resolv.conf", "hostname"] {
             mounts.append(
                 .init(
@@ -314,7 +313,7 @@ struct BundleBuilder {
         return mounts
     }
 
-    /// Outer folders before what is mounted in them, which they would hide; otherwise in the order given.
+    /// Sorts mounts by depth, so that an outer mount does not hide an inner one; the sort is stable.
     static func nested(_ mounts: [RuntimeSpecification.Mount]) -> [RuntimeSpecification.Mount] {
         func depth(_ mount: RuntimeSpecification.Mount) -> Int {
             mount.destination.split(separator: "/").count { $0 != "." }

@@ -25,7 +25,7 @@ struct CDI {
         }
     }
 
-    /// A part is missing or of another kind.
+    /// A required field is missing or has the wrong type.
     struct Malformed: Error {}
 
     var kind: String
@@ -43,7 +43,7 @@ struct CDI {
 }
 
 extension DocumentNode {
-    /// Nil also for a null.
+    /// The value of a mapping's key; nil if it is missing or null.
     fileprivate subscript(key: String) -> DocumentNode? {
         guard case .mapping(let pairs) = content, let value = pairs.first(where: { $0.key.text == key })?.value else {
             return nil

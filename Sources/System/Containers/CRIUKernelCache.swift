@@ -1,25 +1,22 @@
 internal import LinuxSystem
 
-/// What CRIU finds out about the kernel, kept for its later runs.
+/// Caches CRIU's probe of kernel features on nodes where CRIU does not cache it itself.
 ///
-/// CRIU asks the kernel for all that it can at the start of each run and keeps the answers in `/run/criu.kdat`, but
-/// only where that is in memory and so gone after a reboot (`criu/kerndat.c`). Elsewhere each dump and each restore
-/// asks anew, while the job stands still: a tenth of a second each time. There the agent keeps the answers: it forgets
-/// those of an earlier boot and has CRIU give them once, before anything stands still.
+/// CRIU saves the probe in `/run/criu.kdat` only if `/run` is a tmpfs (`criu/kerndat.c`). Otherwise it probes in every
+/// dump and restore, which keeps the job frozen for an extra 0.1 s. On such nodes the agent runs the probe once in
+/// advance, and replaces the file from an earlier boot.
 package enum CRIUKernelCache {
     private static let folder = "/run"
-    /// Where CRIU looks for its answers; it refuses those of another build of itself.
+    /// The cache file; CRIU ignores one that another build of CRIU wrote.
     static let path = folder + "/criu.kdat"
-    /// CRIU's answers are about 1 KiB.
+    /// The largest accepted cache; it is normally about 1 KiB.
     private static let byteLimit = 64 << 10
 
-    /// Whether CRIU keeps its answers itself.
     private static var isKeptByCRIU: Bool { (try? FileSystem.space(at: folder).isMemory) ?? true }
 
-    /// Has CRIU find out what it wants to know about this kernel, in a mount namespace in which its folder is in
-    /// memory, and keeps that.
+    /// Runs CRIU's probe in a mount namespace in which `/run` is a tmpfs, and saves the result.
     ///
-    /// Nothing is to be done where CRIU does it itself. What an earlier boot left there is replaced, or removed.
+    /// Does nothing if CRIU caches the result itself. A stale file is replaced or removed.
     ///
     /// - Parameter candidates: names or paths of CRIU; the first that is there is taken.
     /// - Returns: why it could not be kept, so that CRIU asks in each run; nil when it is kept.

@@ -1,14 +1,14 @@
 internal import JobModel
 internal import LinuxSystem
 
-/// Reads why CRIU failed out of its log.
+/// Extracts the cause of a failed dump or restore from CRIU's log.
 enum CRIULog {
     /// The first lines with errors; later ones are mostly consequences.
     static func errors(in text: String, limit: Int = 6) -> [String] {
         var found: [String] = []
         var port = "network port"
         for line in text.split(separator: "\n") {
-            // What it is about to bind is told before it fails, without calling that an error.
+            // CRIU logs the port in an ordinary line before it fails to bind it.
             if line.contains("Restore: family") {
                 let number = line.split(separator: " ").drop { $0 != "port" }.dropFirst().first
                 port = number.map { "network port \($0)" } ?? port
@@ -26,7 +26,7 @@ enum CRIULog {
         return found
     }
 
-    /// What CRIU's errors mean, for the person whose job it is; nil when none is known.
+    /// Translates the first known error into a reason and a remedy for the user; nil if none is known.
     static func explain(_ errors: [String]) -> Meaning? {
         for error in errors {
             for cause in causes {
@@ -36,16 +36,15 @@ enum CRIULog {
         return nil
     }
 
-    /// Whether the log of a restore that failed does not rule out that the container's processes ran.
+    /// Whether the container's processes may have run before the restore failed.
     ///
-    /// CRIU says that it unlocks the network right before it lets them go (`criu/cr-restore.c`); without that line they
-    /// stood still to the end.
+    /// CRIU logs "Unlock network" just before it resumes them (`criu/cr-restore.c`). Without that line they never ran.
     static func mayHaveResumed(_ path: String) -> Bool {
         guard let text = try? FileSystem.readText(path, limit: 64 << 20) else { return false }
         return text.contains("Unlock network")
     }
 
-    /// Whether the log of a restore says that it has failed for good.
+    /// Whether a restore's log reports a fatal error.
     static func hasGivenUp(_ path: String) -> Bool {
         guard let text = try? FileSystem.readText(path, limit: 64 << 20) else { return false }
         return text.split(separator: "\n").suffix(200).contains {
@@ -85,7 +84,7 @@ enum CRIULog {
         )
     }
 
-    /// `(00.012) 7: Error (criu/x.c:12): text` without all before the text.
+    /// Returns the text of a line such as `(00.012) 7: Error (criu/x.c:12): text`.
     private static func withoutPrefix(_ line: String) -> String {
         guard let mark = line.firstRange(of: "): ") else { return line }
         return String(line[mark.upperBound...])
@@ -93,18 +92,18 @@ enum CRIULog {
 }
 
 extension CRIULog {
-    /// What one of CRIU's errors means.
+    /// The explanation of a CRIU error for the user.
     struct Meaning: Equatable {
         var reason: String
         var remedy: String
-        /// Whether the cause is outside of program and images, so that the same restore can succeed later.
+        /// Whether the cause lies outside the checkpoint, so that the same restore can succeed later.
         var isOutside = false
     }
 
     struct Cause {
-        /// Texts that are all in the line, in this order.
+        /// The substrings that a log line must contain, in this order.
         var marks: [String]
-        /// `%1` stands for what is between the first two marks, `%2` for what comes before the third; so in the remedy.
+        /// The message template; here and in `remedy`, `%N` is the text between marks N and N + 1.
         var reason: String
         var remedy: String
         var isOutside = false
@@ -119,7 +118,7 @@ extension CRIULog {
             }
             var reason = reason
             var remedy = remedy
-            // What comes first is a file's name, which may have such signs in it: it goes in last.
+            // Substitute `%1` last: it is a file name, which may itself contain a placeholder.
             for (index, part) in parts.enumerated().dropFirst().reversed() {
                 reason = reason.replacing("%\(index)", with: part)
                 remedy = remedy.replacing("%\(index)", with: part)
@@ -128,7 +127,7 @@ extension CRIULog {
         }
     }
 
-    /// What CRIU 4.2 says: `Tests/ContainersTests/Recorded` has each line as the program printed it.
+    /// The known errors of CRIU 4.2; `Tests/ContainersTests/Recorded` has a real log of each.
     static let causes: [Cause] = dumpCauses + restoreCauses
 
     private static let dumpCauses: [Cause] = [

@@ -1,15 +1,15 @@
 internal import LinuxSystem
 internal import ResourceSamples
 
-/// Shows CRIU where the node has its cgroups mounted (`--cgroup-yard` in criu(8)).
+/// Tells CRIU where the node's cgroup hierarchies are mounted (`--cgroup-yard` in criu(8)).
 ///
-/// Without it CRIU mounts and unmounts each hierarchy by itself while the container stands still. For dumps only: a
-/// restore makes groups in its yard.
+/// Otherwise CRIU mounts and unmounts each hierarchy while the container is frozen. Only dumps use this, because a
+/// restore would create cgroups in these mounts.
 struct CgroupYard {
     /// Mount points, by the names under which CRIU looks for them.
     let links: [String: String]
 
-    /// Nil unless every hierarchy is mounted, and whole: CRIU looks for groups by their paths from the root.
+    /// Fails unless the root of every hierarchy is mounted, because CRIU looks up cgroups by absolute path.
     init?(of memberships: [CgroupMembership], mounts: [MountEntry]) {
         // A later line of mountinfo covers an earlier one at the same place.
         let visible = Dictionary(mounts.map { ($0.mountPoint, $0.id) }) { $1 }
@@ -28,13 +28,13 @@ struct CgroupYard {
         self.links = links
     }
 
-    /// Lays this node's yard into CRIU's working folder, and gives the option that names it.
+    /// Links the mount points into CRIU's work folder, and returns the option that names them.
     ///
-    /// Empty where there can be none, which only costs time.
+    /// On failure it returns an empty string, which only makes the dump slower.
     static func option(in work: String) -> String {
         do {
             let own = try FileSystem.read("/proc/self/cgroup")
-            // A mount above one hides it.
+            // Skip hierarchies that another mount hides.
             let mounts = try Machine.mounts().filter {
                 $0.fileSystem.hasPrefix("cgroup") && FileSystem.exists("\($0.mountPoint)/cgroup.procs")
             }

@@ -3,14 +3,14 @@ internal import JobModel
 internal import Glibc
 internal import LinuxSystem
 
-/// Looks into a running container for what CRIU would fail on, so that it is said before and not after.
+/// Searches a running container for state that CRIU cannot dump, so that a checkpoint fails before the freeze.
 struct ObstacleSearch {
     let processes: [Int32]
     let tcpEstablished: Bool
     let specification: RuntimeSpecification
-    /// Whether a process that has been stopped cannot be dumped, `Cgroup.freezerHoldsTracers`.
+    /// Whether a process that SIGSTOP has stopped cannot be dumped; see `Cgroup.freezerHoldsTracers`.
     let refusesStopped: Bool
-    /// The Unix sockets of the container's network namespace and their peers; nil when the kernel does not say.
+    /// The peer of each Unix socket in the container's network namespace, by inode; nil if unavailable.
     let peers: [UInt32: UInt32]?
 
     func run() -> [CheckpointObstacle] {
@@ -54,7 +54,7 @@ struct ObstacleSearch {
         return nil
     }
 
-    /// What keeps CRIU from tracing the process (proc_pid_status(5)).
+    /// Finds a debugger or a stop that keeps CRIU from tracing the process (proc_pid_status(5)).
     private func standstill(of process: Int32) -> CheckpointObstacle? {
         guard let status = try? FileSystem.readText("/proc/\(process)/status") else { return nil }
         func value(_ key: String) -> Substring? {
@@ -79,7 +79,7 @@ struct ObstacleSearch {
         )
     }
 
-    /// A TCP connection that a restore could not bring back.
+    /// Finds a TCP connection that could not be restored.
     private func connection(_ sockets: [UInt64: Int32]) -> CheckpointObstacle? {
         let all = Self.tcpSockets(among: sockets)
         let inner = TCPSocket.inner(of: all.map(\.socket), hasOwnNetwork: specification.hasOwnNetwork)

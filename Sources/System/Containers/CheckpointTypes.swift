@@ -1,15 +1,15 @@
 package import JobModel
 
-/// How one checkpoint is to be taken.
+/// The options of one checkpoint.
 package struct CheckpointOptions: Sendable {
-    /// What becomes of the container when everything has been captured.
+    /// What happens to the container after the dump.
     package enum Afterwards: Sendable {
-        /// It runs on at once.
+        /// The container resumes immediately.
         case thaw
-        /// It stays frozen, without quota, until `thaw(_:)` or `kill(_:)`: for a caller that must store the images
-        /// first.
+        /// The container stays frozen, without CPU quota, until `thaw(_:)` or `kill(_:)`, so that the caller can store
+        /// the images first.
         case stayFrozen
-        /// It is killed; its exit is recorded as signal 9.
+        /// The container is killed; its exit is recorded as SIGKILL.
         case kill
     }
 
@@ -19,14 +19,14 @@ package struct CheckpointOptions: Sendable {
     package var afterwards: Afterwards
     /// Whether TCP connections to other programs are kept; those within the container always are.
     ///
-    /// They can go on after a restore only if `afterwards` is `kill`; otherwise their peers have seen them go on, or
-    /// end, meanwhile.
+    /// External connections survive a restore only if `afterwards` is `kill`; otherwise their peers' state has moved
+    /// on.
     package var tcpEstablished: Bool
 
-    /// Called just before the container is frozen, when all that can be done beforehand is; an error calls it off.
+    /// Called after all preparation, just before the freeze; an error aborts the checkpoint.
     package var whenReady: @Sendable () async throws -> Void = {}
 
-    /// Where the memory is put that a lazy dump leaves in the container; nil when the dump is not lazy.
+    /// Receives the page source of a lazy (post-copy) dump; nil for a full dump.
     var frozenMemory: FrozenMemorySlot?
 
     package init(folder: String, afterwards: Afterwards = .thaw, tcpEstablished: Bool = false) {
@@ -35,44 +35,43 @@ package struct CheckpointOptions: Sendable {
         self.tcpEstablished = tcpEstablished
     }
 
-    /// Whether CRIU itself ends the container: on the node's network the only way in which its connections can go on
-    /// after a restore.
+    /// Whether CRIU kills the container itself, which connections on the node's network need in order to survive a
+    /// restore.
     var endsInCRIU: Bool { tcpEstablished && afterwards == .kill }
 }
 
-/// A checkpoint as it lies in its folder.
+/// The location, size and timing of a finished dump.
 package struct CheckpointDump: Sendable, Equatable {
-    /// Where it lies: the folder that `CheckpointOptions` named.
+    /// The folder that `CheckpointOptions` named.
     package var folder: String
-    /// CRIU's images.
+    /// The size of CRIU's images.
     package var imagesBytes: ByteCount
-    /// The captured writable layer; zero when nothing had been written.
+    /// The size of the writable layer's archive; zero if the layer is empty.
     package var layerBytes: ByteCount
-    /// From the request to freeze until the container ran again; until the last capture when it stayed frozen or was
-    /// killed.
+    /// The time from the freeze request to the thaw, or to the end of the dump if the container was not thawed.
     package var frozen: Duration
     /// How long freezing took; part of `frozen`.
     package var freezing: Duration
     /// How long runc and CRIU took; part of `frozen`.
     package var dumping: Duration
-    /// What arrived meanwhile for a container with a network of its own, and was given to it when it ran again.
+    /// The network frames that were buffered during the freeze and delivered afterwards.
     package var held = HeldCount()
     package var takenAt: Timestamp
 }
 
-/// Something a container does that CRIU cannot keep.
+/// State of a container that CRIU cannot dump.
 package struct CheckpointObstacle: Sendable, Equatable, CustomStringConvertible {
-    /// What stands in the way, for programs; `reason` is the same for people.
+    /// The machine-readable form of `reason`.
     package enum Kind: String, Sendable, Codable {
         case ioUring, establishedTCP, externalUnixSocket, gpuDevice, debugger, stopped, space
     }
 
     package var kind: Kind
-    /// The process, as the node sees it; nil when it concerns the whole container.
+    /// The host PID of the offending process; nil if the obstacle concerns the whole container.
     package var process: Int32?
-    /// What stands in the way, in a sentence.
+    /// A sentence that describes the obstacle.
     package var reason: String
-    /// What to do about it, in a sentence.
+    /// A sentence that tells the user how to remove it.
     package var remedy: String
 
     package var description: String { "\(reason) \(remedy)" }

@@ -2,16 +2,15 @@ package import JobModel
 internal import Glibc
 internal import LinuxSystem
 
-/// The bridge that containers with an address of their own join.
+/// The Linux bridge for containers that have their own IP address.
 package struct ContainerBridge: Sendable, Equatable {
-    /// An existing Linux bridge.
+    /// The name of an existing bridge interface.
     package var name: String
-    /// The network namespace that it is in, by its name; nil means this process's own.
+    /// The name of the bridge's network namespace; nil means the agent's.
     package var namespace: String?
-    /// Bytes that are held for one container while it stands still.
+    /// The size of the buffer for frames that arrive while one container is frozen.
     package var holdLimit: ByteCount = .mebibytes(4)
 
-    /// Takes the values as they are; ``capability(_:)`` looks whether they are good.
     package init(name: String, namespace: String? = nil) {
         self.name = name
         self.namespace = namespace
@@ -19,7 +18,7 @@ package struct ContainerBridge: Sendable, Equatable {
 
     static let cost = "Jobs that ask for an address of their own need the cluster's network, or go to other nodes."
 
-    /// Whether containers can join a bridge of this machine, for people; nil means that none is configured.
+    /// Checks for `godwitd doctor` whether the named bridge is usable; a nil name means that none is configured.
     package static func capability(_ name: String?) async -> CapabilityReport {
         func absent(_ detail: String, _ remedy: String) -> CapabilityReport {
             .absent("network.bridge", detail, cost: cost, remedy: remedy)

@@ -1,23 +1,23 @@
 package import Checkpointing
 internal import LinuxSystem
 
-/// Why something with a container or an image did not work, for the person whose job it is.
+/// A failed operation on a container or image, with a message for the job's owner.
 package struct ContainerError: Error, Equatable, Sendable, CustomStringConvertible {
-    /// What kind of failure it is, for code that must decide what to do next.
+    /// The category of the failure, from which callers decide whether to retry.
     package enum Code: String, Sendable, Codable {
         /// The image, or the file or folder that was named as one, does not exist or cannot be reached.
         case imageMissing
-        /// There is something, but it is not an image, or is damaged, or is for another processor.
+        /// The source is not an image, is damaged, or is for another architecture.
         case imageInvalid
         /// No space left where images, containers or checkpoints are kept.
         case diskFull
         /// The program that the container is to run is not in the image, or cannot be executed.
         case programInvalid
-        /// User, working directory, mount or environment cannot be had in this image or on this node.
+        /// The user, working directory, a mount or the environment is invalid for this image or node.
         case settingInvalid
-        /// The job may not use a path of the node, or not so; that may change.
+        /// Access to a path of the node is denied; a change of permissions can allow it.
         case pathRefused
-        /// A GPU device was asked for that this node cannot give to a container.
+        /// A requested device is not available on this node.
         case deviceMissing
         /// runc, umoci, skopeo, tar or criu is missing on this node.
         case toolMissing
@@ -29,15 +29,15 @@ package struct ContainerError: Error, Equatable, Sendable, CustomStringConvertib
         case containerExists
         /// The container does something that CRIU cannot checkpoint.
         case checkpointObstructed
-        /// CRIU failed while it dumped; the container runs on.
+        /// CRIU failed during the dump; the container keeps running.
         case checkpointFailed
         /// The container could not be restored from its images.
         case restoreFailed
-        /// Something outside of the images is in the way of a restore, and may be gone later.
+        /// A condition outside the checkpoint prevents the restore, and may be temporary.
         case restoreObstructed
-        /// The node's lease has ended: for the time being it has no right to run containers.
+        /// The node's lease has expired, so it may not run containers.
         case fenced
-        /// It took longer than it may.
+        /// The operation exceeded its timeout.
         case timedOut
     }
 
@@ -46,7 +46,7 @@ package struct ContainerError: Error, Equatable, Sendable, CustomStringConvertib
     package var reason: String
     /// What to do about it, in a sentence.
     package var remedy: String
-    /// Where the log of runc or CRIU was copied to, or lines from it; nil when there is no more to tell.
+    /// An excerpt of the log of runc or CRIU, or the path of its copy.
     package var details: String?
 
     package init(_ code: Code, _ reason: String, remedy: String, details: String? = nil) {
@@ -58,7 +58,7 @@ package struct ContainerError: Error, Equatable, Sendable, CustomStringConvertib
 
     package var description: String {
         guard !remedy.isEmpty else { return reason }
-        // What another program said may end without a full stop.
+        // A message quoted from another program may lack a full stop.
         return reason + (reason.last.map { ".?!:;".contains($0) } ?? true ? " " : ". ") + remedy
     }
 
@@ -70,12 +70,12 @@ package struct ContainerError: Error, Equatable, Sendable, CustomStringConvertib
         }
     }
 
-    /// What a restore should make of it: a fault of the images, or something that is in the way for now.
+    /// Classifies the error for a restore: a bad checkpoint, or a temporary obstacle.
     package var restoreProblem: RestoreProblem {
         code == .restoreFailed ? .refused(reason: description) : .unavailable(reason: description)
     }
 
-    /// Turns a failed system call into an error of ours; a full disk keeps its own code.
+    /// Wraps a failed system call; a full disk gets the code `diskFull`.
     init(_ error: SystemError, while activity: String) {
         let isFull = error.symbol == "ENOSPC" || error.symbol == "EDQUOT"
         self.init(
@@ -86,7 +86,7 @@ package struct ContainerError: Error, Equatable, Sendable, CustomStringConvertib
     }
 }
 
-/// Runs `body` and gives a system call's failure the words of `activity`.
+/// Runs `body`, and wraps a failed system call in an error that names `activity`.
 func explaining<Result: ~Copyable>(
     _ activity: @autoclosure () -> String,
     _ body: () throws(SystemError) -> Result

@@ -3,7 +3,7 @@ internal import FoundationEssentials
 internal import Glibc
 package import LinuxSystem
 
-/// A container's folder: all that is known of it, so that an agent that has just started can take it over.
+/// The on-disk state of one container, from which a restarted agent can adopt it.
 ///
 /// The shim's files (`shim`, `init`, `exit`, `logs`) are described in `Containers.docc`.
 struct ContainerFolder: Sendable, Equatable {
@@ -11,20 +11,20 @@ struct ContainerFolder: Sendable, Equatable {
 
     var bundle: String { "\(path)/bundle" }
     var configuration: String { "\(path)/bundle/config.json" }
-    /// What runc is given instead of the bundle when the job has mounts; see ``HeldPaths``.
+    /// The bundle that runc gets when the job has mounts; see ``HeldPaths``.
     var stagedBundle: String { "\(path)/staged" }
-    /// The script through which CRIU waits for an ``PrivilegeInspection``.
+    /// The action script with which CRIU waits for a ``PrivilegeInspection``.
     var inspection: String { "\(path)/inspection" }
     var rootMount: String { "\(path)/bundle/rootfs" }
     var upper: String { "\(path)/layer/upper" }
     var work: String { "\(path)/layer/work" }
     /// Lowest layer: empty mount points that an image may lack, so that runc does not make them in the writable layer.
     var skeleton: String { "\(path)/layer/skeleton" }
-    /// Above the image: files that the container is given and shares with others; there only if it has any.
+    /// An optional layer above the image, with input files that are shared between containers.
     var sharedFiles: String { "\(path)/layer/files" }
     /// Has the mount points of further lower layers while a restore mounts the root; see ``KeptInodes``.
     var inodeLayers: String { "\(path)/inodes" }
-    /// Exists once the program of an attended container was started.
+    /// Exists once the program of an interactive container has started.
     var attendedMark: String { "\(path)/attended" }
     var record: String { "\(path)/container.json" }
     var logs: String { "\(path)/logs" }
@@ -32,20 +32,19 @@ struct ContainerFolder: Sendable, Equatable {
     var shimSpecification: String { "\(path)/shim.spec" }
     var criuOptions: String { "\(path)/criu.conf" }
     var criuWork: String { "\(path)/criu" }
-    /// Exists while a checkpoint has the container frozen: the quota that it gets back, and the folder that it is
-    /// dumped into.
+    /// Exists while the container is frozen for a checkpoint; holds the CPU quota to restore and the dump's folder.
     var freezeMark: String { "\(path)/frozen" }
-    /// Exists while a user has the container frozen.
+    /// Exists while a user has paused the container.
     var pauseMark: String { "\(path)/paused" }
-    /// The named pipe through which the shim hears when the container's time is over.
+    /// The FIFO that tells the shim the container's time limit.
     var alarm: String { "\(path)/alarm" }
-    /// Exists while memory of a restored container is still to come.
+    /// Exists while a post-copy restore is still fetching memory.
     var pagesMark: String { "\(path)/pages" }
-    /// CPU time of its cgroup, in nanoseconds, that went into the restore.
+    /// Holds the CPU time that the restore consumed in the container's cgroup, in nanoseconds.
     var restoreTime: String { "\(path)/restore-time" }
     /// Exists when the container was killed for its use of the disk.
     var diskMark: String { "\(path)/disk-excess" }
-    /// What the agent and the shim of a container without a cgroup tell each other; see ``ProcessTree``.
+    /// The limits and readings that agent and shim exchange when there is no cgroup; see ``ProcessTree``.
     var control: String { "\(path)/control" }
     /// `/dev/shm` of a ``PortableContainer``.
     var sharedMemory: String { "\(path)/shm" }
@@ -53,26 +52,26 @@ struct ContainerFolder: Sendable, Equatable {
     var restoreMark: String { "\(path)/restoring" }
     func network(_ file: String) -> String { "\(path)/etc/\(file)" }
 
-    /// What the agent notes about a container beside its bundle.
+    /// The agent's metadata about the container, stored as `container.json`.
     struct Record: Codable, Equatable {
         var version = 1
         var image: PreparedImage
         var cgroupPath: String
         var stopSignal: Int32?
-        /// Numbers of its devices; nil means none.
+        /// The numbers of the container's GPUs; nil if it has no devices.
         var devices: [String]?
-        /// The network of its own; nil means the node's.
+        /// The container's own network; nil means the node's.
         var network: ContainerNetwork?
         var isolation: ContainerIsolation?
-        /// The boot in which it was made; nil when an older agent did.
+        /// The boot ID at creation; nil in records of older agents.
         ///
-        /// What is missing on the disk after a crash of the machine says nothing.
+        /// After a reboot, a missing file may simply not have reached the disk.
         var boot: String? = Machine.bootID
     }
 
-    // MARK: Making
+    // MARK: Creation and removal
 
-    /// Makes the folder and mounts the root file system; on failure nothing is left.
+    /// Creates the folder, its overlay layers, and the files for name resolution.
     func create(
         image: PreparedImage,
         hostname: String,
@@ -132,12 +131,14 @@ struct ContainerFolder: Sendable, Equatable {
         }
     }
 
-    /// With a map the layers keep the container's own IDs on disk, so images, checkpoints and output need no chown.
+    /// Mounts the overlay, optionally through ID-mapped mounts.
+    ///
+    /// With a map, files keep the container's IDs on disk, so images, checkpoints and output need no chown.
     func mountLayers(over image: String, mappedBy map: IDMap?, mayLackMap: Bool = false) throws(SystemError) {
         var image = image
         var layers = self
         let shifted = (layers: ContainerFolder(path: "\(path)/shifted"), image: "\(path)/shifted/image")
-        // The overlay keeps its own references.
+        // The overlay keeps its own references to the ID-mapped mounts.
         defer {
             for place in map == nil ? [] : [shifted.layers.path + "/layer", shifted.image] {
                 try? Mounts.unmount(place, isLazy: true)
@@ -151,13 +152,13 @@ struct ContainerFolder: Sendable, Equatable {
                 try Mounts.bind(image, to: shifted.image, mappedBy: map)
                 image = shifted.image
             } catch {
-                // A folder on NFS, for example; its files then belong to nobody in the container.
+                // The file system, such as NFS, has no ID-mapped mounts. Its files then belong to `nobody` in the
+                // container.
                 guard mayLackMap, error.code == EINVAL else { throw error }
             }
         }
         let placeholders = ((try? FileSystem.list(inodeLayers)) ?? []).map { "\(inodeLayers)/\($0)" }
-        // A layer that was copied must not refer to inodes of another file system, and a rename must not leave a
-        // redirection.
+        // The upper layer must be self-contained for checkpoints: no references to other inodes, and no redirects.
         try Mounts.overlay(
             on: rootMount,
             lower: (FileSystem.exists(sharedFiles) ? [layers.sharedFiles] : []) + [image, layers.skeleton]
@@ -181,18 +182,17 @@ struct ContainerFolder: Sendable, Equatable {
         try explaining("writing the container's configuration") { () throws(SystemError) in
             try FileSystem.writePlain(Array(specificationBytes), to: configuration)
             try FileSystem.writePlain(Array(options.utf8), to: criuOptions)
-            // Last, since its presence says that the folder is complete.
+            // The record is written last, because its presence marks the folder as complete.
             try FileSystem.writePlain(Array(recordBytes), to: self.record)
         }
     }
 
-    /// Takes everything away; what is in use elsewhere (a mount that a process still holds) disappears with its last
-    /// user.
+    /// Unmounts and deletes the folder; a mount that is still in use is detached lazily.
     func remove() throws(SystemError) {
         guard FileSystem.exists(path) else { return }
-        // The container's root, and what a CRIU that was killed had mounted.
+        // This covers the root file system and any mounts that a killed CRIU has left.
         try Mounts.unmountAll(within: path)
-        // Under another name first: half a container must never be taken for one.
+        // Rename first, so that a partly deleted folder is never adopted as a container.
         let trash = "\(FileSystem.parent(of: path))/.removed-\(FileSystem.name(of: path))"
         try FileSystem.removeAll(trash)
         guard unsafe rename(path, trash) == 0 else { throw SystemError.last("rename", path) }
@@ -223,7 +223,7 @@ struct ContainerFolder: Sendable, Equatable {
         }
     }
 
-    /// The first process, as the shim announced it.
+    /// Reads the container's init process from the shim's record.
     func readProcess() -> (identity: ProcessIdentity, startedAt: Timestamp)? {
         let lines = shimLines("init")
         guard let process = lines["process"], process.count == 2, let pid = Int32(process[0]),
@@ -259,14 +259,14 @@ struct ContainerFolder: Sendable, Equatable {
             isFenced: lines["fenced"]?.first == "yes",
             isMemoryLost: lines["pages"]?.first == "lost"
         )
-        // A shim before 0.5.0 does not say so, and its container was ended by the signal.
+        // Shims before 0.5.0 do not record a shutdown, so infer it from SIGTERM in an earlier boot.
         let wasRebooted = cause == .signal(SIGTERM) && readShim().map { $0.boot != Machine.bootID } == true
         if cause == .signal(SIGKILL) || cause == .code(128 + SIGKILL) { exit.diskExcess = readDiskExcess() }
         exit.isShutdown = lines["shutdown"]?.first == "yes" || wasRebooted
         return exit
     }
 
-    /// The lines `key word word` of one of the shim's files; none when it is not there.
+    /// Parses the `key word...` lines of one of the shim's files; empty if the file is missing.
     private func shimLines(_ file: String) -> [String: [String]] {
         guard let text = try? FileSystem.readText("\(path)/\(file)", limit: 4096) else { return [:] }
         var lines: [String: [String]] = [:]
@@ -279,19 +279,18 @@ struct ContainerFolder: Sendable, Equatable {
 }
 
 extension FileSystem {
-    /// Writes a file without forcing it to disk: for what means nothing after a crash of the machine.
+    /// Writes a file without fsync, for data that need not survive a reboot.
     static func writePlain(_ bytes: [UInt8], to path: String) throws(SystemError) {
         try OwnedDescriptor(opening: path, O_WRONLY | O_CREAT | O_TRUNC, mode: 0o644).write(bytes, path: path)
     }
 
-    /// As ``writePlain(_:to:)``, for what every user of a container may read, whatever umask the agent was started
-    /// with.
+    /// Like ``writePlain(_:to:)``, but makes the file world-readable regardless of the agent's umask.
     static func writeReadable(_ bytes: [UInt8], to path: String) throws(SystemError) {
         try writePlain(bytes, to: path)
         try setMode(path, 0o644)
     }
 
-    /// Makes a folder that every user of a container may enter, whatever umask the agent was started with.
+    /// Creates a world-readable folder regardless of the agent's umask.
     static func createReadableFolder(_ path: String) throws(SystemError) {
         try createFolder(path)
         try setMode(path, 0o755)

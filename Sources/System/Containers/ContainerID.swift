@@ -1,8 +1,8 @@
 package import JobModel
 
-/// One container: a job and the incarnation that it runs for.
+/// Identifies a container by its job and incarnation.
 ///
-/// runc, the cgroup and the folder all have this name, so two incarnations can never meet in one of them.
+/// The runc container, the cgroup and the folder all have this name, so two incarnations never share one.
 package struct ContainerID: Identifier {
     package let rawValue: String
     package init(rawValue: String) { self.rawValue = rawValue }
@@ -10,7 +10,7 @@ package struct ContainerID: Identifier {
     /// `JOB-INCARNATION`.
     package init(job: JobID, incarnation: Incarnation) { rawValue = "\(job)-\(incarnation)" }
 
-    /// The two parts again; nil for a name that is not one of ours.
+    /// The job and incarnation; nil if the ID does not have that form.
     package var parts: (job: JobID, incarnation: Incarnation)? {
         guard let dash = rawValue.lastIndex(of: "-"), dash != rawValue.startIndex,
             let number = UInt32(rawValue[rawValue.index(after: dash)...])

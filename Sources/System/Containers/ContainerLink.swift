@@ -3,38 +3,37 @@ internal import LinuxSystem
 internal import Tunnels
 internal import Waiting
 
-/// The interfaces of one container: a pair, one end in the container's network namespace and one on the bridge.
+/// The veth pair that connects one container's network namespace to the bridge.
 ///
-/// All names follow from the container's, so that whatever an agent left half-made is found and removed by the next.
+/// All names are derived from the container's ID, so a restarted agent can find and remove an incomplete setup.
 struct ContainerLink: Sendable {
     let bridge: ContainerBridge
     /// The container's network namespace, by name.
     let namespace: String
-    /// The end that is on the bridge.
+    /// The name of the veth end on the bridge.
     let host: String
-    /// The TAP device, while there is one.
+    /// The name of the TAP device that buffers frames during a freeze.
     let hold: String
 
-    /// `place` tells agents of one machine apart: the folder of their state.
+    /// Derives the names; `stateFolder` distinguishes several agents on one machine.
     init(_ id: ContainerID, on bridge: ContainerBridge, place: String) {
         self.bridge = bridge
         namespace = Self.namespace(id, place: place)
-        // Fifteen characters are all that a name may have.
+        // An interface name has at most 15 characters.
         let hash = hexDigits(stableHash("\(place)\n\(id)"), count: 12)
         (host, hold) = ("gw\(hash)", "gh\(hash)")
     }
 
     static func namespace(_ id: ContainerID, place: String) -> String { "\(prefix(place))\(id)" }
 
-    /// The same for all containers of one agent.
+    /// The prefix of the namespace names of all containers of one agent.
     static func prefix(_ place: String) -> String { "godwit-\(hexDigits(stableHash(place), count: 6))-" }
 
     // MARK: Making and removing
 
-    /// Makes namespace and interfaces, which are not connected to the bridge yet; what of it was there before is
-    /// removed first.
+    /// Creates the namespace and the veth pair, replacing any leftovers, but does not join the bridge.
     ///
-    /// With a `process`, its namespace gets the name instead of a new one.
+    /// With `process`, that process's existing namespace is used.
     func make(_ network: ContainerNetwork, inNamespaceOf process: Int32? = nil) async throws {
         try await remove()
         try await name(process)
@@ -54,7 +53,7 @@ struct ContainerLink: Sendable {
             if let routed = network.routed, let gateway = network.gateway {
                 return try Self.configure(network.address.address, gateway: gateway, routed, kernel)
             }
-            // Addresses of IPv6 would make the container known before its time.
+            // IPv6 autoconfiguration would announce the container too early.
             try? kernel.set("ipv6/conf/eth0/disable_ipv6", to: "1")
             try kernel.addAddress(IPAddress(network.address.address), length: network.address.length, on: "eth0")
             try kernel.startLink("eth0")
@@ -82,14 +81,14 @@ struct ContainerLink: Sendable {
         try? kernel.set("ipv4/ip_unprivileged_port_start", to: "0")
     }
 
-    /// Gives the container single addresses and one neighbour, all of which are as good on any other node.
+    /// Configures host addresses and a static gateway entry, which stay valid on any other node.
     private static func configure(
         _ address: IPv4Address,
         gateway: IPv4Address,
         _ routed: RoutedNetwork,
         _ kernel: SystemNetwork
     ) throws(SystemError) {
-        // The node would tell it to speak to another container of the same bridge directly.
+        // Ignore ICMP redirects, which would send traffic directly to another container on the bridge.
         for key in [
             "ipv4/conf/all/accept_redirects", "ipv4/conf/eth0/accept_redirects", "ipv6/conf/eth0/accept_redirects",
             "ipv6/conf/eth0/accept_ra", "ipv6/conf/eth0/disable_ipv6",
@@ -110,28 +109,28 @@ struct ContainerLink: Sendable {
         try kernel.setNeighbours(Set(pairs.map { Neighbour($0.gateway, RoutedNetwork.hardwareAddress) }), on: "eth0")
     }
 
-    /// Higher than that of any other port: a bridge that was given no address takes the lowest of its ports'.
+    /// Returns a high, random MAC address for a bridge port.
     ///
-    /// And not the same at two nodes: a bridge keeps what is sent to the address of one of its ports, wherever that was
-    /// meant to go.
+    /// It is high because a bridge without a fixed address adopts the lowest one of its ports. It is random because a
+    /// bridge consumes frames for its own ports' addresses, so they must differ between nodes.
     private static func portAddress() -> [UInt8] {
         [0xFE, 0xFF, 0xFF] + (0..<3).map { _ in UInt8.random(in: .min ... .max) }
     }
 
-    /// Connects the container with the bridge: from here on it can send, and answers who asks for its address.
+    /// Adds the container's port to the bridge, after which the container can send and answers ARP requests.
     func join() async throws {
         try await atBridge { (kernel) throws(SystemError) in
             try kernel.startLink(host, bridge: bridge.name)
-            // In the cluster's network no frame goes from container to container, past the rules.
+            // In the cluster network, isolated ports keep containers from bypassing the firewall rules.
             if bridge.name == RoutedNetwork.bridge { try kernel.isolatePort(host) }
         }
         try await forward(host)
     }
 
-    /// Has the bridge use a port.
+    /// Puts a bridge port into the forwarding state.
     ///
-    /// The kernel takes up to a second to believe that an interface works (link watch), in which the bridge refuses
-    /// that and all frames are lost; newer ones look at once when they are asked for the interface.
+    /// The kernel can take a second to notice that a link is up (link watch), and refuses the change until then.
+    /// Querying the link makes newer kernels notice immediately.
     private func forward(_ port: String) async throws {
         try await withRetries(.constant(.milliseconds(2)), within: .seconds(3)) {
             try await atBridge { (kernel) throws(SystemError) in
@@ -141,7 +140,7 @@ struct ContainerLink: Sendable {
         }
     }
 
-    /// Has the bridge send the container's frames to the container, in whatever way it did before.
+    /// Directs frames for the container's MAC address to its veth port.
     func attach(_ network: ContainerNetwork) async throws {
         try await atBridge { (kernel) throws(SystemError) in
             try kernel.setPort(host, isForwarding: true)
@@ -149,7 +148,7 @@ struct ContainerLink: Sendable {
         }
     }
 
-    /// Has the bridge send the container's frames to the TAP device, which is made known to it before.
+    /// Adds the TAP device to the bridge, and directs frames for the container's MAC address to it.
     func divert(_ network: ContainerNetwork) async throws {
         try await atBridge { (kernel) throws(SystemError) in
             try? kernel.set("ipv6/conf/\(hold)/disable_ipv6", to: "1")
@@ -157,18 +156,18 @@ struct ContainerLink: Sendable {
             try kernel.startLink(hold, bridge: bridge.name)
         }
         try await forward(hold)
-        // Sticky: what the container itself still sends must not lead the bridge back to it.
+        // The entry is sticky, so that the bridge does not relearn the address from the container's own frames.
         try await atBridge { (kernel) throws(SystemError) in
             try kernel.direct(network.hardwareAddress, to: hold, isSticky: true)
         }
     }
 
-    /// Lets nothing more of the container out, nor anything in.
+    /// Blocks the container's traffic in both directions.
     func cut() async throws {
         try await atBridge { (kernel) throws(SystemError) in try kernel.setPort(host, isForwarding: false) }
     }
 
-    /// As ``cut()``, and has the bridge forget where the container was.
+    /// Like ``cut()``, and also deletes the bridge's forwarding entry for the container.
     func release(_ network: ContainerNetwork) async throws {
         try await atBridge { (kernel) throws(SystemError) in
             try kernel.setPort(host, isForwarding: false)
@@ -179,10 +178,10 @@ struct ContainerLink: Sendable {
     /// Undoes ``cut()``.
     func open() async throws { try await forward(host) }
 
-    /// Takes away whatever there is; nothing there is no error.
+    /// Deletes the veth pair and the namespace, if they exist.
     func remove() async throws {
         guard FileSystem.exists(NetworkNamespace.path(namespace)) else { return }
-        // At once, where the namespace goes only when the last that is in it is gone.
+        // Delete the pair explicitly, because the namespace lives until its last process has exited.
         try? await atBridge { (kernel) throws(SystemError) in try kernel.removePair(host) }
         try await Self.netns(["delete", namespace])
     }

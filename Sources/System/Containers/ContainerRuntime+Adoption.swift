@@ -2,20 +2,19 @@ import JobModel
 import Glibc
 import LinuxSystem
 
-// What an agent that starts finds of the containers of the one before it.
+// Adoption of the containers that a previous run of the agent has left.
 extension ContainerRuntime {
-    /// Finds out what has become of every container while no agent looked, and watches those that run.
+    /// Determines the state of every container on disk, and watches those that are running.
     ///
-    /// One that was left frozen by an interrupted checkpoint runs again with its quota, as soon as what is left of that
-    /// checkpoint has ended. Nothing is removed but leftovers of removals.
-    ///
-    /// Those in `held` are left as they are: whoever froze them may not be the one who may thaw them.
+    /// A container that an interrupted checkpoint left frozen is thawed and gets its CPU quota back, once the dump's
+    /// processes have exited. Containers in `held` stay frozen, because the caller must first decide whether they may
+    /// run. Only the leftovers of interrupted removals are deleted.
     package func adopt(holding held: Set<ContainerID> = []) async throws -> [AdoptedContainer] {
         let names = try explaining("looking for containers") { () throws(SystemError) in
             try FileSystem.list(configuration.containersFolder)
         }
         var adopted: [AdoptedContainer] = []
-        // One time for all: they dump at once.
+        // Interrupted dumps run concurrently, so they share one deadline.
         let dumpsEnd = MonotonicClock.nanoseconds() + configuration.interruptedDumpTimeout.nanoseconds
         for name in names {
             if name.hasPrefix(".") {
@@ -51,11 +50,11 @@ extension ContainerRuntime {
         found.devices = (record.devices ?? []).compactMap { Int($0) }
         try await InterruptedDump(folder, runc: runc)?.end(by: dumpsEnd)
         try endCommands(in: id)
-        // An agent that stopped while runc was at work: the shim goes on, and soon knows.
+        // If the previous agent stopped during a start, wait for the shim to report the result.
         if let shim = folder.readShim() {
             let end = MonotonicClock.nanoseconds() + configuration.startTimeout.nanoseconds
             while folder.readProcess() == nil, shim.isAlive, MonotonicClock.nanoseconds() < end {
-                // runc and CRIU would wait half a minute for that agent's answers, and hold up this one's start.
+                // Fail the hooks now; runc and CRIU would otherwise wait 30 s for the previous agent.
                 NetworkHook.abandon(in: folder)
                 try? FileSystem.writePlain([], to: folder.inspection + ".no")
                 try await Task.sleep(for: .milliseconds(10))
@@ -73,15 +72,14 @@ extension ContainerRuntime {
             if let exit = try await endWithoutMemory(id, folder, process.identity) {
                 found.state = .exited(exit)
             } else if process.identity.isAlive {
-                // It runs on where it is if that fails.
+                // On failure the container keeps running in its current cgroup.
                 try? await repairPlace(of: id, process.identity)
                 if record.devices != nil { try? placeDeviceFiles(in: folder) }
                 setKillOrder(.withDeadline, of: id)
                 if !held.contains(id) {
                     found.wasThawed = FileSystem.exists(folder.freezeMark)
                     try await thaw(id)
-                    // A bridge that is not what it was leaves the container cut off, and that is no reason to give it
-                    // up.
+                    // A changed bridge leaves the container disconnected, but it is still adopted.
                     try? await adoptNetwork(of: id)
                 }
                 watchDisk(of: id, record.isolation)
@@ -95,7 +93,7 @@ extension ContainerRuntime {
                     )
                 )
             } else if let shim = folder.readShim(), shim.isAlive {
-                // It has just ended; the shim is about to say how.
+                // The container has just exited, and the shim is about to record the status.
                 found.state = .exited(await watch(id, folder).value)
             } else {
                 found.state = .lost(
@@ -110,8 +108,9 @@ extension ContainerRuntime {
         return found
     }
 
-    /// Whether one may have run of which no process is on record: its shim is still at it, or it was started, or CRIU
-    /// had come far enough.
+    /// Whether a container without a recorded process may have run.
+    ///
+    /// That is so if its shim is alive, if a start was launched, or if CRIU got far enough to resume it.
     private func mayHaveRun(_ folder: ContainerFolder) -> Bool {
         if folder.readShim()?.isAlive == true { return true }
         guard FileSystem.exists(folder.shimSpecification) else { return false }

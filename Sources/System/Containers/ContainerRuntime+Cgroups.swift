@@ -7,7 +7,7 @@ extension ContainerRuntime {
     /// Kills a container whose first process is not in its cgroup, and throws.
     func requirePlace(of running: RunningContainer, in cgroup: Cgroup) throws(ContainerError) {
         guard let other = cgroup.otherPlace(of: running.process) else { return }
-        // Its PID namespace ends with it.
+        // Killing the init process ends its whole PID namespace.
         if let process = try? Pidfd(of: running.process) { try? process.signal(SIGKILL) }
         throw ContainerError(
             .runtimeFailed,
@@ -31,7 +31,8 @@ extension ContainerRuntime {
 extension ProcessGroup {
     /// Sets the limits that runc has not set.
     ///
-    /// One that is refused does not keep the job from going on: its agent writes it once more, and tells of it.
+    /// A limit that the kernel rejects does not fail the job: the agent writes it again later and reports the failure
+    /// then.
     func setLimits(weight: VCPUCount, cpu: VCPUCount?, memory: ByteCount?) throws {
         do {
             try setCPUWeight(weight)

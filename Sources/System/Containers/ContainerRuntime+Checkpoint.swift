@@ -7,12 +7,12 @@ internal import ResourceSamples
 internal import Synchronization
 
 extension ContainerRuntime {
-    /// Looks for what would make a checkpoint fail; empty when nothing is known to.
+    /// Returns the known obstacles to a checkpoint of the container.
     package func checkpointObstacles(of id: ContainerID, tcpEstablished: Bool) async throws -> [CheckpointObstacle] {
         let specification = try existingFolder(of: id).readSpecification()
         try await waitForStartingCommands(in: id)
         let first = try folder(of: id).readProcess()?.identity.pid ?? 0
-        // Of a socket only its own network namespace knows.
+        // Sockets can be queried only from inside their network namespace.
         let peers = try? await NetworkNamespace.run(at: "/proc/\(first)/ns/net") { UnixSocketPeers.all() }
         let search = ObstacleSearch(
             processes: try ownProcesses(of: id),
@@ -24,10 +24,10 @@ extension ContainerRuntime {
         return search.run()
     }
 
-    /// Throws what is known in advance to make a checkpoint fail: a node without CRIU, what a process has open, too
-    /// little room in the folder, which is made.
+    /// Throws if a checkpoint is bound to fail: without CRIU, with unsupported open files, or without space in
+    /// `folder`.
     ///
-    /// It changes nothing about the container, so it is asked before one is frozen.
+    /// It creates `folder` but does not change the container, so it can be called before the freeze.
     package func requireCheckpointable(
         _ id: ContainerID,
         tcpEstablished: Bool,
@@ -66,9 +66,10 @@ extension ContainerRuntime {
 
     /// Takes a checkpoint into a folder.
     ///
-    /// The container stands still while CRIU dumps it and its writable layer is copied, which go side by side. If
-    /// anything fails, it runs on as before and the folder holds nothing of use. So it is when the task is cancelled,
-    /// as soon as CRIU has left the container's processes: nothing stops it half-way.
+    /// The container is frozen while CRIU dumps it and, concurrently, its writable layer is archived, so both show the
+    /// same moment. On failure the container keeps running and the folder's content is useless. Cancellation has the
+    /// same result, but takes effect only after CRIU has detached, because an interrupted CRIU can corrupt the
+    /// processes.
     package func checkpoint(_ id: ContainerID, _ options: CheckpointOptions) async throws -> CheckpointDump {
         let folder = try existingFolder(of: id)
         guard folder.readExit() == nil, let process = folder.readProcess(), process.identity.isAlive else {
@@ -99,14 +100,13 @@ extension ContainerRuntime {
         }
     }
 
-    /// Lets a container that a checkpoint left frozen run on, with the quota it had; one that is not frozen is left as
-    /// it is.
+    /// Thaws a container that a checkpoint left frozen, and restores its CPU quota; does nothing for other containers.
     package func thaw(_ id: ContainerID) async throws {
         let folder = try existingFolder(of: id)
         guard let mark = try? FileSystem.readLine(folder.freezeMark) else { return }
         let group = try group(of: id)
         for pid in (try? group.processes()) ?? [] { TCPRepair.end(in: pid) }
-        // Also when the caller was cancelled, or the container would stay cut off.
+        // A separate task runs even if the caller is cancelled; the container would otherwise stay disconnected.
         try? await Task(name: "thaw.rules") { try await removeLazyDumpRules(of: id) }.value
         do {
             if let quota = Double(mark) { try group.setCPULimit(VCPUCount(quota)) }
@@ -118,7 +118,7 @@ extension ContainerRuntime {
         try? FileSystem.removeAll(folder.freezeMark)
     }
 
-    /// Empty for a process that has just ended; the dump says so.
+    /// Returns CRIU's options for ``MaskedFolders``; empty if the process has exited, which the dump then reports.
     private func maskOptions(of pid: Int32) async throws -> String {
         guard let text = try? FileSystem.read("/proc/\(pid)/mountinfo", limit: 64 << 20) else { return "" }
         let mounts = try MountEntry.parse(text.span)
@@ -151,13 +151,14 @@ extension ContainerRuntime {
         let isPortable = isPortable(id)
         do {
             let quota = try group.cpuQuota()
-            // The mark comes first: an agent that starts after this one was killed knows what to give back.
+            // Write the marker before the freeze, so that a restarted agent can thaw the container and restore its
+            // quota.
             let mark = "\(quota.map { "\($0.rawValue)" } ?? "none")\n\(options.folder)\n"
             try FileSystem.writePlain(Array(mark.utf8), to: folder.freezeMark)
             try await lockNetwork(of: id)
-            // Our own lock keeps packets out, and what the end of the sockets would say in; see `cutNetwork(of:)`.
+            // With the bridge locked, neither packets nor the sockets' resets get through; see `cutNetwork(of:)`.
             let endsInCRIU = options.endsInCRIU && !isNetworkLocked(of: id) && !isPortable
-            // A container that CRIU ends could not run on if what it then lacks were found out afterwards.
+            // Remapped links are checked after the dump, which is too late if CRIU has killed the container.
             let remapOption = endsInCRIU ? "" : "link-remap\n"
             let container = try folder.readSpecification()
             let locks = needsCRIULock(id, container)
@@ -171,13 +172,13 @@ extension ContainerRuntime {
                 if isPortable { return try await self.dumpPortable(id, folder, options) }
                 try await self.dumpProcesses(id, folder, options, endsInCRIU: endsInCRIU)
             }
-            // With connections, more must be done between the freeze and CRIU.
+            // Start CRIU early, unless connections need further steps between the freeze and the dump.
             if !endsInCRIU, !isPortable, !isNetworkLocked(of: id) { await dumper.begin(heldAt: folder.criuOptions) }
             let takenAt = WallClock.now()
             let start = MonotonicClock.nanoseconds()
             do {
                 try await options.whenReady()
-                // Lifted before freezing: a throttled process can be frozen only when its next period begins.
+                // Lift the quota first: a throttled process can be frozen only when its next period begins.
                 if quota != nil { try group.setCPULimit(nil) }
                 try await group.freeze()
                 try patience.check()
@@ -188,7 +189,7 @@ extension ContainerRuntime {
                 throw error
             }
             let frozenAt = MonotonicClock.nanoseconds()
-            // Long before CRIU looks at a socket, which it takes some tens of milliseconds to come to.
+            // This finishes well within the tens of milliseconds that CRIU needs to reach the sockets.
             async let cut: Void = cutNetwork(of: id)
             // Nothing in the container runs and CRIU writes only folders of its own, so the layer is final now.
             async let layer = capture(folder.upper, to: "\(options.folder)/layer.tar", isPortable: isPortable)
@@ -205,7 +206,7 @@ extension ContainerRuntime {
             }
             try await cut
             let layerBytes = try await layer
-            // The container may have run meanwhile.
+            // A cancellation may have thawed the container during the dump.
             try patience.check()
             var held = HeldCount()
             switch options.afterwards {
@@ -240,10 +241,10 @@ extension ContainerRuntime {
         }
     }
 
-    /// runc leaves the container running: whether it ends is decided when everything has been captured.
+    /// Runs `runc checkpoint`, which leaves the container alive unless `endsInCRIU` is set.
     ///
-    /// With connections to keep, it is CRIU that must end it, after the layer has been captured: only CRIU's own way
-    /// closes a socket without telling its peer, and keeps packets out until the restore.
+    /// To preserve connections, CRIU must kill the container after the layer has been archived. Only CRIU can close a
+    /// socket without notifying its peer, and block packets until the restore.
     private func dumpProcesses(
         _ id: ContainerID,
         _ folder: ContainerFolder,
@@ -275,7 +276,7 @@ extension ContainerRuntime {
         )
     }
 
-    /// Refuses a dump that needs files under names which CRIU gave them while the writable layer was being packed.
+    /// Rejects a dump that depends on temporary links, which CRIU created while the writable layer was being archived.
     ///
     /// CRIU keeps the content of `/dev/shm` itself, where named semaphores and shared memory are.
     private func requireKeptNames(_ images: String, of id: ContainerID) throws {
@@ -291,10 +292,10 @@ extension ContainerRuntime {
         )
     }
 
-    /// Where CRIU mounts something of its own in the container while it dumps it: folders that come and go.
+    /// Patterns of the temporary mount points that CRIU creates in the container during a dump.
     private var criuFolders: [String] { ["/cr-tmpfs.??????", "/tmp/cr-tmpfs.??????"] }
 
-    /// Whether all that tar saw change are the folders in which CRIU makes its own, `/` and `/tmp`.
+    /// Whether tar reported changes only in `/` and `/tmp`, where CRIU creates its mount points.
     ///
     /// Status 1 says that something changed or vanished while it was read; what could not be read is status 2 (tar(1)).
     private func concernsOnlyCRIU(_ result: ProgramResult) -> Bool {
@@ -304,7 +305,7 @@ extension ContainerRuntime {
             }
     }
 
-    /// Packs a writable layer; an empty one makes no file.
+    /// Archives a writable layer and returns the archive's size; an empty layer produces no file.
     func capture(_ upper: String, to archive: String, isPortable: Bool) async throws -> ByteCount {
         guard try !FileSystem.list(upper).isEmpty else { return .zero }
         // Whiteouts are devices 0:0 and opaque folders an attribute of overlayfs; `origin` refers to inodes of this
@@ -328,7 +329,7 @@ extension ContainerRuntime {
         return FileSystem.status(archive)?.size ?? .zero
     }
 
-    /// An obstacle when the folder's file system is smaller than the container's memory.
+    /// Returns an obstacle if the folder has less free space than the container uses memory.
     private func space(for group: any ProcessGroup, in folder: String) throws -> [CheckpointObstacle] {
         try explaining("making the checkpoint's folder") { () throws(SystemError) in
             try FileSystem.createFolder(folder, mode: 0o700)
@@ -357,14 +358,14 @@ extension ContainerRuntime {
 
     /// Options that runc's command line lacks; runc hands this file to CRIU (annotation `org.criu.config`).
     ///
-    /// A connection that the program has not accepted yet is no part of it: its peer connects again.
+    /// `skip-in-flight` drops connections that the program has not accepted yet; their peers reconnect.
     func criuOptions(locksNetwork: Bool) -> String {
         "ghost-limit \(configuration.deletedFileLimit.rawValue)\nskip-in-flight\n"
             + (locksNetwork ? "" : "network-lock skip\n")
     }
 }
 
-/// Whether anybody still wants a checkpoint, for one that cannot be stopped half-way.
+/// Records a cancellation for a dump, which may stop only at safe points.
 private final class Interest: Sendable {
     private let hasEnded = Atomic(false)
     func end() { hasEnded.store(true, ordering: .releasing) }

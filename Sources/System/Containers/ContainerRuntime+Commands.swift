@@ -4,35 +4,37 @@ internal import Glibc
 package import LinuxSystem
 internal import Waiting
 
-/// A further program in a running container.
+/// An extra process in a running container, as started by `job exec` or an interactive job.
 package struct ContainerCommand: Sendable {
-    /// runc, which stands for it: it passes input, output and the exit code on.
+    /// The `runc exec` process, which forwards input, output and the exit code.
     package let program: AttachedProgram
     fileprivate let group: any ProcessGroup
     fileprivate let folder: String
-    /// The container whose own program it is.
+    /// The interactive container whose main program this is; nil for `job exec`.
     fileprivate var attended: ContainerFolder?
 
-    /// Waits for its end; a container whose own program it is ends with the same code.
+    /// Waits for the exit code; an interactive container exits with its main program's code.
     package func status() async -> Int32 {
         let status = await program.status()
         attended?.tellInit(InitProcess.endedSignal, status)
         return status
     }
 
-    /// Ends what an attended program has left running, which would hold its output open; at once for any other.
+    /// Waits for an interactive job's main program, then kills the processes that would keep its output open.
+    ///
+    /// Returns immediately for `job exec`.
     package func endWhatOutlivesIt() async throws {
         guard let first = attended?.readProcess()?.identity.pid else { return }
         try await waitUntil(every: .milliseconds(100)) { Self.session(folder).map { Glibc.kill($0, 0) != 0 } ?? false }
         if attended?.isOfApptainer == true {
-            // It ran beside the container, so only its process group tells what it has left.
+            // Under Apptainer the program ran outside the container, so its orphans are found by process group.
             if let session = Self.session(folder) { _ = Glibc.kill(-session, SIGKILL) }
             return
         }
         for pid in (try? group.processes()) ?? [] where pid != first { try? ProcessControl.signal(SIGKILL, to: pid) }
     }
 
-    /// Kills it with all that is in its session, and removes its files.
+    /// Kills every process in the command's session, and removes the command's files.
     package func end() {
         Self.end(folder, in: group)
         program.kill()
@@ -47,14 +49,14 @@ package struct ContainerCommand: Sendable {
         try? FileSystem.removeAll(folder)
     }
 
-    /// runc makes the program the leader of a session.
+    /// Reads the command's session ID, which is its PID because runc makes it a session leader.
     static func session(_ folder: String) -> Int32? {
         (try? FileSystem.readLine(folder + "/pid")).flatMap { Int32($0) }
     }
 }
 
 extension RuntimeSpecification {
-    /// The program that waits for a user; nil when the container starts its own.
+    /// The program that an interactive container starts when a user attaches; nil for other containers.
     var attendedProgram: [String]? {
         process.args.starts(with: InitProcess.attending) ? Array(process.args.dropFirst(2)) : nil
     }
@@ -63,15 +65,15 @@ extension RuntimeSpecification {
 extension ContainerFolder {
     fileprivate func tellInit(_ signal: Int32, _ value: Int32 = 0) {
         guard let process = readProcess()?.identity, process.isAlive else { return }
-        // Apptainer would hand the signal on without its value.
+        // Signal godwit-init directly, because Apptainer would forward the signal without its value.
         guard let first = isOfApptainer ? ProcessTree.children(of: process.pid).first : process.pid else { return }
         _ = unsafe sigqueue(first, signal, sigval(sival_int: value))
     }
 
-    /// Ends an attended container as a shell ends whose terminal is gone, unless it has heard of another end.
+    /// Makes an interactive container exit as if by SIGHUP, unless it already has an exit code.
     fileprivate func hangUp() { tellInit(InitProcess.endedSignal, 128 + SIGHUP) }
 
-    /// Waits, at most for `limit`, while a command that is younger than that meets the condition.
+    /// Waits up to `limit` while any command that is younger than `limit` meets the condition.
     fileprivate func waitForCommands(within limit: Duration, where isAwaited: (String) -> Bool) async throws {
         func isYoung(_ command: String) -> Bool {
             FileSystem.status(command).map { WallClock.now() - $0.modified < limit } ?? false
@@ -87,10 +89,10 @@ extension ContainerFolder {
 }
 
 extension ContainerRuntime {
-    /// Starts a program in a container, with the user, variables and limits of its first one.
+    /// Starts a program in a container, with the user, environment and limits of its init process.
     ///
-    /// Without `arguments` it is the one that an attended container waits for. A program that cannot be started ends
-    /// with 255 and runc's words for it.
+    /// Empty `arguments` start the main program of an interactive container. A program that cannot be started exits
+    /// with 255 and runc's message.
     package func run(_ arguments: [String], in id: ContainerID, terminal: TerminalSize?) throws -> ContainerCommand {
         let container = try existingFolder(of: id)
         let specification = try container.readSpecification()
@@ -112,7 +114,7 @@ extension ContainerRuntime {
         // runc, as root, follows the path and looks groups up in files that the job controls; unlike at the start,
         // nothing can be inspected before the program runs.
         process.cwd = "/proc/1/cwd"
-        // As for every job of an account.
+        // A job without capabilities runs as a mapped Unix user, whose groups runc must not look up.
         if process.capabilities.bounding.isEmpty { process.user.additionalGids = nil }
         if terminal != nil, !process.env.contains(where: { $0.hasPrefix("TERM=") }) { process.env.append("TERM=xterm") }
         let folder = "\(container.path)/command-\(UInt64.random(in: 0 ... .max))"
@@ -138,21 +140,21 @@ extension ContainerRuntime {
         return ContainerCommand(program: program, group: try group(of: id), folder: folder, attended: attended)
     }
 
-    /// Lets further programs finish before a checkpoint, which does not include them; waits at most 5 s.
+    /// Waits up to 5 s for `job exec` commands to finish, because a checkpoint does not include them.
     ///
-    /// One that has run for longer, such as an open shell, delays nothing.
+    /// An older command, such as an open shell, causes no delay.
     package func waitForCommands(in id: ContainerID) async throws {
         let container = try folder(of: id)
         guard !FileSystem.exists(container.attendedMark) else { return }
         try await container.waitForCommands(within: .seconds(5)) { _ in true }
     }
 
-    /// Until runc has started a program, its process looks like one of the job's with a socket to the outside.
+    /// Waits for commands that runc is still starting, which look like job processes with an external socket.
     func waitForStartingCommands(in id: ContainerID) async throws {
         try await folder(of: id).waitForCommands(within: .seconds(2)) { ContainerCommand.session($0) == nil }
     }
 
-    /// The processes of a container without those of further programs, which no checkpoint takes.
+    /// The container's processes, excluding `job exec` commands, which checkpoints omit.
     package func ownProcesses(of id: ContainerID) throws -> [Int32] {
         let sessions = try folder(of: id).commands.compactMap(ContainerCommand.session)
         return try group(of: id).processes().filter { sessions.isEmpty || !sessions.contains(getsid($0)) }

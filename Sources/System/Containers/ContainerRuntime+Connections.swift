@@ -19,13 +19,16 @@ extension ContainerRuntime {
 
     /// Whether CRIU is to lock the network for a dump.
     ///
-    /// For a network that runc made, the bridge holds the frames instead, but it never sees those of inner connections.
+    /// If runc created the namespace, the bridge buffers frames instead, but it cannot block connections within the
+    /// container.
     func needsCRIULock(_ id: ContainerID, _ specification: RuntimeSpecification) -> Bool {
         !specification.makesNetwork || !TCPSocket.inner(of: tcpSockets(of: id), hasOwnNetwork: true).isEmpty
     }
 
-    /// Removes the rules that a lazy dump leaves on the node, and refuses a dump with a connection that was opened
-    /// after the search for obstacles and could not be restored.
+    /// Removes the iptables rules that a lazy dump leaves, and rejects a dump with a connection that cannot be
+    /// restored.
+    ///
+    /// Such a connection can be opened after the search for obstacles.
     func settleConnections(
         after options: CheckpointOptions,
         _ specification: RuntimeSpecification,
@@ -43,7 +46,8 @@ extension ContainerRuntime {
         )
     }
 
-    /// Runs a restore while the inner connections of its images are locked; the first end would be reset otherwise.
+    /// Runs a restore with the checkpoint's internal connections blocked; the end restored first would otherwise be
+    /// reset.
     func lockingConnections(
         in images: String,
         _ specification: RuntimeSpecification,
@@ -51,7 +55,7 @@ extension ContainerRuntime {
     ) async throws -> RunningContainer {
         if specification.hasOwnNetwork { return try await restore() }
         let sockets = Array(TCPSocket.inner(of: Self.tcpSockets(in: images), hasOwnNetwork: false))
-        // Of an interrupted attempt: CRIU deletes each rule only once.
+        // Remove the rules of an interrupted attempt, because CRIU deletes each rule only once.
         await unlock(sockets)
         do {
             if let complaint = await changeRules("-I", of: sockets) {
@@ -76,7 +80,7 @@ extension ContainerRuntime {
         _ = await Task(name: "connections.unlock") { await changeRules("-D", of: sockets) }.value
     }
 
-    /// Returns what went wrong.
+    /// Inserts or deletes the DROP rules for these sockets, and returns an error message on failure.
     ///
     /// CRIU deletes rules of this form before it resumes a program, so none is left if the agent ends meanwhile.
     private func changeRules(_ action: String, of sockets: [TCPSocket]) async -> String? {
@@ -102,6 +106,6 @@ extension ContainerRuntime {
 }
 
 extension RuntimeSpecification {
-    /// Whether it has another network namespace than its node.
+    /// Whether the container has its own network namespace.
     var hasOwnNetwork: Bool { linux.namespaces.contains { $0.type == "network" } }
 }

@@ -4,10 +4,10 @@ internal import Glibc
 internal import LinuxSystem
 internal import Waiting
 
-// Holds a container before its first instruction, for an `PrivilegeInspection`, a check of its `MountedFiles`, or its
-// tracker.
+// Pauses a container before its first instruction, to run a `PrivilegeInspection`, verify its `MountedFiles`, or attach
+// its file tracker.
 extension ContainerRuntime {
-    /// Lets a container run that runc has only created, if it passes.
+    /// Inspects a container after `runc create`, and starts it if it passes.
     func startInspected(
         _ created: RunningContainer,
         as unixUser: UnixUser?,
@@ -35,7 +35,9 @@ extension ContainerRuntime {
     /// Whether runc has created a container and nobody has started it.
     func awaitsInspection(_ id: ContainerID) -> Bool { FileSystem.exists("\(configuration.runcRoot)/\(id)/exec.fifo") }
 
-    /// Restores a container; CRIU asks through a script when all files are open, and gives up unless it hears yes.
+    /// Restores a container and inspects it before it resumes.
+    ///
+    /// CRIU runs an action script once all files are open, and aborts unless the agent approves.
     func restoreInspected(
         _ request: RestoreRequest,
         as unixUser: UnixUser?,
@@ -79,7 +81,7 @@ extension ContainerRuntime {
         return running
     }
 
-    /// It gives up after half a minute or more: the agent may have been killed.
+    /// CRIU's action script; it times out after at least 30 s, in case the agent was killed.
     private static let question = """
         #!/bin/sh
         [ "$CRTOOLS_SCRIPT_ACTION" = post-restore ] || exit 0
@@ -92,7 +94,7 @@ extension ContainerRuntime {
 
         """
 
-    /// The restored process that has the number 1 in its own namespace.
+    /// Finds the restored process that is PID 1 in the container.
     private static func firstProcess(in cgroup: Cgroup) throws -> Int32 {
         for pid in try cgroup.processes() {
             let lines = (try? FileSystem.readText("/proc/\(pid)/status"))?.split(separator: "\n") ?? []
@@ -108,10 +110,10 @@ extension ContainerRuntime {
         _ mounted: MountedFiles?
     ) throws {
         let own = FileSystem.linkTarget("/proc/self/ns/mnt")
-        // CRIU and its script are in the cgroup too, and what has ended has no namespace.
+        // Skip CRIU and its script, which are in the cgroup too, and exited processes, which have no namespace.
         let restored = try cgroup.processes().filter { FileSystem.linkTarget("/proc/\($0)/ns/mnt") ?? own != own }
         guard !restored.isEmpty else { throw SystemError("find the restored processes in", cgroup.path, code: ESRCH) }
-        // The processes hold their locks again, so what is unchanged now stays so.
+        // The processes hold their locks again, so the files cannot change after this check.
         try mounted?.verify(ProcessFile.all(of: restored, folder.readSpecification()))
         guard let unixUser else { return }
         for pid in restored {

@@ -4,13 +4,13 @@ internal import LinuxSystem
 
 // Starting a container's shim, for a start and a restore alike.
 extension ContainerRuntime {
-    /// What is being launched, for the words of a failure.
+    /// The kind of launch, which selects the timeout and the error messages.
     enum Operation {
         case start(StartRequest)
         case restore
     }
 
-    /// Starts the shim and waits for its word; `verb` is runc's command, or all of Apptainer's arguments.
+    /// Starts the shim and waits for its report; `verb` is runc's subcommand, or all of Apptainer's arguments.
     func launch(
         _ id: ContainerID,
         _ folder: ContainerFolder,
@@ -79,9 +79,9 @@ extension ContainerRuntime {
                 cgroupPath: cgroup?.path ?? ""
             )
         }
-        // The shim leads a process group, in which runc is but the container is not.
+        // The shim's process group includes runc, but not the container.
         if report == nil {
-            // Before the program that fetches its memory, and could not any more.
+            // Kill the container before its page daemon; otherwise its missing pages would read as zeros.
             if fetch != nil { try? await cgroup?.kill(timeout: .seconds(5)) }
             _ = Glibc.kill(-spawned.pid, SIGKILL)
         }
@@ -105,7 +105,7 @@ extension ContainerRuntime {
         throw failure(of: operation, folder, shimSaid: report)
     }
 
-    /// Nil when none has come in time, or `hasFailed` has been true for a while: CRIU can fail and never exit.
+    /// Reads the shim's report; nil after `timeout`, or 5 s after `hasFailed`, because CRIU can fail without exiting.
     private static func firstLine(of descriptor: Int32, timeout: Duration, hasFailed: () -> Bool) -> String? {
         defer { close(descriptor) }
         var end = MonotonicClock.nanoseconds() + timeout.nanoseconds

@@ -1,8 +1,8 @@
 internal import JobModel
 internal import LinuxSystem
 
-// Containers that are frozen because the node's lease has expired. Each has an empty file as a mark, which takes no
-// space on a disk; whoever freezes makes it afterwards, and whoever thaws removes it before.
+// Containers that are frozen because the node's lease has expired. Each has an empty marker file, which can be created
+// on a full disk. The marker is created after the freeze and removed before the thaw.
 extension ContainerRuntime {
     /// Freezes a container as its shim does when the lease expires; may be repeated.
     package func freezeForLease(_ id: ContainerID) throws {
@@ -15,7 +15,7 @@ extension ContainerRuntime {
         ((try? FileSystem.list(configuration.leaseMarksFolder)) ?? []).map(ContainerID.init(rawValue:))
     }
 
-    /// Takes the lease's freeze back; a container that its user has paused stays frozen.
+    /// Undoes the freeze for an expired lease; a container that its user has paused stays frozen.
     package func thawAfterLease(_ id: ContainerID) throws {
         try FileSystem.removeAll(leaseMark(of: id))
         if !isPaused(id) { try group(of: id).thaw() }
@@ -28,7 +28,7 @@ extension ContainerRuntime {
 
     func leaseMark(of id: ContainerID) -> String { "\(configuration.leaseMarksFolder)/\(id)" }
 
-    /// What the shim of a container is told about the lease.
+    /// The lines of the shim's specification that describe the lease.
     func leaseLines(of id: ContainerID, _ cgroup: Cgroup?) -> [String] {
         ["lease \(configuration.leaseFile)", "lease-mark \(leaseMark(of: id))"]
             + (cgroup?.freezerFile.map { ["freezer \($0)"] } ?? [])

@@ -2,16 +2,14 @@ internal import JobModel
 internal import LinuxSystem
 internal import Synchronization
 
-// Networks of containers' own: made with the container, held while it stands still, gone with it.
+// Networks of containers that have their own address: setup, buffering of frames during a freeze, and removal.
 //
-// Every call may be repeated, and is safe after a crash of the agent: what is held is gone with the agent, and what the
-// bridge was told is put right when the container is adopted.
+// Every call is idempotent and safe after a crash of the agent. Buffered frames are lost with the agent, and adoption
+// repairs the bridge's state.
 extension ContainerRuntime {
-    /// Holds what arrives for a container from now on, instead of giving it to the container; nothing for one without a
-    /// network of its own, nor when it is held already.
+    /// Starts buffering a container's incoming frames, unless it uses the node's network or is locked already.
     ///
-    /// What the container sends goes out, until ``cutNetwork(of:)``. At most ``ContainerBridge/holdLimit`` is held, the
-    /// newest.
+    /// Outgoing frames pass until ``cutNetwork(of:)``. The buffer keeps the newest ``ContainerBridge/holdLimit`` bytes.
     package func lockNetwork(of id: ContainerID) async throws {
         guard let (link, network) = try link(of: id), hold(of: id) == nil else { return }
         try await divert(id, link, network)
@@ -46,14 +44,12 @@ extension ContainerRuntime {
         }
     }
 
-    /// Whether what arrives for the container is held at the moment.
+    /// Whether the container's incoming frames are being buffered.
     package func isNetworkLocked(of id: ContainerID) -> Bool { hold(of: id) != nil }
 
-    /// Ends the part of a container that goes on elsewhere: from now on nothing of it goes out here, and what arrives
-    /// goes on to where the bridges know it, or to all of them.
+    /// Disconnects a container that has migrated, and returns its buffered frames for the destination.
     ///
-    /// Returns the frames that were held, to be handed to the node on which the container goes on. Each frame came into
-    /// what this returns, or went on; none did both.
+    /// The bridge forwards or floods later frames as usual. Each frame is either returned or forwarded, never both.
     package func handOverNetwork(of id: ContainerID) async throws -> HeldFrames {
         guard let (link, network) = try link(of: id) else { return HeldFrames() }
         guard let hold = hold(of: id) else {
@@ -65,7 +61,7 @@ extension ContainerRuntime {
         return await hold.end()
     }
 
-    /// Gives frames to a container as if they arrived now, before what is held for it here.
+    /// Delivers frames to a container ahead of those that this node has buffered for it.
     package func inject(_ held: HeldFrames, into id: ContainerID) async throws {
         guard !held.frames.isEmpty, let (link, _) = try link(of: id) else { return }
         if let hold = hold(of: id) { return hold.give(held) }
@@ -75,7 +71,7 @@ extension ContainerRuntime {
         }
     }
 
-    /// Tells everybody on the bridges that the container's address is here (a gratuitous ARP request, RFC 5227).
+    /// Announces the container's address with a gratuitous ARP request (RFC 5227).
     package func announce(_ id: ContainerID) async throws {
         if let (link, network) = try link(of: id) { try await announce(link, network) }
     }
@@ -93,14 +89,16 @@ extension ContainerRuntime {
         let own = network.hardwareAddress
         let address = network.address.address.bytes
         let everybody = [UInt8](repeating: 0xFF, count: 6)
-        // Ethernet, IPv4, six and four bytes, a request; to be as long as a frame must be.
+        // EtherType ARP, hardware Ethernet, protocol IPv4, address lengths, operation request. The frame is then
+        // padded.
         let request: [UInt8] = [0x08, 0x06, 0, 1, 0x08, 0, 6, 4, 0, 1]
         let frame = everybody + own + request + own + address + [0, 0, 0, 0, 0, 0] + address
         return frame + [UInt8](repeating: 0, count: 60 - frame.count)
     }
 
-    /// Gives the container what was held, once and in order, and lets what comes reach it as before; nothing for one
-    /// without a network of its own.
+    /// Delivers the buffered frames once and in order, and restores normal delivery.
+    ///
+    /// Does nothing for a container on the node's network.
     @discardableResult
     package func unlockNetwork(of id: ContainerID) async throws -> HeldCount {
         guard let (link, network) = try link(of: id) else { return HeldCount() }
@@ -108,13 +106,13 @@ extension ContainerRuntime {
             try await link.attach(network)
             return HeldCount()
         }
-        // What it gets it acknowledges at once.
+        // Reopen the port first, because the container acknowledges replayed frames immediately.
         do { try await link.open() } catch {
             holds.withLock { $0[id] = hold }
             throw error
         }
         var count = hold.replay()
-        // The frames come to the container from here on; those that are still on the way to the device are few.
+        // From here on frames go to the container; the few still queued at the TAP device are delivered below.
         do { try await link.attach(network) } catch {
             holds.withLock { $0[id] = hold }
             throw error
@@ -125,19 +123,18 @@ extension ContainerRuntime {
         return count
     }
 
-    /// Lets nothing more of the container out, as a checkpoint does while the container stands still.
+    /// Blocks a frozen container's outgoing frames until ``unlockNetwork(of:)``.
     ///
-    /// What the kernel repeats for it would carry later timestamps than what a restored one sends, which its peers then
-    /// take for old (RFC 7323, PAWS); and the end of its processes would end their connections. ``unlockNetwork(of:)``
-    /// undoes it.
+    /// Retransmissions would carry later timestamps than the restored container's segments, which peers would then drop
+    /// (RFC 7323, PAWS). Killing the processes would also close their connections.
     package func cutNetwork(of id: ContainerID) async throws {
         if let (link, _) = try link(of: id) { try await link.cut() }
     }
 
-    /// How the names of its containers' network namespaces begin, as ip-netns(8) lists them.
+    /// The prefix of the names of this agent's network namespaces, as ip-netns(8) lists them.
     package var networkPrefix: String { ContainerLink.prefix(configuration.stateFolder) }
 
-    // MARK: Within the life of a container
+    // MARK: Setup and removal
 
     private func hold(of id: ContainerID) -> NetworkHold? { holds.withLock { $0[id] } }
 
@@ -159,7 +156,7 @@ extension ContainerRuntime {
         return ContainerLink(id, on: bridge, place: configuration.stateFolder)
     }
 
-    /// Makes the network that a new container asks for; `isHeld`: what arrives is held from the beginning.
+    /// Creates a new container's network; with `isHeld`, incoming frames are buffered from the start.
     func makeNetwork(
         _ network: ContainerNetwork?,
         of id: ContainerID,
@@ -169,19 +166,18 @@ extension ContainerRuntime {
         guard let network else { return }
         let link = try newLink(id, network)
         try await link.make(network, inNamespaceOf: process)
-        // Before it joins: one that answers before its sockets are there ends their connections.
+        // Divert before joining the bridge: until its sockets are restored, the container would answer with resets.
         if isHeld { try await divert(id, link, network) }
         try await link.join()
         guard !isHeld else { return }
         try await link.attach(network)
-        // The address may have been elsewhere before.
+        // The address may have been on another node before.
         try await announce(link, network)
     }
 
-    /// Waits a little while for the kernel to deliver what a program sent last, before its end, and to close its
-    /// connections.
+    /// Waits up to 2 s for the kernel to send an exited container's last data and close its connections.
     ///
-    /// Not for one that was killed: it may go on elsewhere.
+    /// Do not call it for a killed container, whose connections may continue on another node.
     func lingerNetwork(of id: ContainerID) async {
         guard let (link, _) = try? link(of: id) else { return }
         let deadline = ContinuousClock.now + .seconds(2)
@@ -213,7 +209,7 @@ extension ContainerRuntime {
         _ = await hold?.end()
     }
 
-    /// Removes networks of containers that nothing else is left of, as when their folder was deleted by hand.
+    /// Removes network namespaces whose container is gone, for example because its folder was deleted by hand.
     func removeStrayNetworks(besides names: Set<String>) async {
         let prefix = networkPrefix
         for name in (try? FileSystem.list(NetworkNamespace.folder)) ?? [] where name.hasPrefix(prefix) {
@@ -222,13 +218,13 @@ extension ContainerRuntime {
         }
     }
 
-    /// Puts right what an agent left that was killed while the network was locked.
+    /// Reconnects a container whose previous agent may have been killed while the network was locked.
     func adoptNetwork(of id: ContainerID) async throws {
         guard let (link, network) = try link(of: id) else { return }
-        // The bridge may have been made anew meanwhile.
+        // The bridge may have been recreated.
         try await link.join()
         try await link.attach(network)
-        // It may have come from another node, with whose agent there was no time to say so.
+        // The container may have migrated here without being announced.
         try await announce(link, network)
     }
 }

@@ -5,18 +5,17 @@ internal import LinuxSystem
 internal import ResourceSamples
 internal import Synchronization
 
-/// What the shim needs to fetch memory after the container runs.
+/// The shim's settings for a post-copy restore.
 struct PageFetch: Sendable {
-    /// What its specification says about that.
+    /// The lines to add to the shim's specification.
     var lines: [String]
-    /// The stream to whoever has the pages; borrowed.
+    /// The borrowed socket to the page server.
     var socket: Int32
 }
 
-// Containers that run before their memory has arrived.
+// Post-copy restores, in which a container resumes before its memory has been copied.
 extension ContainerRuntime {
-    /// The memory that a container still waits for, or waited for; nil when it never did, or an earlier agent restored
-    /// it.
+    /// The page server of a container's post-copy restore; nil for other containers, and after a restart of the agent.
     package func postCopyServer(of id: ContainerID) -> PostCopyServer? { arrivals.withLock { $0[id] } }
 
     /// Whether a container whose restore failed may have run for a moment; known until the container is removed.
@@ -27,7 +26,7 @@ extension ContainerRuntime {
 
     func forgetRun(of id: ContainerID) { ranInVain.withLock { _ = $0.remove(id) } }
 
-    /// CPU time of a container's cgroup that went into its restore, and so is no work of the job's.
+    /// The CPU time that the restore consumed in the container's cgroup, which is not charged to the job.
     package func restoreTime(of id: ContainerID) -> Duration {
         guard let folder = try? folder(of: id), let line = try? FileSystem.readLine(folder.restoreTime),
             let nanoseconds = Int64(line)
@@ -35,7 +34,7 @@ extension ContainerRuntime {
         return .nanoseconds(max(0, nanoseconds))
     }
 
-    /// Why containers cannot run before their memory has arrived on this node; nil when they can.
+    /// Why this node cannot do post-copy restores; nil if it can.
     package var lazyRestoreObstacle: String? {
         guard let criu else { return "no CRIU works on this node" }
         guard Privileges.current.isRoot else { return "this node's agent is not root" }
@@ -44,7 +43,7 @@ extension ContainerRuntime {
             ? nil : "this node's kernel has no userfaultfd, or does not let the agent use it"
     }
 
-    /// Has the shim run CRIU, and with it, if memory is still to come, what fetches that.
+    /// Has the shim run CRIU's restore, together with the page daemon for a post-copy restore.
     func launchRestore(
         _ request: RestoreRequest,
         _ folder: ContainerFolder,
@@ -68,7 +67,7 @@ extension ContainerRuntime {
                 keepsMoreLogs: request.keepsMoreLogs
             )
         }
-        // CRIU worked in the container's cgroup until now.
+        // All CPU time in the cgroup so far is CRIU's.
         if let spent = try? cgroup.makeSampler().sample().cpuTime {
             try? FileSystem.writePlain(Array("\(spent.nanoseconds)\n".utf8), to: folder.restoreTime)
         }
@@ -111,7 +110,7 @@ extension ContainerRuntime {
                 fetching: fetch
             )
         } catch {
-            // What the pages' own source says is nearer to the cause than what CRIU says about its end.
+            // The page source's error is the root cause, so prefer it to CRIU's.
             throw arrival.failure ?? error
         }
     }
@@ -121,9 +120,9 @@ extension ContainerRuntime {
         return ContainerError(.toolMissing, "This node has no CRIU.", remedy: "\(BundledPrograms.remedy()).")
     }
 
-    /// Ends a container whose memory was still to come when its agent ended: only that agent could have had it.
+    /// Kills a container whose post-copy restore was cut off by the previous agent's exit.
     ///
-    /// Its shim has normally done so already, and the container is about to be gone. nil when all of it had arrived.
+    /// Normally its shim has killed it already. Returns nil if all memory had arrived.
     func endWithoutMemory(
         _ id: ContainerID,
         _ folder: ContainerFolder,

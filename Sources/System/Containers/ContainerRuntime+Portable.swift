@@ -8,7 +8,7 @@ internal import ResourceSamples
 // Checkpoints and restores of a ``PortableContainer``. The job can influence the CRIU inside it, so the agent trusts
 // nothing that this CRIU writes.
 extension ContainerRuntime {
-    /// Beside CRIU's images: the names of the pipes that were standard output and error, and the files of `/dev/shm`.
+    /// Files beside CRIU's images: the names of the stdout and stderr pipes, and the archive of `/dev/shm`.
     private static let (pipesName, sharedMemoryName) = ("godwit-pipes", "godwit-shm.tar")
 
     /// Whether a container is portable.
@@ -16,7 +16,7 @@ extension ContainerRuntime {
         (try? FileSystem.exists(folder(of: id).sharedMemory)) ?? false
     }
 
-    /// The folder with CRIU for a portable container; refuses one on a node that takes none.
+    /// Returns the folder with CRIU for a portable container; throws if this node cannot run one.
     func portableCRIU() throws -> String {
         if configuration.allowsPortable, hasInit, let folder = PortableContainer.folder(of: criu) { return folder }
         throw ContainerError(
@@ -66,8 +66,8 @@ extension ContainerRuntime {
         arguments += ["--ghost-limit", "\(configuration.deletedFileLimit.rawValue)"]
         if options.tcpEstablished { arguments.append("--tcp-close") }
         let cgroup = try group(of: id) as? Cgroup
-        // CRIU runs in the cgroup, so signals hold the job instead of the freezer meanwhile. The
-        // images count as memory of the cgroup until they have been copied.
+        // CRIU runs in the cgroup, so SIGSTOP replaces the freezer during the dump. The limit is raised because the
+        // images are charged to the cgroup until they have been copied.
         let limit = try? cgroup?.memoryLimit()
         if let limit { try cgroup?.setMemoryLimit(limit + limit + .mebibytes(256)) }
         defer {
@@ -97,7 +97,7 @@ extension ContainerRuntime {
         _ = try await capture(folder.sharedMemory, to: "\(images)/\(Self.sharedMemoryName)", isPortable: true)
     }
 
-    /// Takes a file that CRIU wrote, and nothing that only leads to one.
+    /// Moves or copies an image that CRIU wrote, without following a symbolic link.
     private static func take(_ path: String, to target: String, isCopied: Bool) throws(SystemError) {
         if isCopied {
             let source = try OwnedDescriptor(opening: path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK)
@@ -138,7 +138,7 @@ extension ContainerRuntime {
         try await thaw(id)
     }
 
-    /// Fits the processes' rlimits to this node's, which only the machine's root could exceed.
+    /// Lowers the dumped rlimits to this node's hard limits, which only the host's root could exceed.
     private func lowerResourceLimits(in images: String) throws {
         let ceilings = (0..<16).map { resource in
             var own = rlimit()
@@ -155,7 +155,7 @@ extension ContainerRuntime {
 
     // MARK: CRIU
 
-    /// They count only in the container's user namespace.
+    /// CRIU's capabilities, which apply only in the container's user namespace.
     private static let criuCapabilities = [
         "CHECKPOINT_RESTORE", "DAC_READ_SEARCH", "NET_ADMIN", "SETGID", "SETPCAP", "SETUID", "SYS_ADMIN", "SYS_CHROOT",
         "SYS_PTRACE", "SYS_RESOURCE", "CHOWN", "DAC_OVERRIDE", "FOWNER", "KILL",
@@ -178,7 +178,8 @@ extension ContainerRuntime {
             InitProcess.runningCRIU + ["\(home)/ld.so", "--library-path", home, "\(home)/criu"] + arguments
             + ["--unprivileged", "--no-default-config", "--manage-cgroups=ignore"]
             + ["--file-locks", "--images-dir", "/proc/self/fd/3", "--log-file", "criu.log", "-v2"]
-        // A job that has none here, as a mapped Unix user, may have had the usual ones on its owner's node.
+        // A job that runs here as a mapped Unix user has no capabilities, but may have had the default ones at the
+        // dump.
         let usual = LinuxCapability.standard.map { "CAP_" + $0 }
         let all = Set(Self.criuCapabilities + usual + process.capabilities.bounding).sorted()
         process.capabilities = .init(bounding: all, effective: all, permitted: all, inheritable: [], ambient: [])
@@ -187,7 +188,7 @@ extension ContainerRuntime {
         process.rlimits = nil
         try FileSystem.writePlain(Array(try JSONEncoder().encode(process)), to: work + "/process.json")
         try give(images, to: specification.linux.uidMappings?.first?.hostID ?? 0)
-        // From the top of a mount that is attached nowhere, `..` leads no further.
+        // Pass the folder as a detached mount, so that `..` cannot leave it.
         try FileSystem.createFolder(work + "/images")
         try Mounts.bind(images, to: work + "/images", isRecursive: false)
         let held = Result { try HeldFile(work + "/images") }

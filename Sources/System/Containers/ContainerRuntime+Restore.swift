@@ -5,7 +5,7 @@ internal import Glibc
 internal import LinuxSystem
 
 extension ContainerRuntime {
-    /// Starts a container from a checkpoint, under another identity; on failure nothing of it is left.
+    /// Restores a checkpoint as a new container; on failure everything is cleaned up.
     package func restore(_ request: RestoreRequest) async throws -> RunningContainer {
         try requireCRIU(for: "restored")
         let folder = try folder(of: request.id)
@@ -31,17 +31,17 @@ extension ContainerRuntime {
         let specification = adapted
         try specification.process.requireRights(allowing: configuration.allowedCapabilities)
         try BundleBuilder.requireMountSources(specification, in: folder)
-        // The others are those of its devices, which the node chose.
+        // Select the mounts to check against the path rules; those of devices were chosen by the node.
         let named = request.mounts.map(\.source)
         let supplied = request.suppliedMounts.map(\.mount.target)
         let ofDevices: [String] = devices.mounts.map(\.source) + devices.nodes.map(\.path) + ["/dev/null"]
         let mounts = specification.nodeMounts(beside: folder).filter {
             if ofDevices.contains($0.source), !named.contains($0.source) { return false }
             if supplied.contains($0.target) { return false }
-            // What was supplied to the dumped container, but not to this one, is left to the guard to refuse.
+            // A mount that was supplied only to the dumped container is checked, so that the guard rejects it.
             if $0.source.hasPrefix(configuration.stateFolder + "/") { return true }
             return request.securityContext == nil || named.contains($0.source)
-                // A folder that was open to the user at the start, and may be no more.
+                // The user may have lost access to a folder since the job started.
                 || request.image.key.isOfNode && !NodeRootImage.mounts.map(\.source).contains($0.source)
         }
         let paths = try HeldPaths(
@@ -62,7 +62,7 @@ extension ContainerRuntime {
             )
             try await prepareStreams(request.earlierOutput, in: folder)
             try startTracker(request.tracking, in: folder)
-            // What arrives before its sockets are there would be answered with a reset.
+            // Buffer incoming frames, which would be answered with a reset until the sockets are restored.
             if !specification.makesNetwork {
                 try await makeNetwork(request.network, of: request.id, isHeld: request.holdsFrames)
             }
@@ -117,7 +117,7 @@ extension ContainerRuntime {
                 if CRIULog.mayHaveResumed("\(folder.criuWork)/restore.log") { noteRun(of: request.id) }
                 throw error
             }
-            // What fails from here on fails after it ran.
+            // The container has run, even if a later step fails.
             noteRun(of: request.id)
             try requirePlace(of: running, in: cgroup)
             if record.devices != nil { try placeDeviceFiles(in: folder) }
@@ -142,9 +142,9 @@ extension ContainerRuntime {
         return root + (hasAppArmor ? "lsm-profile none:\n" : "")
     }
 
-    /// Sets right what would keep the program from going on; see ``OpenFiles/prepareForRestore(sizeNow:isCompared:)``.
+    /// Patches CRIU's list of open files for the restore; see ``OpenFiles/prepareForRestore(sizeNow:isCompared:)``.
     func prepareOpenFiles(_ path: String, _ specification: RuntimeSpecification, in folder: ContainerFolder) throws {
-        // What is no such list, CRIU refuses with its own words.
+        // Leave a malformed list for CRIU to report.
         guard let bytes = try? FileSystem.read(path, limit: 256 << 20), var files = try? OpenFiles(bytes) else {
             return
         }
@@ -179,9 +179,9 @@ extension ContainerRuntime {
         )
     }
 
-    // MARK: Words for failures
+    // MARK: Error messages
 
-    /// Says what runc's last error means.
+    /// Builds the error for a failed launch from the logs of runc and CRIU.
     func failure(of operation: Operation, _ folder: ContainerFolder, shimSaid: String) -> ContainerError {
         let log = (try? FileSystem.readText(folder.runtimeLog, limit: 1 << 20)) ?? ""
         let message = folder.withNamedSources(RuntimeLog.lastError(in: log) ?? shimSaid)

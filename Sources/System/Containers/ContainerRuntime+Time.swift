@@ -4,10 +4,10 @@ internal import LinuxSystem
 
 /// When a container is warned, stopped and killed.
 package struct ContainerAlarm: Sendable, Equatable {
-    /// When its time is over.
+    /// When the container reaches its time limit.
     package var end: Timestamp
     package var warning: SchedulingOptions.Warning?
-    /// How long it may go on after the stop signal that it gets at ``end``; nil kills it then.
+    /// The grace period between the stop signal at ``end`` and SIGKILL; nil kills the container at ``end``.
     package var overtime: Duration?
 
     package init(end: Timestamp, warning: SchedulingOptions.Warning?, overtime: Duration? = nil) {
@@ -16,21 +16,21 @@ package struct ContainerAlarm: Sendable, Equatable {
         self.overtime = overtime
     }
 
-    /// When it is killed.
+    /// When the container gets SIGKILL.
     package var kill: Timestamp { end + (overtime ?? .zero) }
 }
 
-// Alarms and pauses; both outlast the agent.
+// Time limits and pauses, which both stay in effect without the agent.
 extension ContainerRuntime {
     /// Tells the shim when to warn and to kill the container; nil is never.
     package func setAlarm(_ alarm: ContainerAlarm?, of id: ContainerID) throws {
         let folder = try folder(of: id)
         let path = folder.alarm
         let end = alarm?.end ?? .epoch
-        // Only where it is needed: the shim of an older release takes no longer line.
+        // Add these fields only when needed, because an older shim ignores the longer line.
         let stop = alarm?.overtime == nil ? "" : " \(end.rawValue) \(folder.readRecord()?.stopSignal ?? SIGTERM)"
         let warning = alarm?.warning.map { "\((end - $0.grace).rawValue) \($0.signal)" } ?? "0 0"
-        // For reading too: a shim that ends in this moment must not bring the agent a SIGPIPE.
+        // Open for reading too, so that the write cannot raise SIGPIPE if the shim exits.
         try OwnedDescriptor(opening: path, O_RDWR | O_NONBLOCK).write(
             Array("\((alarm?.kill ?? end).rawValue) \(warning)\(stop)\n".utf8),
             path: path
@@ -46,7 +46,7 @@ extension ContainerRuntime {
             return try unfreeze(id)
         }
         try await group.freeze()
-        // Without it the next agent lets the container run for a moment, and no more.
+        // Without the marker, a restarted agent only lets the container run briefly.
         try? FileSystem.writePlain([], to: mark)
     }
 

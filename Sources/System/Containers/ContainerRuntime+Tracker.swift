@@ -11,9 +11,9 @@ extension ContainerRuntime {
     /// Has the tracker of a frozen container bring its journal up to date; false if the container has none.
     package func summarizeFiles(of id: ContainerID) async throws -> Bool { try await askTracker(of: id, .summarize) }
 
-    /// Starts it early, so that it loads while runc works.
+    /// Starts the tracker early, so that it loads while runc works.
     ///
-    /// It ends by itself with the container or its folder.
+    /// The tracker exits when the container exits or its folder is removed.
     func startTracker(_ tracking: FileTracking?, in folder: ContainerFolder) throws {
         guard let tracking else { return }
         let installed = FileSystem.parent(of: shim) + "/godwitd"
@@ -22,7 +22,7 @@ extension ContainerRuntime {
         Task(name: "tracker.reap") { [watcher] in _ = try? await watcher.exit(of: process) }
     }
 
-    /// The container must have its mounts, and must not have run.
+    /// Attaches the tracker to a container that has its mounts but has not run yet.
     func attachTracker(in folder: ContainerFolder, to process: Int32) async throws {
         guard folder.tracker.exists else { return }
         do { try await folder.tracker.ask(.attach(process: process), timeout: configuration.startTimeout) } catch {

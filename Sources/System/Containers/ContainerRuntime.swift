@@ -4,36 +4,36 @@ internal import Glibc
 package import LinuxSystem
 internal import Synchronization
 
-/// Starts, ends, checkpoints and restores this node's containers, and finds them again after the agent was away.
+/// Starts, stops, checkpoints and restores this node's containers, and adopts them after a restart of the agent.
 ///
-/// Each container has a folder, a cgroup and a shim; nothing that matters lives in this object, so it can vanish at any
-/// moment.
+/// All durable state is in each container's folder, cgroup and shim, so the agent can crash at any moment.
 package final class ContainerRuntime: Sendable {
     package let configuration: ContainersConfiguration
-    /// The parent of all containers' cgroups; nil when the agent may make none.
+    /// The parent of all containers' cgroups; nil if the agent may not create cgroups.
     package let slice: CgroupSlice?
-    /// nil when the node has none; when it does not work, checkpoints are refused with its complaint.
+    /// The probed CRIU; nil if none is installed.
+    ///
+    /// If it does not work, checkpoints fail with its error message.
     package let criu: CRIUFacts?
     let leavesOutMasks: @Sendable () async -> Bool
     let watcher: ProcessWatcher
     let runc: Tool
     let shim: String
-    /// nil when it is not beside the shim: programs are then the first processes of their containers, and have to
-    /// expect that.
+    /// The path of godwit-init; nil if it is not installed, in which case each job's program runs as PID 1.
     let initProgram: String?
     let arrivals = Mutex<[ContainerID: PostCopyServer]>([:])
     /// Containers whose restore failed after they may have run.
     let ranInVain = Mutex<Set<ContainerID>>([])
     private let watches = Mutex<[ContainerID: Task<ContainerExit, Never>]>([:])
-    /// What is held for containers that stand still.
+    /// The frame buffers of containers whose network is locked.
     let holds = Mutex<[ContainerID: NetworkHold]>([:])
-    /// Nil until the first isolated container.
+    /// The cached ID map for isolated containers; nil until the first one starts.
     let knownLayerMap = Mutex<Result<IDMap, SystemError>?>(nil)
     let disk = Mutex((watch: DiskWatch(), inodes: DiskWatch(), isRunning: false))
 
-    /// Makes the folders that are missing and finds the programs; starts and changes no container.
+    /// Creates missing folders and locates the executables, without touching any container.
     ///
-    /// `leavesOutMasks` says whether all who may restore a dump can do so without its ``MaskedFolders``.
+    /// `leavesOutMasks` says whether every node can restore a dump that omits its ``MaskedFolders``.
     package init(
         _ configuration: ContainersConfiguration,
         slice: CgroupSlice?,
@@ -51,7 +51,7 @@ package final class ContainerRuntime: Sendable {
         watcher = try explaining("preparing to watch processes") { () throws(SystemError) in
             try FileSystem.createFolder(configuration.containersFolder, mode: 0o700)
             try FileSystem.createFolder(configuration.runcRoot, mode: 0o700)
-            // CRIU passes through it from within a user namespace; runc's files are closed themselves.
+            // CRIU must traverse this folder from a user namespace; runc's files in it stay private.
             try FileSystem.setMode(configuration.runcRoot, 0o711)
             try FileSystem.createFolder(configuration.leaseMarksFolder, mode: 0o700)
             return try ProcessWatcher()
@@ -71,12 +71,12 @@ package final class ContainerRuntime: Sendable {
         )
     }
 
-    /// Whether containers get a first process that hands signals on and reaps orphans.
+    /// Whether containers get an init process that forwards signals and reaps orphans.
     package var hasInit: Bool { initProgram != nil }
 
     // MARK: Starting
 
-    /// Starts a container and returns as soon as its first process runs; on failure nothing of it is left.
+    /// Starts a container and returns once its init process runs; on failure everything is cleaned up.
     package func start(_ request: StartRequest) async throws -> RunningContainer {
         let folder = try folder(of: request.id)
         guard configuration.engine != .none else {
@@ -108,7 +108,7 @@ package final class ContainerRuntime: Sendable {
         bundle.unixUser = paths.unixUser
         bundle.cdiFolders = configuration.cdiFolders
         bundle.privatePaths = [configuration.stateFolder, configuration.runtimeFolder] + configuration.privatePaths
-        // One that runs as a Unix user of the node has no root, and needs its own ID for the node's files.
+        // A job that runs as a mapped Unix user is not root and needs its real UID, so only other jobs get shifted IDs.
         var map: IDMap?
         if request.setup.isPortable == true {
             let hostUser = PortableContainer.hostUser(of: request, unixUser: paths.unixUser)
@@ -117,7 +117,7 @@ package final class ContainerRuntime: Sendable {
             map = try layerMapIfSupported()
             bundle.hasUserNamespace = map != nil
         }
-        // In a user namespace runc has no more rights than the account.
+        // A portable container needs no inspection: in its user namespace runc has only the Unix user's permissions.
         let inspected = bundle.portable == nil ? paths.unixUser : nil
         let isHeld = inspected != nil || request.tracking != nil
         let specification = try bundle.specification(for: unlimited)
@@ -202,7 +202,9 @@ package final class ContainerRuntime: Sendable {
         }
     }
 
-    /// Cleans up after a failed start; an error that arises in doing so would only hide the first.
+    /// Runs a start or restore, and removes the container if it fails.
+    ///
+    /// Cleanup errors are only logged, so that they do not hide the original error.
     func undoing(
         _ id: ContainerID,
         _ body: () async throws -> RunningContainer
@@ -212,10 +214,10 @@ package final class ContainerRuntime: Sendable {
         } catch {
             let folder = try folder(of: id)
             arrivals.withLock { $0[id] = nil }
-            // What goes on elsewhere must not hear of the end of its connections here.
+            // Disconnect first, so that peers do not see resets for connections that continue on another node.
             try? await cutNetwork(of: id)
             _ = try? await group(of: id).kill(timeout: .seconds(2))
-            // The shim of one that was refused after its launch still writes into the folder.
+            // If the container failed after its launch, wait for its shim, which still writes to the folder.
             if (try? group(of: id).processes())?.isEmpty == true { _ = await watches.withLock { $0[id] }?.value }
             _ = try? await deleteRuntimeState(id)
             // A runc that was killed before it wrote its state knows nothing of the cgroup that it made.
@@ -229,7 +231,7 @@ package final class ContainerRuntime: Sendable {
         }
     }
 
-    // MARK: Ending
+    // MARK: Stopping and removal
 
     /// Waits until the container has ended; returns at once when it has.
     package func exit(of id: ContainerID) async throws -> ContainerExit {
@@ -237,17 +239,17 @@ package final class ContainerRuntime: Sendable {
         return await watch(id, folder).value
     }
 
-    /// How the container ended, if it has and is not removed.
+    /// The container's exit status; nil if it is running or has been removed.
     package func recordedExit(of id: ContainerID) throws -> ContainerExit? { try folder(of: id).readExit() }
 
-    /// Asks the container to end with the signal of its job or image (SIGTERM), and kills it when `grace` is over.
+    /// Sends the container's stop signal (SIGTERM by default), and kills the container after `grace`.
     package func stop(_ id: ContainerID, grace: Duration) async throws -> ContainerExit {
         let folder = try existingFolder(of: id)
         if let exit = folder.readExit() { return exit }
         try await thaw(id)
         if isNetworkLocked(of: id) { _ = try? await unlockNetwork(of: id) }
         if let process = folder.readProcess(), let pidfd = try? Pidfd(of: process.identity) {
-            // ESRCH: it has ended in this moment.
+            // ESRCH means that the process has just exited.
             try? pidfd.signal(folder.readRecord()?.stopSignal ?? SIGTERM)
         }
         let ending = watch(id, folder)
@@ -259,7 +261,7 @@ package final class ContainerRuntime: Sendable {
             }
             let first = await group.next() ?? nil
             if first == nil {
-                // Killed before the group is left, since the group waits for its first task.
+                // Kill inside the task group, which cannot return until the container has exited.
                 try? await self.kill(id)
                 return await group.next() ?? nil
             }
@@ -275,11 +277,11 @@ package final class ContainerRuntime: Sendable {
         do { try group(of: id).killAll() } catch let error as SystemError {
             if !error.isAbsent { throw ContainerError(error, while: "killing \(id)") }
         }
-        // The shim still needs to know it for the last line of output.
+        // Rename the marker instead of deleting it: the shim checks it to decide whether the last log line is partial.
         try? FileSystem.move(folder.freezeMark, to: folder.freezeMark + ".killed", durably: false)
     }
 
-    /// Removes all that is left of a container, killing it first if it still runs; nothing there is no error.
+    /// Removes a container, killing it first if necessary; does nothing if it does not exist.
     package func remove(_ id: ContainerID) async throws {
         let folder = try folder(of: id)
         let group = try group(of: id)
@@ -288,10 +290,10 @@ package final class ContainerRuntime: Sendable {
             try await group.kill()
             if let shim = folder.readShim(), shim.isAlive { _ = await watch(id, folder).value }
         }
-        // A restore that follows needs the end of the journal.
+        // A later restore needs the file journal to be complete.
         await folder.tracker.waitForEnd(timeout: .seconds(folder.readProcess() == nil ? 0 : 30))
         clearSources(of: id)
-        // Of one that has ended by itself runc would only remove folders, and run the hooks that devices may have.
+        // After a normal exit without device hooks, `runc delete` would only remove folders, so skip it.
         if case .code = folder.readExit()?.cause, let record = folder.readRecord(), record.devices == nil {
             forgetRuntimeState(id)
         }
@@ -299,7 +301,7 @@ package final class ContainerRuntime: Sendable {
         if let cgroup = group as? Cgroup, cgroup.exists { try await cgroup.remove() }
         if case .code = folder.readExit()?.cause { await lingerNetwork(of: id) }
         try await removeNetwork(of: id)
-        // Unmounting waits for the kernel, deleting for the disk.
+        // Unmounting and deleting can block, so they run on a separate thread.
         try await onThread { [stage = rootStage(of: id)] in
             stage.clear()
             return Result {
@@ -316,7 +318,7 @@ package final class ContainerRuntime: Sendable {
         watches.withLock { $0[id] = nil }
     }
 
-    /// Spares a short job the start of another runc; leaves the folder when more is in it than runc's one file.
+    /// Deletes runc's state directly if it is only `state.json`, which saves a short job one run of runc.
     private func forgetRuntimeState(_ id: ContainerID) {
         let known = "\(configuration.runcRoot)/\(id)"
         if (try? FileSystem.list(known)) == ["state.json"] { try? FileSystem.removeAll(known) }
@@ -339,7 +341,7 @@ package final class ContainerRuntime: Sendable {
 
     // MARK: Watching
 
-    /// One task per container waits for its end, whoever asks and however often.
+    /// Returns the one task that waits for the container's exit, and starts it on first use.
     @discardableResult
     func watch(_ id: ContainerID, _ folder: ContainerFolder) -> Task<ContainerExit, Never> {
         watches.withLock { watches in
@@ -347,7 +349,7 @@ package final class ContainerRuntime: Sendable {
             let task = Task(name: "watch \(id)") { [watcher] in
                 if let shim = folder.readShim() { await Self.wait(for: shim, watcher) }
                 if let exit = folder.readExit() { return exit }
-                // Its shim was killed: nobody will learn the exit code.
+                // The shim was killed, so the exit code is lost.
                 if let process = folder.readProcess() { await Self.wait(for: process.identity, watcher) }
                 return folder.readExit() ?? ContainerExit(cause: .unknown, endedAt: WallClock.now())
             }
@@ -364,7 +366,7 @@ package final class ContainerRuntime: Sendable {
             } catch is CancellationError {
                 return
             } catch {
-                // Out of descriptors, say: asking again is better than believing that it has ended.
+                // The watch failed, for example for lack of descriptors. Retry instead of reporting a false exit.
                 guard process.isAlive else { return }
                 do { try await Task.sleep(for: .milliseconds(500)) } catch { return }
             }
@@ -385,7 +387,7 @@ package final class ContainerRuntime: Sendable {
     package func logs(of id: ContainerID) throws -> LogReader {
         let folder = try folder(of: id)
         return LogReader(folder: folder.logs) {
-            // Without an exit record more can come, unless container and shim are gone.
+            // More output can follow as long as the shim is alive and has not recorded an exit.
             folder.readExit() == nil && (folder.readShim()?.isAlive ?? false)
         }
     }
@@ -422,8 +424,7 @@ package final class ContainerRuntime: Sendable {
         )
     }
 
-    /// Takes from a container's processes what protection from the kernel's memory killer they have over this order;
-    /// leaves the others alone.
+    /// Raises the `oom_score_adj` of a container's processes to at least the score of `order`.
     func setKillOrder(_ order: MemoryKillOrder, of id: ContainerID) {
         let score = order.score
         for process in (try? group(of: id).processes()) ?? [] {
@@ -452,7 +453,7 @@ package final class ContainerRuntime: Sendable {
     /// Throws when nothing can be restored on this node.
     package func requireRestorable() throws { try requireCRIU(for: "restored") }
 
-    /// Refuses what needs CRIU on a node that has none that works.
+    /// Throws unless this node has a working CRIU.
     func requireCRIU(for activity: String) throws {
         if criu?.works == true { return }
         let complaint = criu.map { "; \($0.tool.banner) does not: \($0.complaint)" } ?? ""

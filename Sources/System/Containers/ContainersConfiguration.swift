@@ -1,23 +1,23 @@
 package import JobModel
 package import LinuxSystem
 
-/// Where containers live on this node, and with which programs they are run.
+/// The folders, executables and timeouts of this node's container runtime.
 package struct ContainersConfiguration: Sendable, Equatable {
-    /// What runs containers.
+    /// The program that runs containers.
     package enum Engine: Sendable, Equatable {
         case runc
-        /// With the path of the site's program.
+        /// Apptainer, with the path of its executable.
         case apptainer(String)
-        /// Nothing; the node runs no containers.
+        /// The node runs no containers.
         case none
     }
 
     package var engine = Engine.runc
-    /// Containers' folders and images, on a disk; it must allow overlayfs (ext4, xfs, btrfs, tmpfs do).
+    /// The folder for containers and images; its file system must support overlayfs, as ext4, XFS, Btrfs and tmpfs do.
     package var stateFolder: String
-    /// runc's own state, gone after a boot; best on tmpfs.
+    /// The folder for runc's state, which need not survive a reboot; preferably on tmpfs.
     package var runtimeFolder: String
-    /// What no job may use besides these two folders, nor a folder above it.
+    /// Further paths that no job may access, directly or through a parent folder.
     package var privatePaths: [String] = []
     /// The capabilities that jobs may add to the usual ones, without `CAP_`.
     package var allowedCapabilities: [String] = []
@@ -25,17 +25,17 @@ package struct ContainersConfiguration: Sendable, Equatable {
     package var cdiFolders = DeviceEdits.standardFolders
     /// Whether a ``PortableContainer`` may run.
     package var allowsPortable = true
-    /// An absolute path, or a name that is looked for in `PATH`.
+    /// The runc executable: an absolute path, or a name in `PATH`.
     package var runc: String
-    /// Unpacks OCI images; as `runc`.
+    /// The path or name of umoci, which unpacks OCI images.
     package var umoci: String
-    /// Fetches images from registries; as `runc`.
+    /// The path or name of skopeo, which pulls images from registries.
     package var skopeo: String
-    /// The shim's program; nil looks beside the agent's own, then in `PATH`.
+    /// The path of godwit-shim; nil searches beside the agent's executable, then in `PATH`.
     package var shim: String?
-    /// What containers with an address of their own join; nil refuses them.
+    /// The bridge for containers with their own address; nil rejects such containers.
     package var bridge: ContainerBridge?
-    /// The same for those of the cluster's own network.
+    /// The bridge for containers in the cluster network.
     package var routedBridge = ContainerBridge(name: RoutedNetwork.bridge)
     /// The most one log file may hold; a container keeps `logFileCount` of them.
     package var logFileLimit: ByteCount
@@ -51,8 +51,7 @@ package struct ContainersConfiguration: Sendable, Equatable {
     package var imageTimeout: Duration
     /// Deleted files that a container still holds open are kept in a checkpoint up to this size each.
     package var deletedFileLimit: ByteCount
-    /// How long a restored container may wait for the next piece of memory that is still to come, before it is given
-    /// up.
+    /// How long a post-copy restore may wait for the next pages before it fails.
     package var pageTimeout: Duration
 
     package init(stateFolder: String, runtimeFolder: String) {
@@ -69,13 +68,13 @@ package struct ContainersConfiguration: Sendable, Equatable {
         pageTimeout = .seconds(60)
     }
 
-    /// How long the containers of this node that are fenced may run; the agent writes it, each shim reads it.
+    /// The file in which the agent tells the shims when the node's lease expires.
     ///
-    /// One line: `none`, or `boot BOOT-ID until NANOSECONDS` of CLOCK_BOOTTIME. A shim looks every five seconds, and
-    /// when what it knows has ended; it keeps what it knows while there is no such file.
+    /// It has one line: `none`, or `boot BOOT-ID until NANOSECONDS` of CLOCK_BOOTTIME. A shim rereads it every 5 s and
+    /// at the last known expiry, which stays valid while the file is missing.
     package var leaseFile: String { "\(runtimeFolder)/lease" }
 
-    /// Holds the address of the server that knows the cluster's names, while this node has one.
+    /// The file with the address of this node's cluster DNS server, if there is one.
     package var nameServerFile: String { "\(runtimeFolder)/name-server" }
 
     /// Holds a directory for each container.

@@ -1,6 +1,6 @@
 /// CRIU's `core-PID.img`: two magic numbers, a length, and a protobuf message (`images/core.proto`).
 enum CoreImage {
-    /// The image with each rlimit at most the ceiling of the same index; what is not understood stays as it is.
+    /// Clamps each rlimit in the image to the ceiling with the same index; unknown content is left unchanged.
     static func loweringLimits(in image: [UInt8], to ceilings: [UInt64]) -> [UInt8] {
         var bytes = image
         // core_entry.tc, task_core_entry.rlimits, task_rlimits_entry.rlimits.
@@ -13,7 +13,7 @@ enum CoreImage {
                 guard let value = varint(image, &position, before: field.content.upperBound), value > ceiling else {
                     continue
                 }
-                // A varint may be padded, so no length around it changes.
+                // Pad the varint to its old length, so that the enclosing messages keep theirs.
                 for (step, index) in (field.content.lowerBound..<position).enumerated() {
                     bytes[index] = UInt8(ceiling >> (7 * step) & 0x7F) | (index + 1 < position ? 0x80 : 0)
                 }

@@ -2,7 +2,8 @@ internal import Glibc
 internal import LinuxSystem
 internal import YAML
 
-/// What the devices of a container add to its configuration, from the node's CDI specification where there is one.
+/// The additions to a container's specification for its devices, taken from the node's CDI specification if there is
+/// one.
 struct DeviceEdits {
     var nodes: [RuntimeSpecification.Device] = []
     var mounts: [RuntimeSpecification.Mount] = []
@@ -11,12 +12,12 @@ struct DeviceEdits {
     /// Groups that may open the device files, for users other than root.
     var groups: Set<UInt32> = []
 
-    /// Those of ``nodes`` that are not mounted.
+    /// The device nodes that must be created, because they are not bind-mounted.
     var nodesToMake: [RuntimeSpecification.Device] {
         nodes.filter { node in !mounts.contains { $0.destination == node.path } }
     }
 
-    /// Who drives a device, which decides what belongs to it.
+    /// A GPU vendor, with its CDI kind as the raw value.
     private enum Maker: String {
         case amd = "amd.com/gpu"
         case nvidia = "nvidia.com/gpu"
@@ -25,7 +26,7 @@ struct DeviceEdits {
             self = device.files.contains { $0.hasPrefix("/dev/dri/") } ? .amd : .nvidia
         }
 
-        /// How the CDI specification of its devices is made.
+        /// The command that generates the vendor's CDI specification.
         var generation: String {
             switch self {
             case .amd: "amd-ctk cdi generate --output=/etc/cdi/amd.json"
@@ -33,7 +34,7 @@ struct DeviceEdits {
             }
         }
 
-        /// What lists its devices.
+        /// The command that lists the vendor's devices.
         var tool: String { self == .amd ? "rocminfo" : "nvidia-smi" }
     }
 
@@ -68,7 +69,7 @@ struct DeviceEdits {
         try apply(named: names, from: folders)
     }
 
-    /// Takes names of the form `KIND=NAME`; the devices of one kind may be spread over several files.
+    /// Adds CDI devices named `KIND=NAME`; the devices of one kind may be spread over several files.
     private mutating func apply(named names: [String], from folders: [String]) throws {
         var missing = Set(names)
         for kind in Set(names.map { String($0.prefix { $0 != "=" }) }).sorted() {
@@ -86,7 +87,7 @@ struct DeviceEdits {
         )
     }
 
-    /// Reads the node's specifications, which may be YAML or JSON, which YAML contains.
+    /// Reads the node's CDI specifications of one kind; the YAML parser also reads JSON.
     private static func specifications(of kind: String, in folders: [String]) -> [CDI] {
         var all: [CDI] = []
         for folder in folders.reversed() {
@@ -156,8 +157,7 @@ struct DeviceEdits {
         }
     }
 
-    /// Without a CDI specification: the device files, and those libraries of NVIDIA's driver that every CUDA program
-    /// loads.
+    /// Adds the device files and NVIDIA's essential driver libraries, for a node without a CDI specification.
     private mutating func applyDriverFiles(_ devices: [ContainerDevice], of maker: Maker) throws {
         for device in devices {
             guard !device.files.isEmpty else {
@@ -169,7 +169,7 @@ struct DeviceEdits {
             }
             for file in device.files { try add(node: file, of: file, maker) }
         }
-        // What all devices of a maker share: AMD's programs send their work through /dev/kfd.
+        // These device files are shared by all GPUs of a vendor.
         let shared =
             switch maker {
             case .amd: ["/dev/kfd"]
@@ -210,7 +210,7 @@ struct DeviceEdits {
                     + (maker == .nvidia ? "; `nvidia-modprobe -u -c 0` makes missing device files." : ".")
             )
         }
-        // A group that may do what others may not.
+        // The job needs the device's group if only that group may read and write it.
         if raw.st_gid != 0, raw.st_mode & 0o060 == 0o060, raw.st_mode & 0o006 != 0o006 { groups.insert(raw.st_gid) }
         // The kernel's encoding of device numbers (makedev(3)).
         let device = UInt64(raw.st_rdev)

@@ -3,22 +3,22 @@ internal import Glibc
 internal import LinuxSystem
 internal import Synchronization
 
-/// Lets go of a lazily dumped container when the agent that holds it is gone.
+/// A watchdog process that aborts a lazy dump when the agent dies.
 ///
-/// CRIU takes the end of its stream for the word that all pages are elsewhere, and kills what it has dumped. So a
-/// process that outlives the agent holds the agent's end, too; when the agent ends, it says there what makes CRIU give
-/// the dump up, and the container stands still as it was.
+/// CRIU treats end of file on its page socket as success, and kills the dumped container. The watchdog therefore holds
+/// a copy of the agent's end. When the agent exits, it sends an invalid message, so that CRIU aborts and leaves the
+/// container frozen and intact.
 final class DumpGuard: Sendable {
-    /// What CRIU does not understand, as long as one of its messages.
+    /// A page server message of valid length that CRIU rejects.
     static let nonsense = [UInt8](repeating: 0xFF, count: PageServerMessage.byteCount)
 
     private let process: Int32
     private let watcher: ProcessWatcher
-    /// The guard reads from the other end, and sees when this one is closed.
+    /// The write end of a pipe, whose closing tells the watchdog that the agent is gone.
     private let life: Mutex<Int32?>
 
     init(of socket: Int32, watcher: ProcessWatcher) throws(SystemError) {
-        // As printf(1) of any shell takes bytes.
+        // Octal escapes work in the printf(1) of every shell.
         let octal = Self.nonsense.map { "\\" + String($0, radix: 8) }.joined()
         let script = "read -r line <&3; printf '\(octal)' >&4"
         let (pid, writing) = try OwnedDescriptor.pipe().take { (reading, writing) throws(SystemError) in
@@ -35,7 +35,7 @@ final class DumpGuard: Sendable {
 
     deinit { if let life = takeLife() { close(life) } }
 
-    /// Ends it without a word.
+    /// Kills the watchdog without letting it abort the dump.
     func dismiss() async {
         guard let life = takeLife() else { return }
         _ = Glibc.kill(process, SIGKILL)

@@ -1,24 +1,24 @@
 internal import JobModel
 internal import LinuxSystem
 
-/// One run of runc and CRIU, which may begin while its container still runs.
+/// Runs runc and CRIU for one dump, starting them before the freeze to shorten it.
 ///
-/// They take some tens of milliseconds to start. CRIU reads its options before it looks at the container, so it is held
-/// up there until the container is frozen.
+/// They take tens of milliseconds to start. CRIU opens its options file before it touches the container, so a lease on
+/// that file blocks it until the container is frozen.
 final class Dumper {
     private let body: @Sendable () async throws -> Void
     private var begun: (gate: FileGate, task: Task<Void, any Error>)?
 
     init(_ body: @escaping @Sendable () async throws -> Void) { self.body = body }
 
-    /// Returns when CRIU waits at the file with its options, after a second, or at once where it cannot be held up.
+    /// Starts the dump and waits up to 1 s for CRIU to block; does nothing if the file cannot be leased.
     func begin(heldAt options: String) async {
         guard let gate = FileGate(options) else { return }
         begun = (gate, Task(name: "dump") { [body] in try await body() })
         _ = await onThread { gate.waitForSomebody(within: .seconds(1)) }
     }
 
-    /// Throws when CRIU may have dumped the container before it was frozen: its layer would be of a later moment.
+    /// Throws if the lease may have expired before the freeze, in which case memory and layer could be inconsistent.
     func requireHeld(_ id: ContainerID) throws(ContainerError) {
         guard begun?.gate.hasHeld == false else { return }
         throw ContainerError(
@@ -28,7 +28,7 @@ final class Dumper {
         )
     }
 
-    /// Lets CRIU do its work on the frozen container; says how long that took from now on.
+    /// Lets CRIU dump the frozen container, and returns how long that took.
     func finish() async throws -> Duration {
         let start = ContinuousClock.now
         begun?.gate.open()
@@ -36,7 +36,7 @@ final class Dumper {
         return start.duration(to: .now)
     }
 
-    /// Has CRIU end before it touches the container, by an option that it refuses; nothing stops it half-way.
+    /// Makes CRIU exit before it touches the container, by giving it an invalid option.
     func abandon() async {
         begun?.gate.open(showing: "called-off\n")
         _ = await begun?.task.result

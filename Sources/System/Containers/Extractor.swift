@@ -2,11 +2,11 @@ package import LinuxSystem
 
 /// Unpacks every archive that users supply: input files, images, and the files in checkpoints.
 ///
-/// The programs that read them have the agent's privileges, so each one is confined to the target folder. The caller
-/// judges the result.
+/// The unpacking tools run with the agent's privileges, so Landlock restricts their writes to the target folder. The
+/// caller checks the exit status.
 package struct Extractor: Sendable {
     private static let source = WriteConfinement.path(ofInput: 0)
-    /// Each layer takes a descriptor.
+    /// The most layers that an image may have; each needs a file descriptor.
     private static let layerLimit = 500
 
     private let target: String
@@ -60,7 +60,7 @@ package struct Extractor: Sendable {
         return try await run(Tool("unsquashfs", package: "squashfs-tools"), options + [Self.source], on: [file])
     }
 
-    /// Unpacks the image `image` of a layout of the agent's into a new folder of the target.
+    /// Unpacks the image tagged `image` in one of the agent's OCI layouts into a new subfolder of the target.
     func unpackLayers(of layout: OCILayout, with umoci: Tool, as name: String) async throws -> ProgramResult {
         let image = try layout.image("image")
         guard image.manifest.layers.count <= Self.layerLimit else {
@@ -70,7 +70,7 @@ package struct Extractor: Sendable {
                 remedy: "Build it with fewer layers."
             )
         }
-        // The layout may link to the agent's descriptors, so umoci gets one that links to its own.
+        // The layout may link to the agent's descriptors, so build a view that links to those that umoci inherits.
         let view = "\(layout.folder)/confined"
         let blobs = try Set([image.digest, image.manifest.config.digest] + image.manifest.layers.map(\.digest)).map(
             layout.blob

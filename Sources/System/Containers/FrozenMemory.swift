@@ -4,13 +4,13 @@ internal import Glibc
 internal import LinuxSystem
 internal import Synchronization
 
-/// Where a lazy dump puts what it is to hand out.
+/// Passes the page source of a lazy dump back to its caller.
 final class FrozenMemorySlot: Sendable {
     private let memory = Mutex<FrozenMemory?>(nil)
 
     func put(_ found: FrozenMemory) { memory.withLock { $0 = found } }
 
-    /// What was put in; nil afterwards.
+    /// Removes and returns the page source.
     func take() -> FrozenMemory? {
         memory.withLock { memory in
             defer { memory = nil }
@@ -20,20 +20,21 @@ final class FrozenMemorySlot: Sendable {
 }
 
 extension CheckpointOptions {
-    /// What CRIU is told in a lazy dump: the descriptor of the stream on which it hands out pages.
+    /// The CRIU option that names the page socket of a lazy dump.
     ///
-    /// runc has no option for that. What it inherits it passes on, except that 3 becomes its own connection to CRIU.
+    /// runc has no flag for it, but passes inherited descriptors on, except that 3 becomes its own connection to CRIU.
     var lazyOptions: String { frozenMemory == nil ? "" : FrozenMemory.criuOption }
 }
 
-/// The memory of a container that stands still, handed out page by page by the CRIU that has dumped all else of it.
+/// The source side of a post-copy migration: CRIU serves the pages of a frozen container whose other state it has
+/// dumped.
 ///
-/// The container is CRIU's until ``complete()`` or ``abort()``. When the agent ends before, its ``DumpGuard`` lets go
-/// of it as ``abort()`` does: it stands still, as it was, and what becomes of it is for the next agent to find out.
-/// What runs elsewhere by then cannot get its pages any more, and is ended there.
+/// CRIU holds the container until ``complete()`` or ``abort()``. If the agent dies first, the ``DumpGuard`` aborts the
+/// dump, and the next agent finds the container frozen and intact. A restored copy then gets no more pages and is
+/// killed.
 ///
-/// The container is stopped twice: each thread by CRIU's ptrace, which ends with CRIU, and all by its cgroup's freezer,
-/// which does not. So it does not run on beside its copy when somebody, or the kernel for want of memory, kills CRIU.
+/// The container is stopped both by CRIU's ptrace and by the cgroup freezer. It therefore never runs beside its copy,
+/// even if CRIU is killed.
 package final class FrozenMemory: PageSource {
     /// Tells CRIU the descriptor of the stream.
     static let criuOption = "ps-socket 5\n"
@@ -43,7 +44,7 @@ package final class FrozenMemory: PageSource {
     private let process: Int32
     private let dumpGuard: DumpGuard
     private let cgroup: Cgroup
-    /// What of the dump may outlive runc.
+    /// Finds the dump's processes that outlive runc.
     private let remains: InterruptedDump?
     private let watcher: ProcessWatcher
     private let timeout: Duration
@@ -68,7 +69,7 @@ package final class FrozenMemory: PageSource {
         self.socket = Mutex(socket)
     }
 
-    // The guard ends with the descriptor that it reads from, and refuses.
+    // Releasing the guard closes its pipe, which aborts the dump.
     deinit { if let socket = takeSocket() { Glibc.close(socket) } }
 
     package func read(process: UInt64, address: UInt64, pageCount: UInt64, into output: inout [UInt8]) throws -> Int {
@@ -99,22 +100,21 @@ package final class FrozenMemory: PageSource {
         }
     }
 
-    /// 2 MiB: CRIU hands pages out through a pipe, which it can make 3 MiB long.
+    /// The most pages per request: 2 MiB, because CRIU sends them through a pipe of 3 MiB.
     private static let requestLimit = UInt64((2 << 20) / Machine.pageBytes)
 
     package func prefetch(process: UInt64, address: UInt64) {}
 
-    /// Nothing: what becomes of the container is for ``complete()`` or ``abort()`` to say.
+    /// Does nothing; ``complete()`` or ``abort()`` decides what happens to the container.
     package func close() {}
 
-    /// Every page is where the job goes on: tells CRIU to end the container that stood still, kills it, and waits until
-    /// CRIU has gone.
+    /// Ends the dump after the destination has all pages: kills the frozen container and waits for CRIU to exit.
     ///
-    /// The caller removes it then: runc complains when the container's end takes a moment, and is not asked whether it
-    /// was content.
+    /// The caller then removes the container. runc's exit status is ignored, because it fails if the container is slow
+    /// to die.
     package func complete() async throws {
         guard let socket = takeSocket() else { return }
-        // First: what it says would be taken for more of what is said here.
+        // Dismiss the guard first, so that its abort message cannot follow the close message.
         await dumpGuard.dismiss()
         let answer = await onThread { [timeout] () -> [UInt8]? in
             defer { Glibc.close(socket) }
@@ -122,22 +122,22 @@ package final class FrozenMemory: PageSource {
             guard (try? StreamSocket.write(message, to: socket, within: timeout)) == true else { return nil }
             return (try? StreamSocket.read(4, from: socket, within: timeout)) ?? nil
         }
-        // CRIU waits until all of it is dead, which nothing frozen can be in version 1 of cgroups.
+        // CRIU waits for the processes to die, which frozen ones cannot do on cgroup v1.
         try? await cgroup.kill()
         await endOfDump()
         guard answer == [0, 0, 0, 0] else { throw Self.gone }
     }
 
-    /// Lets go of the container, which is as it was: it stands still until it is thawed.
+    /// Aborts the dump, and leaves the container frozen and intact.
     package func abort() async {
         guard let socket = takeSocket() else { return }
         await dumpGuard.dismiss()
         await onThread {
-            // Upon the end of the stream it would end the container, as if all were elsewhere.
+            // Closing the socket alone would make CRIU kill the container, as after a complete transfer.
             _ = try? StreamSocket.write(DumpGuard.nonsense, to: socket, within: .seconds(5))
             Glibc.close(socket)
         }
-        // CRIU freezes the cgroup as the last thing, and a thaw has to come after that.
+        // CRIU refreezes the cgroup just before it exits, so a thaw must wait for that.
         await endOfDump()
     }
 
@@ -162,11 +162,10 @@ package final class FrozenMemory: PageSource {
 }
 
 extension ContainerRuntime {
-    /// Dumps all of a container but most of its memory, which stays where it is until it is asked for; the container
-    /// stands still.
+    /// Dumps a container without most of its memory, and leaves it frozen to serve pages on demand.
     ///
-    /// What the folder gets is what ``checkpoint(_:_:)`` puts there, small whatever the container's size, and fit for a
-    /// restore that has the memory as its ``RestoreRequest/pages``. On failure the container runs on as before.
+    /// The folder has the same layout as after ``checkpoint(_:_:)``, and can be restored with the returned memory as
+    /// ``RestoreRequest/pages``. On failure the container keeps running.
     package func dumpLazily(
         _ id: ContainerID,
         folder: String,
@@ -189,7 +188,7 @@ extension ContainerRuntime {
         return (dump, memory)
     }
 
-    /// Has runc and CRIU dump what is not memory, and returns as soon as CRIU is ready to hand that out.
+    /// Starts the lazy dump, and returns once CRIU is ready to serve pages.
     func dumpLazily(
         _ id: ContainerID,
         _ folder: String,
@@ -257,7 +256,7 @@ extension ContainerRuntime {
                 timeout: configuration.pageTimeout
             )
         )
-        // CRIU has thawed the cgroup for its own code, of which nothing is left to run.
+        // CRIU thawed the cgroup to run its parasite code, which has finished.
         try await cgroup.freeze()
     }
 
@@ -265,7 +264,7 @@ extension ContainerRuntime {
         .bytes(Int64(clamping: (try? dumpedMemory(in: images).remainingBytes) ?? 0))
     }
 
-    /// What the page maps of a dump say that it has, and what it lacks.
+    /// Reads a dump's page maps, which say which pages it contains and which it omits.
     package static func dumpedMemory(in images: String) throws -> DumpedMemory {
         var (files, sizes): ([String: [UInt8]], [String: UInt64]) = ([:], [:])
         for name in try FileSystem.list(images) {

@@ -1,36 +1,33 @@
-/// Frames that arrived for a container while it stood still, in the order in which they came.
+/// The Ethernet frames that were buffered for a frozen container, in order of arrival.
 package struct HeldFrames: Sendable, Equatable {
-    /// With the headers of their link.
+    /// The frames, including their Ethernet headers.
     package var frames: [[UInt8]] = []
-    /// Older ones that had to be dropped since the last time, because there was no room.
+    /// The number of older frames that were dropped because the buffer was full.
     package var droppedCount = 0
 
-    /// None.
     package init() {}
 
-    /// Whether nothing came.
+    /// Whether no frame arrived.
     package var isEmpty: Bool { frames.isEmpty && droppedCount == 0 }
 
-    /// How long a frame can be: from a header of Ethernet alone to what a TAP device gives at most.
+    /// The valid frame lengths, from a bare Ethernet header to the largest frame of a TAP device.
     package static let lengths = 14...65_552
 }
 
-/// Frames in as much memory as there is for them: what comes when that is full takes the place of the oldest.
+/// A queue of frames with a byte limit, which drops the oldest frames when it is full.
 package struct FrameRing: Sendable {
-    /// Bytes of all frames together.
+    /// The capacity in bytes.
     package let limit: Int
     private var frames: [[UInt8]] = []
-    /// Where the oldest is; what is before it has gone.
+    /// The index of the oldest frame that has not been dropped.
     private var first = 0
-    /// Of the frames that are there.
+    /// The total size of the queued frames.
     package private(set) var byteCount = 0
     private var droppedCount = 0
 
-    /// Holds nothing yet.
     package init(limit: Int) { self.limit = limit }
 
-    /// Puts a frame behind the others, and drops as many of the oldest as it takes; one that is larger than everything
-    /// is dropped itself.
+    /// Appends a frame, dropping the oldest ones as necessary; a frame that exceeds the capacity is dropped itself.
     package mutating func append(_ frame: [UInt8]) {
         guard frame.count <= limit else {
             droppedCount += 1
@@ -50,7 +47,7 @@ package struct FrameRing: Sendable {
         byteCount += frame.count
     }
 
-    /// Everything that is there, which is gone from here then.
+    /// Removes and returns all frames.
     package mutating func take() -> HeldFrames {
         var held = HeldFrames()
         held.frames = Array(frames[first...])

@@ -3,15 +3,15 @@ internal import JobModel
 internal import Glibc
 internal import LinuxSystem
 
-/// The files of the node that show in one container, held from their check until runc has mounted them.
+/// The mount sources of one container, kept open from the access check until runc has mounted them.
 struct HeldPaths {
-    /// As whom the container runs; nil leaves that to the job.
+    /// The Unix user that the container must run as; nil lets the job choose.
     let unixUser: UnixUser?
     private let root: HeldFile?
     private var sources: [[UInt8]: HeldFile] = [:]
     private let isRecursive: Bool
 
-    /// Refuses what the job may not use.
+    /// Opens the sources, and throws if the job may not use one.
     init(
         image: PreparedImage,
         mounts: [JobSpecification.Mount],
@@ -24,7 +24,7 @@ struct HeldPaths {
         unixUser = !seesNode || !Privileges.current.isRoot ? nil : pathGuard.securityContext?.unixUser
         isRecursive = pathGuard.isRecursive
         for own in supplied { sources[Array(own.mount.source.utf8)] = own.folder }
-        // Of a source that is named twice the last is kept, so that must be the one that was judged for writing.
+        // Check writable mounts last: for a source that is named twice, the last descriptor is kept.
         for mount in mounts.filter(\.isReadOnly) + mounts.filter({ !$0.isReadOnly }) {
             sources[Array(mount.source.utf8)] = try pathGuard.require(
                 mount.source,
@@ -40,12 +40,13 @@ struct HeldPaths {
         try withExtendedLifetime(root) { try folder.mountRoot(image: image, mappedBy: map) }
     }
 
-    /// Mounts the sources where only root can change a name, and gives the configuration that names them there.
+    /// Bind-mounts the open sources into a folder that only root can change, and returns a specification that uses
+    /// them.
     ///
-    /// runc takes no descriptors. The container's own configuration keeps the job's names, for its checkpoints.
+    /// runc accepts paths, not descriptors. The stored specification keeps the job's own paths for checkpoints.
     ///
-    /// For a restore all sources are mounted there, with their restrictions. Where one source lies within another and
-    /// both have the same ones, CRIU does not set them again, and the container gets those of the source.
+    /// A restore stages every source, with its mount flags. For nested sources with equal flags CRIU does not set the
+    /// flags again, so the container inherits those of the source.
     func stage(
         _ specification: RuntimeSpecification,
         on stage: MountStage,
@@ -63,12 +64,12 @@ struct HeldPaths {
     }
 }
 
-/// Where the sources of a container's mounts are while it starts.
+/// A staging folder for a container's mount sources during its start.
 ///
-/// Not in the container's folder: that is deleted with all that is in it, and these are users' files.
+/// It is outside the container's folder, whose recursive deletion must never reach users' files.
 struct MountStage {
     let path: String
-    /// Who may pass through it besides root.
+    /// A group that may traverse the folder besides root.
     var group: UInt32?
 
     private func create() throws(SystemError) {
@@ -97,7 +98,7 @@ struct MountStage {
 }
 
 extension RuntimeSpecification {
-    /// What it mounts of the node beyond the container's own files.
+    /// The bind mounts of node paths, excluding the container's own files in `/etc`.
     func nodeMounts(beside folder: ContainerFolder) -> [JobSpecification.Mount] {
         let own = ["hosts", "resolv.conf", "hostname"].map(folder.network)
         return mounts.filter { $0.type == "bind" && !own.contains($0.source) }.map {
@@ -107,7 +108,7 @@ extension RuntimeSpecification {
 }
 
 extension ContainerFolder {
-    /// What runc said, with the job's names for the sources of mounts instead of their places on the stage.
+    /// Replaces the staging paths in a message of runc with the mount sources that the job named.
     func withNamedSources(_ message: String) -> String {
         guard let staged = try? Self.readSpecification(at: stagedBundle + "/config.json"),
             let named = try? readSpecification()

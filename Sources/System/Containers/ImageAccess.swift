@@ -2,50 +2,49 @@ package import AccessRules
 package import JobModel
 internal import FoundationEssentials
 
-/// By which means, beside the node's own, a job gets its image.
+/// The credentials, sources and restrictions with which one job obtains its image.
 package struct ImageAccess: Sendable {
-    /// What a registry says about a reference without sending its manifest.
+    /// A registry's answer to a query for a reference's digest.
     package enum DigestAnswer: Sendable, Equatable {
         case digest(String)
-        /// It limits the rate of requests, or has a server error.
+        /// The registry is rate-limiting, or has a server error.
         case unavailable
-        /// It cannot be asked that way.
+        /// The digest cannot be queried this way.
         case unknown
     }
 
     package var pull = JobFiles.Pull.newer
-    /// Whose job it is: what one user has sent or logged in for, no other gets from the cache.
+    /// The job's owner; the cache does not share uploaded or authenticated images between users.
     package var user: UserID?
-    /// The name of the secret for the registry, and what gives its value.
+    /// The name of the secret with the registry credentials, and a function that reads it.
     package var login: (name: String, value: @Sendable () async throws -> [UInt8])?
-    /// The digest of the archive that the user has sent, and what gives its path here.
+    /// The digest of an uploaded archive, and a function that returns its local path.
     package var upload: (digest: String, file: @Sendable () async throws -> String)?
-    /// Gets it from another node, or this one of several; throws the error that it is given when none has it.
+    /// Fetches the image, or its pinned version, from another node; rethrows the given error if no node has it.
     package var fetchFromPeer: (@Sendable (PinnedImage?, ContainerError) async throws -> PreparedImage)?
-    /// Asks for the digest of a reference more cheaply than skopeo does, with the content of the file of logins.
+    /// Queries a reference's digest more cheaply than skopeo; the second argument is the content of the auth file.
     package var probe: (@Sendable (String, [UInt8]?) async -> DigestAnswer)?
     /// Says why the node may not connect to an IP address and port for this job, or nil.
     package var connectionRefusal: (@Sendable (String, UInt16) -> String?)?
-    /// Throws when the job's owner may store no more on this node.
+    /// Throws if the job's owner has exhausted their disk space on this node.
     package var requireSpace: (@Sendable () async throws -> Void)?
     /// The image rule that allows the image; nil when none is needed.
     package var rule: ImageRule?
-    /// Why the image rules refuse it.
+    /// Why the image rules reject the image; nil if they allow it.
     package var denial: AccessDenial?
 
-    /// Has no means beside the node's.
     package init() {}
 
-    /// Whether a checkpoint's word on its image may be forged, and so must not select another user's from the cache.
+    /// Whether a checkpoint's image pin may be forged, and so must not select another user's cached image.
     package var distrustsPin = false
 
-    /// Whether the image must be signed, so that only what this node has checked itself will do.
+    /// Whether the image must be signed, in which case only a copy that this node has verified is acceptable.
     package var needsSignature: Bool { rule?.key != nil }
 
-    /// Who shares what was fetched with it; an image that was checked with one key is not trusted for another.
+    /// The cache partition: images are shared only between jobs with the same credentials and signing key.
     var circle: String { (login.map { "\(user?.rawValue ?? "") \($0.name)" } ?? "") + (rule?.key ?? "") }
 
-    /// The content of a file of logins for skopeo, from `USER:PASSWORD` or from Docker's `config.json`.
+    /// Builds skopeo's auth file from `USER:PASSWORD` or from Docker's `config.json`.
     static func logins(_ secret: [UInt8], for reference: String) throws -> [UInt8] {
         struct Logins: Codable {
             var auths: [String: [String: String]]

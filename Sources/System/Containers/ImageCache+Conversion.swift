@@ -3,14 +3,14 @@ internal import FoundationEssentials
 internal import Glibc
 internal import LinuxSystem
 
-/// Turns images into what every umoci unpacks.
+/// Converts images into a form that every version of umoci can unpack.
 ///
 /// umoci finds images by tag only, and up to 0.4 it refuses Docker's documents, layers that zstd compressed, and layers
 /// that are not compressed as their media type says. skopeo reads all of these.
 extension ImageCache {
     private static let layer = "application/vnd.oci.image.layer.v1.tar"
 
-    /// Makes `folder`, which is there and empty, a layout with the one image `image`.
+    /// Turns the empty `folder` into an OCI layout with one image, tagged `image`.
     ///
     /// An image of OCI documents with gzip layers is linked as it is. Any other gets OCI documents and uncompressed
     /// layers there, and takes its uncompressed size on disk until the folder is removed.
@@ -27,7 +27,7 @@ extension ImageCache {
         }
     }
 
-    /// Whether umoci understands a layer: a tar, or a gzip of one that is called so.
+    /// Whether a layer is a plain or gzipped tar whose media type matches its content.
     private nonisolated func isPlain(_ layer: OCIImage.Descriptor, _ layout: OCILayout) throws -> Bool {
         let path = try layout.blob(layer.digest)
         let isGzip = (try? FileSystem.readHead(path, count: 2)) == [0x1f, 0x8b]
@@ -46,8 +46,9 @@ extension ImageCache {
         }
     }
 
-    /// Has skopeo copy the image between two folders as its transport `dir:` keeps them (`manifest.json` beside blobs
-    /// that are named by their digests): with `oci:` it would take every manifest for an OCI one.
+    /// Converts the image with skopeo's `dir:` transport, which keeps `manifest.json` beside blobs named by digest.
+    ///
+    /// The `oci:` transport would treat every manifest as an OCI manifest.
     private nonisolated func convert(_ image: OCILayout.Image, of layout: OCILayout, in folder: String) async throws {
         let given = "\(folder)/given"
         let converted = "\(folder)/converted"
@@ -59,13 +60,13 @@ extension ImageCache {
             try FileSystem.link("\(given)/manifest.json", to: manifest)
             for blob in Set(blobs) { try FileSystem.link("\(given)/\(FileSystem.name(of: blob))", to: blob) }
         }
-        // skopeo checks what the manifest names, but takes the manifest itself as it is.
+        // skopeo verifies the blobs, but not the manifest itself.
         guard try await digest(of: manifest, layout) == image.digest else { throw layout.damaged(image.digest) }
         let copy = ["copy", "--quiet", "--format", "oci", "--dest-decompress", "dir:\(given)", "dir:\(converted)"]
         try await runSkopeo(copy, for: layout.name)
 
         var plain = try layout.decode(OCIImage.Manifest.self, at: "\(converted)/manifest.json", "manifest.json")
-        // A layer that was called compressed and was not has kept its media type.
+        // A layer that was wrongly labelled as compressed still has that media type.
         for index in plain.layers.indices { plain.layers[index].mediaType = Self.layer }
         let document = Array(try JSONEncoder().encode(plain))
         try explaining("writing the converted image") { () throws(SystemError) in
@@ -92,13 +93,13 @@ extension ImageCache {
         throw damaged(name, result.complaint)
     }
 
-    // MARK: What `docker save` writes
+    // MARK: Docker archives
 
-    /// Makes a layout of one image out of a tar as `docker save` and `podman save` write it.
+    /// Converts a tar from `docker save` or `podman save` into an OCI layout with one image.
     ///
-    /// `reference` is `NAME:TAG` or `TAG` of the image that is meant; nil takes the only one, or the one tagged
-    /// `latest`. `folder` holds the files of the tar, and the layout afterwards. Its layers are not compressed, and
-    /// stay so: what a compressor makes of them may differ between nodes, and with it the image's key.
+    /// `reference` is `NAME:TAG` or `TAG`; nil selects the only image, or `latest`. The layout replaces the unpacked
+    /// tar in `folder`. Layers stay uncompressed, because compression could give the image a different key on each
+    /// node.
     nonisolated func layoutOfDockerArchive(
         _ file: HeldFile,
         named path: String,
@@ -110,13 +111,13 @@ extension ImageCache {
         let archive = "\(folder)/archive.tar"
         let layout = "\(folder)/layout"
         try explaining("linking \(path)") { () throws(SystemError) in
-            // skopeo reads the tar itself. Its files take room, and a link among them could lead what is written here
-            // out of the folder.
+            // skopeo reads the tar itself. Delete the unpacked files, which take space and could contain a link that
+            // redirects the writes below.
             try FileSystem.removeAll(folder)
             try FileSystem.createFolder(folder, mode: 0o700)
             try FileSystem.link(archive, to: file.path)
         }
-        // `docker save | gzip`, which Debian's skopeo cannot read.
+        // Decompress the output of `docker save | gzip`, which Debian's skopeo cannot read.
         if (try? FileSystem.readHead(file.path, count: 2)) == [0x1F, 0x8B] {
             let plain = archive + ".plain"
             let command = #"exec gzip --decompress --stdout <"$1" >"$2""#
@@ -133,7 +134,7 @@ extension ImageCache {
             ],
             for: path
         )
-        // Its room is wanted for what comes of it.
+        // Free the space for the unpacked image.
         try? FileSystem.removeAll(archive)
         return try OCILayout(folder: layout, name: path)
     }

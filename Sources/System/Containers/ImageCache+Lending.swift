@@ -3,10 +3,10 @@ package import JobModel
 internal import FoundationEssentials
 internal import LinuxSystem
 
-// Images between nodes. They travel unpacked, so the taker needs neither registry nor archive, and cannot check them:
-// what a node has given is kept under that node's name, and never takes the place of the real one.
+// Transfer of images between nodes. An image is sent as its unpacked files, so the receiver needs no registry but
+// cannot verify it. It is therefore cached under the sender's name, and never replaces the original.
 extension ImageCache {
-    /// Whether the image could be made here without a registry.
+    /// Whether this node can prepare the image without a registry.
     package func has(
         _ source: JobSpecification.ImageSource,
         under securityContext: SecurityContext?,
@@ -37,7 +37,7 @@ extension ImageCache {
             ? diskFull("packing \(image.key)") : damaged("\(image.key)", result.complaint)
     }
 
-    /// Keeps an image as another node describes it; `archive` gives its tar, unless it is here already.
+    /// Caches an image from another node; `archive` downloads its tar, and is called only on a cache miss.
     package func take(
         _ described: PreparedImage,
         from node: NodeID,

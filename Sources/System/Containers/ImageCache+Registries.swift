@@ -4,19 +4,18 @@ internal import FoundationEssentials
 internal import LinuxSystem
 internal import Synchronization
 
-// Images of registries, through skopeo.
 extension ImageCache {
-    /// Downloads an image unless this node's copy is current, or the job is content with it.
+    /// Pulls an image, unless the cached copy is current or the pull policy accepts it.
     func pull(_ reference: String, _ access: ImageAccess) async throws -> PreparedImage {
         let known = cached(reference, access)
         let named = Self.digest(in: reference)
-        // What a digest names never changes.
+        // An image that is named by digest never changes.
         if let known, access.pull == .missing || access.pull == .newer && named != nil { return known.image }
         let fallback = access.pull == .always ? nil : known?.image
         return try await inTemporaryFolder { temporary in
             try FileSystem.createFolder(temporary, mode: 0o700)
             let (options, logins) = try await login(to: reference, access, in: temporary)
-            // As it is written otherwise: a signature may have to be of that tag.
+            // Without a digest, keep the reference as written, because a signature may be bound to the tag.
             let source = named.flatMap { Self.exactReference(.registry(reference: reference), $0) } ?? reference
             do {
                 // Before the download: if the tag moves meanwhile, the next job sees another digest and pulls again.
@@ -48,7 +47,7 @@ extension ImageCache {
         }
     }
 
-    /// The reference with the digest that it means now; no layer is downloaded.
+    /// Appends the tag's current digest to a reference, without downloading any layer.
     package func pinned(_ reference: String, _ access: ImageAccess) async throws -> String {
         guard reference.hasPrefix("docker://"), Self.digest(in: reference) == nil else { return reference }
         return try await inTemporaryFolder { temporary in
@@ -60,7 +59,7 @@ extension ImageCache {
         }
     }
 
-    /// Writes the file of logins into a folder; returns the options for skopeo, and the file's content.
+    /// Writes skopeo's auth file into a folder, and returns skopeo's options and the file's content.
     private func login(
         to reference: String,
         _ access: ImageAccess,
@@ -72,10 +71,10 @@ extension ImageCache {
         return (["--authfile", folder + "/logins.json"], content)
     }
 
-    /// What a reference meant when this node last asked with the same login.
+    /// The image that this node last pulled for a reference with the same credentials.
     func copy(of reference: String, _ access: ImageAccess) -> PreparedImage? { cached(reference, access)?.image }
 
-    /// The same with the registry's digest of that time: two tags can give one image under different digests.
+    /// The cached image and the digest at its pull; two tags can give one image under different digests.
     private func cached(_ reference: String, _ access: ImageAccess) -> (image: PreparedImage, digest: String?)? {
         let note = note(of: reference, access)
         guard let text = try? FileSystem.readText(note.path), text.hasPrefix(note.head) else { return nil }
@@ -83,13 +82,13 @@ extension ImageCache {
         return lines.first.flatMap { stored(ImageKey(rawValue: $0)) }.map { ($0, lines.dropFirst().first) }
     }
 
-    /// The file says whose it is, since two can be made to have one fingerprint.
+    /// The path and header of a reference's cache entry; the header guards against a forced hash collision.
     private func note(of reference: String, _ access: ImageAccess) -> (path: String, head: String) {
         let head = "\(access.circle)\n\(reference)\n"
         return ("\(folder)/registry-\(fingerprint(head))", head)
     }
 
-    /// Whether a failure says that no registry answered, as opposed to one that said no.
+    /// Whether the registry was unreachable or overloaded, as opposed to rejecting the request.
     static func isUnanswered(_ error: ContainerError) -> Bool {
         isOverloaded(error)
             || ["pinging container registry", "dial tcp"].contains { error.details?.contains($0) == true }
@@ -102,9 +101,9 @@ extension ImageCache {
         return signs.contains { error.details?.contains($0) == true }
     }
 
-    /// The reference by which a registry gives the image of this digest only; nil for other sources.
+    /// Builds a reference by digest; nil unless the source is a registry.
     ///
-    /// It has no tag: that says nothing beside a digest, and skopeo refuses it there.
+    /// The tag is removed, because skopeo rejects a tag beside a digest.
     static func exactReference(_ source: JobSpecification.ImageSource, _ digest: String) -> String? {
         guard case .registry(let reference) = source, reference.hasPrefix("docker://") else { return nil }
         var name = reference[..<(reference.lastIndex(of: "@") ?? reference.endIndex)]
@@ -112,13 +111,13 @@ extension ImageCache {
         return "\(name)@\(digest)"
     }
 
-    /// The digest that a reference to a registry names; nil when it names none.
+    /// The digest in a registry reference, if it has one.
     private static func digest(in reference: String) -> String? {
         guard reference.hasPrefix("docker://"), let at = reference.lastIndex(of: "@") else { return nil }
         return String(reference[reference.index(after: at)...])
     }
 
-    /// The digest of the manifest that a reference means now; no layer is downloaded.
+    /// Fetches the current digest of a reference's manifest, without downloading any layer.
     private func manifestDigest(
         of reference: String,
         named name: String,
@@ -131,7 +130,7 @@ extension ImageCache {
         return try await runSkopeo(["manifest-digest", folder + "/manifest"], for: name, access).outputText
     }
 
-    /// Keeps what the registry calls an image with it; one that cannot be kept is found out again by the next who asks.
+    /// Stores the registry's digest with an image; if the write fails, the next pull looks it up again.
     func noting(_ digest: String?, of image: PreparedImage) -> PreparedImage {
         guard let digest, digest != image.registryDigest else { return image }
         var image = image
@@ -147,7 +146,7 @@ extension ImageCache {
             "Check the reference with `skopeo inspect \(reference)` on this node; "
             + "for a private registry name a secret in `registryLogin`, or log in there as root with "
             + "`skopeo login --authfile \(Privileges.current.isRoot ? "/root" : "~")/.config/containers/auth.json`."
-        // `images/tool` is a name at Docker Hub, and a path whose beginning was left out.
+        // `images/tool` means Docker Hub, but the user may have meant a relative path.
         guard let name = URLParts(reference, scheme: "docker")?.afterScheme,
             let host = name.split(separator: "/").first, host.count < name.count,
             !host.contains("."), !host.contains(":")
@@ -155,7 +154,7 @@ extension ImageCache {
         return "\(remedy) If it is a file or folder, write ./\(name)."
     }
 
-    /// skopeo refuses to work without a policy, which a machine that only has the archive lacks.
+    /// Adds the bundled signature policy if the node has none, because skopeo requires one.
     static func withPolicy(_ arguments: [String]) -> [String] {
         guard !arguments.contains("--policy"),
             let policy = BundledPrograms.substitute(for: "/etc/containers/policy.json")
@@ -165,13 +164,13 @@ extension ImageCache {
 
     private static var skopeoEnvironment: [String] {
         var environment = ProcessRunner.environment
-        // In the agent's user namespace it takes itself for root, and would fail on root's logins in /run/containers.
+        // In a rootless agent's user namespace skopeo sees itself as root, and would fail to read /run/containers.
         if Privileges.current.namespace != nil, ProcessRunner.environmentVariable("XDG_RUNTIME_DIR") == nil {
             environment.append("XDG_RUNTIME_DIR=" + (ProcessRunner.environmentVariable("HOME") ?? "/"))
         }
         guard let certificates = BundledPrograms.certificates else { return environment }
         let file = ProcessRunner.environmentVariable("SSL_CERT_FILE") ?? certificates
-        // It calls gpg.
+        // skopeo needs `PATH` to find gpg.
         return environment.filter { !$0.hasPrefix("PATH=") && !$0.hasPrefix("SSL_CERT_FILE=") }
             + ["PATH=\(Tool.searchPath)", "SSL_CERT_FILE=\(file)"]
     }
@@ -182,7 +181,7 @@ extension ImageCache {
         let lastRefusal = LastRefusal()
         let result = try await Tool(skopeo, package: "skopeo").run(
             Self.withPolicy(arguments),
-            // Proxies, certificates and credential helpers are set there.
+            // The environment configures proxies, certificates and credential helpers.
             environment: Self.skopeoEnvironment,
             mayConnect: access.connectionRefusal.map { check in { @Sendable in lastRefusal.allows(check($0, $1)) } },
             timeout: timeout

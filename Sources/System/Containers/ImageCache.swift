@@ -6,8 +6,8 @@ internal import LinuxSystem
 
 /// The images of this node: each unpacked once, shared read-only by all containers that use it.
 ///
-/// A folder per image under its key, made complete under another name and then renamed, so that a crash leaves nothing
-/// half done. Two jobs that need the same image at once wait for the same unpacking.
+/// Each image is a folder named by its key. It is built under a temporary name and then renamed, so a crash leaves no
+/// partial image. Concurrent requests for one image share one unpacking.
 package actor ImageCache {
     let folder: String
     let timeout: Duration
@@ -17,15 +17,15 @@ package actor ImageCache {
     private var preparing: [Preparation: Task<PreparedImage, any Error>] = [:]
     private var lastTemporary = 0
 
-    /// Only who has the same rights shares the work.
+    /// Identifies an unpacking in progress; only requests with the same permissions share one.
     private struct Preparation: Hashable {
         var source: [UInt8]
         var securityContext: SecurityContext?
-        /// What its ``ImageAccess`` changes.
+        /// The parts of the ``ImageAccess`` that affect the result.
         var access: [String?]
     }
 
-    /// Removes what an interrupted unpacking left.
+    /// Opens the cache, and removes the leftovers of interrupted unpacking.
     package init(_ configuration: ContainersConfiguration) throws {
         self.configuration = configuration
         folder = configuration.imagesFolder
@@ -70,7 +70,7 @@ package actor ImageCache {
                 guard let fetchFromPeer = access.fetchFromPeer, !access.needsSignature else { throw error }
                 return try await withSpaceCheck(access.requireSpace) { try await fetchFromPeer(pinned, error) }
             } catch let error as ContainerError {
-                // Last, since another node may reach the registry.
+                // A possibly stale copy is the last resort, because another node may reach the registry.
                 guard case .registry(let reference) = source, pinned == nil, access.pull != .always,
                     let image = copy(of: reference, access)
                 else { throw error }
@@ -88,10 +88,10 @@ package actor ImageCache {
         if case .registry(let reference) = source, access.needsSignature || access.distrustsPin {
             if let pinned, let image = copy(of: reference, access), image.key == pinned.key.origin { return image }
         } else if let pinned, !access.distrustsPin, let image = stored(pinned.key) ?? stored(pinned.key.origin) {
-            // An agent before this one did not keep the digest with the image.
+            // Older agents did not store the digest with the image.
             return image.registryDigest == nil ? noting(pinned.registryDigest, of: image) : image
         }
-        // A registry has what a tag meant for longer than the tag means it.
+        // A registry still serves an image by digest after its tag has moved.
         for digest in pinned?.digests ?? [] {
             guard let exact = Self.exactReference(source, digest) else { continue }
             do {
@@ -132,10 +132,10 @@ package actor ImageCache {
         return try await task.value
     }
 
-    /// An image that is unpacked already; nil otherwise.
+    /// Returns a cached image, or nil.
     package func image(_ key: ImageKey) -> PreparedImage? { stored(key) }
 
-    /// Removes images that nobody uses, the longest unused first, until all together take at most `limit`.
+    /// Evicts unused images, least recently used first, until the cache takes at most `limit`.
     ///
     /// - Parameters:
     ///   - limit: what may remain.
@@ -192,7 +192,7 @@ package actor ImageCache {
         return "\(folder)/unpacking-\(ProcessControl.id)-\(lastTemporary)"
     }
 
-    /// Lets `fill` make the content of a new image, then makes it appear under its key.
+    /// Has `fill` write a new image into a temporary folder, then publishes it atomically under its key.
     nonisolated func store(
         _ key: ImageKey,
         _ fill: (_ rootFolder: String, _ scratch: String) async throws -> PreparedImage
@@ -227,7 +227,7 @@ package actor ImageCache {
         from temporary: String,
         as key: ImageKey
     ) throws -> PreparedImage {
-        // Containers may run on what another task has stored meanwhile.
+        // Keep an image that another task has stored meanwhile, because containers may be using it.
         if let other = stored(key) {
             try? FileSystem.removeAll(temporary)
             return other
@@ -242,14 +242,13 @@ package actor ImageCache {
         return image
     }
 
-    // MARK: Sources
 
     private nonisolated func make(
         _ source: JobSpecification.ImageSource,
         by pathGuard: PathGuard,
         _ access: ImageAccess
     ) async throws -> PreparedImage {
-        // To know the key of another's image is no right to read it.
+        // Keys are scoped by owner, so that knowing another user's key gives no access to that image.
         var owner = pathGuard.securityContext.map { "-of-\($0.unixUser.uid)" } ?? ""
         if access.upload != nil { owner = "-by-\(access.user?.rawValue ?? "")" }
         switch source {
@@ -333,7 +332,7 @@ package actor ImageCache {
         }
     }
 
-    /// Makes an unpacked root file system an image.
+    /// Moves an unpacked root file system into the cache.
     private nonisolated func adopt(
         _ unpacked: String,
         named name: String,
@@ -346,7 +345,7 @@ package actor ImageCache {
         }
     }
 
-    /// The archive that was sent, or else the one at a path, with what tells it from all others.
+    /// Locates the uploaded archive, or else the one at `path`, and returns a string that identifies its version.
     private nonisolated func archive(
         _ path: String,
         _ what: String,
@@ -416,7 +415,6 @@ package actor ImageCache {
         )
     }
 
-    // MARK: Complaints
 
     private static func place(of source: JobSpecification.ImageSource) -> String {
         switch source {
@@ -488,7 +486,7 @@ package actor ImageCache {
     }
 }
 
-/// A 128-bit hexadecimal fingerprint (two FNV-1a hashes with different offsets): names files, protects nothing.
+/// A non-cryptographic 128-bit hash for file names: two FNV-1a hashes with different offsets, in hexadecimal.
 func fingerprint(_ text: String) -> String {
     func hash(_ offset: UInt64) -> UInt64 {
         text.utf8.reduce(offset) { ($0 ^ UInt64($1)) &* 0x0000_0100_0000_01b3 }
@@ -500,7 +498,7 @@ func fingerprint(_ text: String) -> String {
     return hexadecimal(hash(0xcbf2_9ce4_8422_2325)) + hexadecimal(hash(0x9ae1_6a3b_2f90_404f))
 }
 
-/// The last line of a program's complaint without its decoration, which in Go's programs is what went wrong.
+/// Extracts the last line of a tool's error output, without log decoration; Go programs put the cause there.
 func lastSentence(of complaint: String) -> String {
     let lines = complaint.split(separator: "\n").map { String($0) }
     var line = lines.last(where: { !$0.allSatisfy(\.isWhitespace) }) ?? "it gave no reason."

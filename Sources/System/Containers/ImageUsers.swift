@@ -51,7 +51,7 @@ struct ImageUsers {
         entries("passwd").first { $0.count > 5 && $0[2] == String(uid) }?[5]
     }
 
-    /// The lines of a file of /etc, cut at colons; none when it is missing, or a link, which could lead out of the
+    /// Parses a colon-separated file in the image's /etc; empty if it is missing, or is a link that could leave the
     /// image.
     private func entries(_ file: String) -> [[String]] {
         guard FileSystem.status("\(rootFolder)/etc")?.kind == .folder,

@@ -1,30 +1,27 @@
 internal import LinuxSystem
 
-/// Has a container's program run below `godwit-init`, which hands it signals as any process gets them, and reaps
-/// orphans.
+/// Builds the command line of `godwit-init`, the PID 1 that forwards signals to the job's program and reaps orphans.
 ///
-/// The init lies in the writable layer, so a checkpoint takes it along, and every agent that can restore the one has
-/// the other.
+/// The executable is in the writable layer, so every checkpoint carries the version that it was taken with.
 enum InitProcess {
-    /// Where a container has it.
+    /// The executable's path in the container.
     static let path = "/.godwit-init"
-    /// With these it starts nothing, and waits to hear that the program which follows them was started, and has ended.
+    /// The arguments for an interactive job: the init starts nothing, and waits for signals about the job's program.
     static let attending = [path, "--attended"]
-    /// The signals that say so; the second has the exit code as its value.
+    /// The real-time signals that report the program's start and exit; the second carries the exit code.
     static let (attachedSignal, endedSignal): (Int32, Int32) = (40, 41)
-    /// Makes an init that was started with this option and a signal's number send that signal to every process.
+    /// An option that names a stop signal, and the real-time signal that makes the init send it to every process.
     private static let stopAll: (option: String, signal: Int32) = ("--stop-all=", 42)
-    /// Programs that are made to be the first process themselves; some refuse to be another one.
+    /// Programs that are init systems themselves; some refuse to run except as PID 1.
     private static let ownInits: Set = [
         "catatonit", "docker-init", "dumb-init", "init", "my_init", "openrc-init", "runit", "runit-init", "runsvdir",
         "s6-svscan", "systemd", "tini", "tini-static",
     ]
 
-    /// The arguments of the first process; those of the program itself when it is an init, or when it is not certain
-    /// that it can be run.
+    /// Wraps a command in the init, unless it is an init itself or might not be executable.
     ///
-    /// What is wrong with a program is said best by runc, which knows before the container runs. It does not look at
-    /// what a script needs.
+    /// runc gives the best error for a bad program, before the container runs. It does not check a script's
+    /// interpreter, so this function does.
     static func arguments(
         for arguments: [String],
         searchPath: String,
@@ -36,20 +33,20 @@ enum InitProcess {
         let candidates =
             program.contains("/")
             ? [program] : searchPath.split(separator: ":").map { "\($0)/\(program)" }
-        // runc takes the first that the user may execute, whatever it is: the init must not run another one.
+        // Like runc, take the first match that the user may execute, even if it is not a valid program.
         guard let found = candidates.first(where: { files.isExecutable(place($0)) }) else { return arguments }
         if let interpreter = files.missingInterpreter(of: place(found)) { throw isMissing(interpreter, of: found) }
         return files.isProgram(place(found)) ? [path, found] + arguments : arguments
     }
 
-    /// The same arguments for a job whose stop reaches all its processes; unchanged when no init runs.
+    /// Adds the option that sends the stop signal to all processes; does nothing without an init.
     static func stoppingAll(_ arguments: [String], with signal: Int32) -> [String] {
         arguments.first == path ? [path, stopAll.option + "\(signal)"] + arguments.dropFirst() : arguments
     }
 
-    /// The same arguments for a program that has a file of the container as its `stdin`, `stdout` or `stderr`.
+    /// Adds the option that redirects `stdin`, `stdout` or `stderr` to a file in the container.
     ///
-    /// Where no init would run, it opens the file and then executes the program.
+    /// For a command without an init, godwit-init only opens the file and then executes the program.
     static func redirecting(_ arguments: [String], _ stream: String, to file: String) -> [String] {
         let option = "--\(stream)=\(file)"
         guard arguments.first == path else { return [path, option, "--exec"] + arguments }
@@ -57,25 +54,25 @@ enum InitProcess {
         return arguments[..<position] + [option] + arguments[position...]
     }
 
-    /// The same arguments for a member of a gang; an idle one does not run the program.
+    /// Adds the option for a gang member; an idle member does not run the program.
     static func member(_ arguments: [String], isIdle: Bool) -> [String] {
         [path, isIdle ? "--idle-member" : "--member"] + arguments.dropFirst()
     }
 
-    /// The same arguments for a ``PortableContainer``, which always has an init.
+    /// Adds the option for a ``PortableContainer``, which always has an init.
     static func portable(_ arguments: [String], isRestored: Bool) -> [String] {
         [path, isRestored ? "--adopt" : "--portable"] + arguments.dropFirst()
     }
 
-    /// The same arguments for a container that waits for tasks; see ``TaskChannel``.
+    /// Adds the option for a reused container, which waits for tasks; see ``TaskChannel``.
     static func servingTasks(_ arguments: [String]) -> [String] { [path, "--tasks"] + arguments.dropFirst() }
 
-    /// The same arguments with an init also for a program that would do without.
+    /// Wraps a command in the init, unless it is wrapped already.
     static func forced(_ arguments: [String]) -> [String] {
         arguments.first == path ? arguments : [path, "--search"] + arguments
     }
 
-    /// What comes before CRIU's arguments in a ``PortableContainer``.
+    /// The prefix of CRIU's command line in a ``PortableContainer``.
     static let runningCRIU = [path, "--criu"]
 
     /// The signal that stops a first process with these arguments; nil when it is the job's own stop signal.
@@ -101,7 +98,7 @@ enum InitProcess {
         )
     }
 
-    /// Puts it into a writable layer.
+    /// Copies the executable into a writable layer.
     static func install(_ program: String, in layer: String) throws(SystemError) {
         let copy = layer + path
         try FileSystem.writePlain(try FileSystem.read(program), to: copy)
@@ -109,15 +106,15 @@ enum InitProcess {
     }
 }
 
-/// The files of a container before it runs: its image with folders and files of the node mounted over it.
+/// Resolves paths as a container will see them, through its image and bind mounts, before it starts.
 struct ContainerFiles {
     /// The image's root file system.
     let root: String
-    /// Outer ones first.
+    /// The bind mounts, outermost first.
     let mounts: [(target: [Substring], source: String)]
-    /// Where other file systems are mounted than those of the node.
+    /// The mount points that are not bind mounts, such as `/proc`.
     private let others: [[Substring]]
-    /// As whom programs run.
+    /// The user that the container runs as.
     let user: RuntimeSpecification.Process.User
 
     init(root: String, mounts: [RuntimeSpecification.Mount], user: RuntimeSpecification.Process.User) {
@@ -127,8 +124,7 @@ struct ContainerFiles {
         others = mounts.filter { $0.type != "bind" }.map { $0.destination.split(separator: "/") }
     }
 
-    /// Where a path of the container is on the node, all links followed as the container follows them; nil when they
-    /// lead round in circles.
+    /// Translates a container path to a host path, following links as the container would; nil for a loop of links.
     func place(of path: String) -> String? {
         var left = Array(path.split(separator: "/").reversed())
         var place: [Substring] = []
@@ -146,7 +142,6 @@ struct ContainerFiles {
                 continue
             }
             links += 1
-            // As many as the kernel follows, path_resolution(7).
             if links > 40 { return nil }
             if target.hasPrefix("/") { place = [] }
             left += target.split(separator: "/").reversed()
@@ -168,19 +163,19 @@ struct ContainerFiles {
         return Self.interpreter(head).flatMap { self.head(of: $0) }.map(Self.isForThisProcessor) ?? false
     }
 
-    /// What the first line of an executable script names when it is not there; nil for everything else.
+    /// The interpreter of an executable script, if it is missing from the container; otherwise nil.
     func missingInterpreter(of path: String) -> String? {
         guard let head = head(of: path), head.starts(with: "#!".utf8), let interpreter = Self.interpreter(head),
             interpreter.hasPrefix("/"), !isElsewhere(interpreter), let place = place(of: interpreter)
         else { return nil }
-        // Others than root may see more, on a network's file system.
+        // Only a missing file counts: on a network file system, the job's user may read what root cannot.
         do throws(SystemError) { _ = try FileSystem.readHead(place, count: 1) } catch {
             return error.isAbsent ? interpreter : nil
         }
         return nil
     }
 
-    /// Whether a path lies in a file system that the container gets when it starts.
+    /// Whether a path is on a file system that is mounted only when the container starts.
     private func isElsewhere(_ path: String) -> Bool {
         let parts = path.split(separator: "/")
         return others.contains { parts.starts(with: $0) }
@@ -196,7 +191,7 @@ struct ContainerFiles {
     /// Whether a path is a file that the user may execute.
     func isExecutable(_ path: String) -> Bool { executable(path) != nil }
 
-    /// Where an executable file is on the node.
+    /// The host path of a file that the user may execute; otherwise nil.
     private func executable(_ path: String) -> String? {
         guard let place = place(of: path), let status = FileSystem.status(place, followingLinks: true),
             status.kind == .file
@@ -214,12 +209,12 @@ struct ContainerFiles {
         executable(path).flatMap { try? FileSystem.readHead($0, count: 256) }
     }
 
-    /// Compares what an ELF file says of its class and machine (elf(5), `e_ident` and `e_machine`) with this program.
+    /// Whether an ELF header has the same class and machine as the agent's (`e_ident` and `e_machine` in elf(5)).
     private static func isForThisProcessor(_ head: [UInt8]) -> Bool {
         head.count >= 20 && head[..<5] == own[..<5] && head[18..<20] == own[18..<20]
     }
 
-    /// The first bytes of this program.
+    /// The start of the agent's own ELF header.
     static let own: [UInt8] = {
         let head = (try? FileSystem.readHead("/proc/self/exe", count: 20)) ?? []
         return head.count == 20 ? head : [UInt8](repeating: 0, count: 20)

@@ -2,24 +2,23 @@ internal import JobModel
 internal import Glibc
 internal import LinuxSystem
 
-/// A dump that an agent began and did not live to see the end of: runc, CRIU and tar live on without it.
+/// The runc, CRIU and tar processes of a dump whose agent has died.
 ///
-/// CRIU finds the cgroup frozen, lets it run for its own code, and freezes it again when it is done. So whoever thaws
-/// the container must come after that; and since a CRIU that is killed half-way may leave its code in the container,
-/// its end is awaited first.
+/// CRIU thaws the cgroup to run its parasite code and refreezes it at the end, so the container can be thawed only
+/// after CRIU has exited. Killing CRIU can leave that code in the container, so it is given time to finish first.
 struct InterruptedDump: Sendable {
-    /// Where it writes; its processes name this folder in their arguments, or have files of it open.
+    /// The dump's folder and its real path; the processes are found by arguments or open files in it.
     private let folders: [String]
-    /// Names of programs that dump, as the kernel keeps them.
+    /// The names of the dump's programs, as in `/proc/PID/comm`.
     private let programs: [String]
 
-    /// The dump that a container's mark tells of; nil when it tells of none.
+    /// Reads the dump's folder from the container's freeze marker; nil if no dump was in progress.
     init?(_ container: ContainerFolder, runc: Tool) {
         guard let mark = try? FileSystem.readText(container.freezeMark, limit: 1 << 16) else { return nil }
         let lines = mark.split(separator: "\n", omittingEmptySubsequences: false)
         guard lines.count > 1, lines[1].hasPrefix("/") else { return nil }
         let folder = String(lines[1])
-        // The kernel tells open files by their real path.
+        // /proc lists open files by their real path.
         let real = unsafe realpath(folder, nil).map { text in
             defer { unsafe free(text) }
             return unsafe String(cString: text)
@@ -28,7 +27,7 @@ struct InterruptedDump: Sendable {
         programs = [String(FileSystem.name(of: runc.path).prefix(15)), "criu", "tar"]
     }
 
-    /// Waits until nothing of it runs; what still does at the deadline, by ``MonotonicClock``, is killed.
+    /// Waits for the dump's processes to exit, and kills those that remain at the ``MonotonicClock`` deadline.
     func end(by deadline: Int64) async throws {
         var backoff = Backoff(first: .milliseconds(5), maximum: .milliseconds(100))
         while MonotonicClock.nanoseconds() < deadline {
@@ -37,7 +36,7 @@ struct InterruptedDump: Sendable {
         }
         let last = MonotonicClock.nanoseconds() + Duration.seconds(2).nanoseconds
         while case let left = processes(), !left.isEmpty, MonotonicClock.nanoseconds() < last {
-            // ESRCH: it has ended in this moment.
+            // ESRCH means that the process has just exited.
             for process in left { if let pidfd = try? Pidfd(of: process) { try? pidfd.signal(SIGKILL) } }
             try await Task.sleep(for: .milliseconds(20))
         }
@@ -53,7 +52,7 @@ struct InterruptedDump: Sendable {
         }
     }
 
-    /// A CRIU beside the system's libraries is run by a loader, whose name it then has.
+    /// Whether a process name can belong to a dump; the bundled CRIU has the name of its dynamic loader.
     private func dumps(_ program: String) -> Bool {
         programs.contains(program) || program == "ld.so" || program.hasPrefix("ld-linux")
     }

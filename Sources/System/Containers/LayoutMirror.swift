@@ -2,11 +2,11 @@ internal import AccessRules
 internal import LinuxSystem
 internal import Synchronization
 
-/// An image layout as an account can read it: a folder of links to files that were opened with its rights.
+/// A view of an OCI layout that contains only links to files which were opened with the job's permissions.
 ///
 /// umoci and skopeo run as root, and would follow any link in the layout itself.
 final class LayoutMirror: Sendable {
-    /// Most files of one image; each takes a descriptor.
+    /// The most files that an image may have; each needs a file descriptor.
     private static let fileLimit = 512
 
     private let source: String
@@ -41,7 +41,7 @@ final class LayoutMirror: Sendable {
 }
 
 extension OCILayout {
-    /// The layout that was unpacked from an archive; a link that leads out of it, or a device, is damage.
+    /// Opens a layout that was unpacked from an archive, rejecting devices and links that leave it.
     init(unpacked folder: String, name: String) throws {
         let inside = NodePath(try HeldFile(folder).realPath ?? folder)
         try self.init(folder: folder, name: name) { part in

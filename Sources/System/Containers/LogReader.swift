@@ -4,17 +4,17 @@ internal import LinuxSystem
 
 /// One line of a container's output.
 package struct LogLine: Sendable, Equatable {
-    /// Where a line came out.
+    /// The stream to which a line was written.
     package enum Stream: String, Sendable, Codable { case standardOutput = "stdout", standardError = "stderr" }
 
     package var writtenAt: Timestamp
     package var stream: Stream
-    /// Whether the next line of the same stream continues this one, which was longer than the log keeps in one piece.
+    /// Whether the line was split, and the next line of the same stream continues it.
     package var isPartial: Bool
-    /// Without the line end, as the container wrote it.
+    /// The raw bytes, without the newline.
     package var bytes: [UInt8]
 
-    /// Bytes that are not UTF-8 become U+FFFD.
+    /// The line as text; invalid UTF-8 becomes U+FFFD.
     package var text: String { String(decoding: bytes, as: UTF8.self) }
 
     /// Reads `<unix ns> <stdout|stderr> <F|P> text`; nil for anything else.
@@ -40,7 +40,7 @@ package struct LogPosition: Sendable, Hashable, Comparable, Codable {
         self.file = file
         self.offset = offset
     }
-    /// Before the oldest line; a reader that begins here begins with the oldest file that is left.
+    /// The start of the log; reading from here begins with the oldest remaining file.
     package static let beginning = LogPosition(file: 1, offset: 0)
     package static func < (left: Self, right: Self) -> Bool { (left.file, left.offset) < (right.file, right.offset) }
 }
@@ -48,22 +48,21 @@ package struct LogPosition: Sendable, Hashable, Comparable, Codable {
 /// Reads the log that a shim writes, while it is being written and rotated.
 package struct LogReader: Sendable {
     let folder: String
-    /// Tells whether more can come.
     let isOpen: @Sendable () -> Bool
 
-    /// Reads the logs in a folder; `isOpen` tells whether more can come.
+    /// Reads the logs in a folder; `isOpen` says whether more output can follow.
     package init(folder: String, isOpen: @escaping @Sendable () -> Bool) {
         self.folder = folder
         self.isOpen = isOpen
     }
 
-    /// The most that is read at once: what a slow consumer can make the agent hold.
+    /// The size of one read, which bounds the memory that a slow consumer can tie up.
     static let chunkBytes = 256 << 10
 
     /// Bytes of lines that ``tail(_:)`` returns at most, so that long lines cannot fill the agent's memory.
     static let tailBytes = 16 << 20
 
-    /// The position of the last `count` lines (or as many as are kept), and those lines; fewer when they are very long.
+    /// Returns the last `count` lines, or fewer if they are very long, and the position after them.
     package func tail(_ count: Int) throws -> (lines: [LogLine], end: LogPosition) {
         var lines: [LogLine] = []
         var bytes = 0
@@ -77,7 +76,7 @@ package struct LogReader: Sendable {
                 if parsed.consumed == 0 { break }
                 fromHere += parsed.lines
                 position.offset += Int64(parsed.consumed)
-                // Keeping only what can still be asked for bounds memory by the lines, not by the file.
+                // Drop lines that cannot be in the result, so that memory does not grow with the file.
                 if fromHere.count > 2 * count + 2000 { fromHere.removeFirst(fromHere.count - count - 1000) }
                 Self.cut(&fromHere, to: Self.tailBytes - bytes)
             }
@@ -89,7 +88,7 @@ package struct LogReader: Sendable {
         return (Array(lines.suffix(wholeLines: count, isPartial: \.isPartial)), end)
     }
 
-    /// Keeps the newest lines that together have at most so many bytes.
+    /// Drops the oldest lines until the rest take at most `limit` bytes.
     private static func cut(_ lines: inout [LogLine], to limit: Int) {
         var sum = 0
         var kept = 0
@@ -101,15 +100,14 @@ package struct LogReader: Sendable {
         lines.removeFirst(lines.count - kept)
     }
 
-    /// The lines from a position on, as they come, until the container has ended and all were read.
+    /// Follows the log from a position until the container has exited and all lines have been read.
     package func follow(from position: LogPosition = .beginning) -> LogLines {
         LogLines(reader: self, position: position)
     }
 
-    /// The lines of one chunk at a position that is moved behind them.
+    /// Reads one chunk of lines and advances `position`; empty if there is nothing new.
     ///
-    /// Empty when there is nothing new. A reader that fell behind the oldest file goes on there, with a line that says
-    /// so.
+    /// If rotation has deleted unread files, it returns a line that reports the gap.
     package func next(_ position: inout LogPosition) -> [LogLine] {
         while true {
             if let chunk = read(at: position) {
@@ -126,7 +124,7 @@ package struct LogReader: Sendable {
             let isGap = next > position.file + 1 || (!files.contains(position.file) && position.offset == 0)
             position = LogPosition(file: next, offset: 0)
             guard isGap else { continue }
-            // With the time of the line after it, so that clients which resume by time find the lines in order.
+            // Give the notice the next line's time, so that clients which resume by time see the lines in order.
             let after = read(at: position).flatMap { Self.lines(in: $0).lines.first }
             return [Self.gap(at: after?.writtenAt ?? WallClock.now())]
         }
@@ -141,7 +139,7 @@ package struct LogReader: Sendable {
         return line
     }
 
-    /// Complete lines only; `consumed` is how many bytes they take.
+    /// Parses the complete lines of a chunk, and returns how many bytes they take.
     private static func lines(in chunk: [UInt8]) -> (lines: [LogLine], consumed: Int) {
         var lines: [LogLine] = []
         var start = 0
@@ -175,7 +173,7 @@ package struct LogReader: Sendable {
     }
 }
 
-/// A container's output as it comes.
+/// A container's log lines as they are written.
 package struct LogLines: AsyncSequence, Sendable {
     package typealias Element = LogLine
     let reader: LogReader
@@ -198,7 +196,7 @@ package struct LogLines: AsyncSequence, Sendable {
         /// Waits for a line; nil when the container has ended and no more can come, or the task was cancelled.
         package mutating func next() async -> LogLine? {
             while index == ready.count {
-                // Asked before reading: what a container wrote at its end is there once this says that it has ended.
+                // Check before reading, so that the read cannot miss the container's last lines.
                 let canContinue = reader.isOpen()
                 ready = reader.next(&position)
                 index = 0

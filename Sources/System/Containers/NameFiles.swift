@@ -1,10 +1,9 @@
 internal import JobModel
 internal import LinuxSystem
 
-/// The files by which a container finds names: they speak of the node, so they are made anew wherever it runs.
+/// Generates a container's `/etc/hosts`, `/etc/resolv.conf` and `/etc/hostname`, anew on each node.
 enum NameFiles {
-    /// What resolvers of the node ask themselves: systemd-resolved (resolved.conf(5)), and those that NetworkManager
-    /// starts.
+    /// The files in which systemd-resolved and NetworkManager list the upstream servers of their stub resolvers.
     private static let upstreamResolvers = [
         "/run/systemd/resolve/resolv.conf", "/run/NetworkManager/no-stub-resolv.conf",
     ]
@@ -19,32 +18,31 @@ enum NameFiles {
         return node + (isWhole ? "" : "\n") + missing.map { "127.0.0.1\t\($0)\n" }.joined()
     }
 
-    /// `/etc/hosts` of one with an address of its own: the node's would name interfaces that it does not have.
+    /// `/etc/hosts` of a container with its own address; the node's file would name interfaces that it lacks.
     static func hosts(_ hostname: String, _ network: ContainerNetwork, members: String = "") -> String {
         "127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\n"
             + (members.isEmpty ? "\(network.address.address)\t\(hostname)\n" : members)
     }
 
-    /// `/etc/resolv.conf` of one with an address of its own, which reaches no server that listens on the node's
-    /// loopback interface.
+    /// `/etc/resolv.conf` of a container with its own address, which cannot reach a stub resolver on the node's
+    /// loopback.
     ///
-    /// `upstream` are the files in which such a server says whom it asks itself; the first that names one which can be
-    /// reached is taken.
+    /// The first file among `node` and `upstream` that names a reachable server is used.
     static func resolver(node: String, upstream: [String]) -> String {
         let files = ([node] + upstream).map { file in
             let lines = file.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
             return lines.filter { !isLoopbackServer($0) }
         }
         if let file = files.first(where: { $0.contains { server($0) != nil } }) { return file.joined(separator: "\n") }
-        // Whoever looks for the reason looks here.
+        // Explain the problem in the file, where a user will look first.
         let reason =
             "# The node's name server answers on its loopback interface only, which this container does not reach.\n"
         return (node.isEmpty ? "" : reason) + files[0].joined(separator: "\n")
     }
 
-    /// `/etc/resolv.conf` in the cluster's network, whose server asks the node's for all other names.
+    /// `/etc/resolv.conf` for the cluster's DNS server, which forwards other names to the node's servers.
     ///
-    /// A container on the node's network keeps those as the next: it runs on when the cluster's is switched off.
+    /// A container on the node's network keeps those servers as fallbacks, in case the cluster network is disabled.
     static func resolver(node: String, server own: String, keepsServers: Bool) -> String {
         let lines = node.split(whereSeparator: \.isNewline).filter { keepsServers || server($0) == nil }.map { line in
             line.hasPrefix("options")
@@ -54,7 +52,7 @@ enum NameFiles {
         return (["nameserver \(own)"] + lines).joined(separator: "\n") + "\n"
     }
 
-    /// The same file with a domain before those of its search list; resolvers use only the last such list.
+    /// Prepends a domain to the file's search list; resolvers use only the last such list.
     static func resolver(_ file: String, searchingFirst domain: String) -> String {
         let lines = file.split(whereSeparator: \.isNewline).map { $0.split(whereSeparator: \.isWhitespace) }
         func isList(_ words: [Substring]) -> Bool { words.first == "search" || words.first == "domain" }
@@ -62,7 +60,7 @@ enum NameFiles {
         return (lines.filter { !isList($0) } + [list]).map { $0.joined(separator: " ") + "\n" }.joined()
     }
 
-    /// For a container that reaches nothing but itself: lookups fail at once, and the node's names stay unseen.
+    /// A file's content for a container with only loopback: lookups fail immediately, and the node's names stay hidden.
     static func content(of file: String, withLoopbackOnly hostname: String) -> String {
         switch file {
         case "hostname": "\(hostname)\n"
@@ -71,7 +69,7 @@ enum NameFiles {
         }
     }
 
-    /// What the node has, as a container is to see it.
+    /// A file's content for a container with a network, derived from the node's file.
     static func content(
         of file: String,
         hostname: String,

@@ -3,14 +3,13 @@ internal import Glibc
 internal import LinuxSystem
 internal import Synchronization
 
-/// Takes what arrives for one container while it stands still, and gives it to the container afterwards.
+/// Buffers a frozen container's incoming frames, and replays them afterwards.
 ///
-/// The bridge decides for each frame where it goes: to the container's interface or to a TAP device of ours. So no
-/// frame is lost or taken twice when that is switched, and what the kernel joined into large segments comes as it would
-/// over a wire. The device is gone with the process that opened it: an agent that is killed leaves a bridge that finds
-/// the container's interface again.
+/// The bridge sends each frame either to the container's veth or to a TAP device, so switching between them neither
+/// loses nor duplicates a frame. The TAP device also splits offloaded segments into wire-sized frames. It disappears if
+/// the agent is killed, and the bridge then finds the container's veth again.
 final class NetworkHold: Sendable {
-    /// Until the thread that reads it takes it over.
+    /// The TAP device, until the reader thread takes ownership.
     private let device: Mutex<TapDevice?>
     private let door: FrameSocket
     private let stop: OwnedDescriptor
@@ -23,8 +22,7 @@ final class NetworkHold: Sendable {
         var waiting: [CheckedContinuation<Void, Never>] = []
     }
 
-    /// Makes the TAP device, which takes nothing until the bridge is told to send something to it; to be called in the
-    /// bridge's network namespace.
+    /// Creates the TAP device, which receives nothing yet; call this in the bridge's network namespace.
     init(_ link: ContainerLink, hardwareAddress: [UInt8], limit: ByteCount) throws(SystemError) {
         device = Mutex(try TapDevice(link.hold))
         door = try FrameSocket(link.host)
@@ -33,10 +31,10 @@ final class NetworkHold: Sendable {
         ring = Mutex(FrameRing(limit: Int(limit.rawValue)))
     }
 
-    /// Begins to take what the device gets.
+    /// Starts the thread that reads frames into the buffer.
     func begin() throws(SystemError) {
         try SystemThread.start(name: "godwit-hold") { [self] in
-            // It is gone before anybody hears of the end, who may make the next one at once.
+            // The device is closed before the waiters resume, because they may recreate it immediately.
             if let tap = device.withLock({ $0.take() }) { takeIn(tap) }
             let waiting = reader.withLock { reader in
                 reader.hasEnded = true
@@ -56,11 +54,11 @@ final class NetworkHold: Sendable {
             ]
             let ready = unsafe poll(&queries, 2, -1)
             if ready < 0, errno != EINTR { return }
-            // What came before the end was asked for is taken before it ends.
+            // Drain the device once more after the stop request.
             let isLast = queries[1].revents != 0
             do throws(SystemError) {
                 while let frame = try tap.read(&buffer) {
-                    // Broadcasts reach the container as well.
+                    // Skip broadcasts, which the container receives directly.
                     guard frame.count >= HeldFrames.lengths.lowerBound, frame.starts(with: hardwareAddress) else {
                         continue
                     }
@@ -71,15 +69,15 @@ final class NetworkHold: Sendable {
         }
     }
 
-    /// What was held up to now, which is the caller's then.
+    /// Removes and returns the buffered frames.
     func take() -> HeldFrames { ring.withLock { $0.take() } }
 
-    /// Gives frames to the container; one that its interface does not take is as good as lost on the wire.
+    /// Sends frames to the container; a failed send counts as ordinary packet loss.
     func give(_ held: HeldFrames) {
         for frame in held.frames { try? door.send(frame) }
     }
 
-    /// Gives the container what was held until nothing is left, and goes on holding.
+    /// Sends buffered frames to the container until the buffer is empty; buffering continues.
     func replay() -> HeldCount {
         var count = HeldCount()
         while true {
@@ -90,7 +88,7 @@ final class NetworkHold: Sendable {
         }
     }
 
-    /// Ends taking, after the bridge was told to send nothing more, and returns the rest.
+    /// Stops the reader and returns the remaining frames; call this after redirecting the bridge.
     func end() async -> HeldFrames {
         try? stop.write([1, 0, 0, 0, 0, 0, 0, 0])
         await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
@@ -104,16 +102,15 @@ final class NetworkHold: Sendable {
     }
 }
 
-/// How much was held for a container while it stood still.
+/// Statistics of the frames that were buffered during one freeze.
 package struct HeldCount: Sendable, Equatable {
-    /// Frames that it got afterwards, or that were handed over.
+    /// The number of frames that were replayed or handed to another node.
     package var frames = 0
-    /// Their bytes.
+    /// The total size of those frames.
     package var bytes = 0
-    /// Frames that did not fit into the memory that there is for them.
+    /// The number of frames that overflowed the buffer.
     package var dropped = 0
 
-    /// Nothing.
     package init() {}
 
     mutating func add(_ held: HeldFrames) {

@@ -53,7 +53,7 @@ enum OCIImage {
 
     /// The key under which an index names its manifests (image-spec, annotations.md).
     static let nameAnnotation = "org.opencontainers.image.ref.name"
-    /// Where `docker save` writes the whole name, beside the tag alone in the other.
+    /// The annotation in which `docker save` writes the full name; ``nameAnnotation`` then has only the tag.
     static let dockerNameAnnotation = "io.containerd.image.name"
 }
 

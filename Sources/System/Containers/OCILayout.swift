@@ -1,7 +1,7 @@
 internal import FoundationEssentials
 internal import LinuxSystem
 
-/// An OCI image layout folder, and which of its images is meant.
+/// Reads an OCI image layout, and selects images in it.
 struct OCILayout {
     /// An image of a layout with everything that is needed to unpack and to run it.
     struct Image {
@@ -12,7 +12,7 @@ struct OCILayout {
     }
 
     let folder: String
-    /// What users call the image: the folder or the tar it came from.
+    /// The layout's name in messages: the folder or tar that it came from.
     let name: String
     /// Called with the name of each file in the folder before it is used.
     private let provide: @Sendable (String) throws -> Void
@@ -40,8 +40,7 @@ struct OCILayout {
         }
     }
 
-    /// Whether a folder holds what `docker save` and `podman save` put into a tar, without the OCI layout that newer
-    /// ones add.
+    /// Whether a folder holds an unpacked `docker save` archive, without the OCI layout that newer versions add.
     static func isDockerArchive(_ folder: String) -> Bool {
         FileSystem.exists("\(folder)/manifest.json") && !FileSystem.exists("\(folder)/index.json")
     }
@@ -51,8 +50,7 @@ struct OCILayout {
         ["index.json", "oci-layout", "manifest.json"].allSatisfy { FileSystem.status("\(folder)/\($0)") == nil }
     }
 
-    /// The place of the image that `reference` names among those of such a tar, by `NAME:TAG` or `TAG`; nil takes the
-    /// only one, or the one tagged `latest`.
+    /// Finds an image's index in a Docker archive by `NAME:TAG` or `TAG`; nil selects the only image, or `latest`.
     static func indexInDockerArchive(_ folder: String, reference: String?, name: String) throws -> Int {
         let path = "\(folder)/manifest.json"
         guard FileSystem.status(path)?.kind == .file, let bytes = try? FileSystem.read(path, limit: 8 << 20),
@@ -77,8 +75,7 @@ struct OCILayout {
         )
     }
 
-    /// Whether a name that an image has is the one that was asked for, whole or by its end: `db:latest` and `latest`
-    /// mean `docker.io/library/db:latest`.
+    /// Whether a reference matches a name or its suffix: `db:latest` and `latest` match `docker.io/library/db:latest`.
     private static func isMeant(_ name: String, by reference: String) -> Bool {
         name == reference || name.hasSuffix(":\(reference)") || name.hasSuffix("/\(reference)")
     }
@@ -171,7 +168,7 @@ struct OCILayout {
         return Image(digest: descriptor.digest, manifest: manifest, configuration: configuration)
     }
 
-    /// The file of a digest; refuses one that would lead out of the layout.
+    /// Returns the path of a blob; throws for a digest that could escape the layout.
     func blob(_ digest: String) throws -> String {
         let parts = digest.split(separator: ":", omittingEmptySubsequences: false)
         let isSound =

@@ -1,10 +1,10 @@
 internal import LinuxSystem
 
-/// Measures how long a container stands still because its pages have not arrived.
+/// Measures how long a container is stalled on page faults during a post-copy restore.
 ///
 /// The page server cannot tell: a fault also waits in CRIU, and behind background requests. So threads are sampled.
 enum PageWait {
-    /// The share of the threads with work to do that wait for CRIU, by their `wchan`, which is 0 for one that runs.
+    /// The fraction of active threads that wait for a page, judged by `wchan`, which is 0 for a running thread.
     static func share(ofWaitChannels channels: [String]) -> Double {
         let waiting = channels.count { $0.contains("userfault") }
         return waiting == 0 ? 0 : Double(waiting) / Double(waiting + channels.count { $0 == "0" })

@@ -4,23 +4,27 @@ internal import Glibc
 internal import LinuxSystem
 internal import ResourceSamples
 
-/// Opens the paths that a job names, and judges what it has opened instead of the name.
+/// Opens the paths that a job names, and checks access on the opened file, so that a swapped link cannot bypass the
+/// check.
+///
+/// No path may overlap the agent's private folders, even through another mount of the same file system. With a security
+/// context, the path must also be allowed by its rules and reachable by its Unix user.
 struct PathGuard: Sendable {
-    /// What a job wants with a path.
+    /// How a job uses a path.
     enum Use: Equatable {
         case mount(isWritten: Bool)
-        /// Root reads it for the job, itself or through overlayfs, so the kernel will not ask for the account's rights.
+        /// An image is read as root, directly or through overlayfs, so the Unix user's read permission is checked here.
         case image
     }
 
-    /// A place in a file system, the same through every mount that shows it.
+    /// A location in a file system, independent of the mount through which it is reached.
     private struct Place {
         let mount: MountEntry
         let path: NodePath
 
         func overlaps(_ other: Place) -> Bool { mount.device == other.mount.device && path.overlaps(other.path) }
 
-        /// Through /proc/PID/root each of them has all files of the node.
+        /// Whether the location exposes a `/proc/PID/root`, which leads to all files of the node.
         var showsProcesses: Bool {
             mount.fileSystem == "proc"
                 && path.names.first.map { Int(String(decoding: $0, as: UTF8.self)) != nil } ?? true
@@ -28,13 +32,13 @@ struct PathGuard: Sendable {
     }
 
     let configuration: ContainersConfiguration
-    /// nil for a job that may use all but Godwit's own.
+    /// The job's restrictions; nil allows everything except the agent's private paths.
     let securityContext: SecurityContext?
 
-    /// Whether a mount brings along what is mounted below it, which would stay writable under a read-only one.
+    /// Whether bind mounts include submounts, which would stay writable below a read-only mount.
     var isRecursive: Bool { securityContext == nil || !Privileges.current.isRoot }
 
-    /// The file or folder, if the job may use it; nil when there is none.
+    /// Opens a file or folder; returns nil if it does not exist, and throws if the job may not use it.
     func open(_ path: String, for use: Use) throws -> HeldFile? {
         guard let file = try reach(path, for: use) else { return nil }
         let mounts = try Machine.mounts()
@@ -62,7 +66,7 @@ struct PathGuard: Sendable {
         return file
     }
 
-    /// As ``open(_:for:)``, for what must be there.
+    /// Like ``open(_:for:)``, but throws if the path does not exist.
     func require(_ path: String, for use: Use) throws -> HeldFile {
         if let file = try open(path, for: use) { return file }
         guard use == .image else {
@@ -98,15 +102,15 @@ struct PathGuard: Sendable {
         }
     }
 
-    /// What of Godwit's own lies in one of the places, or holds one.
+    /// Finds a private path of the agent that overlaps one of the locations.
     private func privatePath(among shown: [Place], at real: NodePath, _ mounts: [MountEntry]) throws -> String? {
         let state = configuration.stateFolder
-        // A part of the state may be a disk of its own, or a link to one.
+        // A subfolder of the state may be a separate file system, or a link to one.
         let parts = try FileSystem.list(state).map { "\(state)/\($0)" }
         for path in [state, configuration.runtimeFolder] + configuration.privatePaths + parts {
             let file: HeldFile
             do throws(SystemError) { file = try HeldFile(path) } catch {
-                // What the agent cannot reach, no job can.
+                // A path that the agent cannot reach is unreachable for jobs too.
                 if error.isAbsent || [EACCES, ENOTDIR, ELOOP, EIO, ESTALE].contains(error.code) { continue }
                 throw error
             }
@@ -118,7 +122,7 @@ struct PathGuard: Sendable {
         return shown.contains(where: \.showsProcesses) ? "the node's /proc" : nil
     }
 
-    /// nil for what was reached through a mount of another namespace, whose names mean nothing here.
+    /// Locates an open file; nil if it was reached through a mount of another mount namespace.
     private static func place(of file: HeldFile, at real: NodePath, in mounts: [MountEntry]) -> Place? {
         guard let number = file.mount, let mount = mounts.first(where: { $0.id == number }) else { return nil }
         var path = NodePath(mount.root)
@@ -128,7 +132,7 @@ struct PathGuard: Sendable {
 }
 
 extension UnixUser {
-    /// Uses files as this account does.
+    /// Runs `body` with this user's file system credentials.
     func withRights<Result>(_ body: () throws -> Result) throws -> Result {
         try FileSystem.withRights(user: uid, group: gid, groups: groups, body)
     }

@@ -8,12 +8,12 @@ package import LinuxSystem
 /// restore starts a new container from the job's own specification, so images that somebody has forged can do only what
 /// the job could.
 package enum PortableContainer {
-    /// Where the container has CRIU and its libraries.
+    /// The container path of CRIU and its libraries.
     static let criuFolder = "/.godwit-criu"
-    /// The number of the second init in the container; godwit-init has it too.
+    /// The PID of the second init in the container; godwit-init has the same constant.
     static let rootProcess = 100
 
-    /// The folder with a CRIU that needs nothing of an image; nil for one of the system's.
+    /// The folder of the bundled, self-contained CRIU; nil if the node uses the system's CRIU.
     package static func folder(of criu: CRIUFacts?) -> String? {
         guard let criu, criu.works else { return nil }
         let home = FileSystem.parent(of: FileSystem.parent(of: criu.tool.path))
@@ -22,15 +22,16 @@ package enum PortableContainer {
         }
     }
 
-    /// The group of the node that is root's in it: an unused ID for each Unix user.
+    /// The host GID for the container's root group: an otherwise unused ID for each Unix user.
     ///
-    /// The user could leave a setgid program in a mounted folder, and the group can enter the container's files.
+    /// Users must not share it, because it can access the container's files, and a job could leave a setgid program in
+    /// a mount.
     static func hostGroup(of hostUser: UInt32) -> UInt32 {
         [0, UserNamespace.firstID].contains(hostUser)
             ? hostUser : UserNamespace.firstID + UserNamespace.idCount + hostUser
     }
 
-    /// The user of the node that is root in it: the one that the job would otherwise run as, but never the real root.
+    /// The host UID for the container's root: the user that the job would otherwise run as, but never the host's root.
     static func hostUser(of request: StartRequest, unixUser: UnixUser?) -> UInt32 {
         guard Privileges.current.isRoot else { return 0 }
         let named = request.isolation == nil ? request.user.flatMap { UInt32($0.prefix { $0 != ":" }) } : nil

@@ -4,22 +4,21 @@ internal import Glibc
 internal import LinuxSystem
 internal import Synchronization
 
-/// The memory of a restored container that runs before all of it is there.
+/// Serves memory pages to a container that was restored before its memory arrived.
 ///
-/// Answers CRIU's page daemon on a socket that only it and this process have; every connection has one thread of its
-/// own.
+/// A dedicated thread answers CRIU's page daemon over a private socket pair.
 package final class PostCopyServer: Sendable {
-    /// How it ended.
+    /// The outcome of the transfer.
     package enum End: Sendable {
-        /// Every page is where it belongs.
+        /// The container has all of its pages.
         case complete
-        /// The container ended before, for whatever reason of its own.
+        /// The container exited first, for an unrelated reason.
         case containerEnded
-        /// The pages cannot be had; the container is killed before it could see anything else in their place.
+        /// The pages are unavailable; the container is killed before it can read zeros in their place.
         case failed(any Error)
     }
 
-    /// How much is to come in all.
+    /// The total size of the memory to transfer.
     package let byteCount: ByteCount
     private let source: any PageSource
     private let state = Mutex(State())
@@ -32,7 +31,7 @@ package final class PostCopyServer: Sendable {
         var waiters: [CheckedContinuation<(result: End, duration: Duration), Never>] = []
     }
 
-    /// Pages that one answer has at most: 1 MiB, so that a fault waits no longer than for that.
+    /// The most pages per reply: 1 MiB, which bounds how long a page fault waits behind another request.
     private static let answerLimit = UInt64((1 << 20) / Machine.pageBytes)
 
     init(_ source: any PageSource, idleLimit: Duration) {
@@ -41,13 +40,13 @@ package final class PostCopyServer: Sendable {
         byteCount = source.byteCount
     }
 
-    /// What has been handed out so far; pages that are not needed any more are never asked for.
+    /// The bytes served so far; pages that the job has freed are never requested.
     package var bytesServed: ByteCount { .bytes(Int64(clamping: state.withLock { $0.bytesServed })) }
 
-    /// Whether nothing more comes.
+    /// Whether the transfer has ended.
     package var hasEnded: Bool { state.withLock { $0.end != nil } }
 
-    /// Waits until nothing more comes, and says how long it took from the beginning of the restore.
+    /// Waits for the transfer to end, and returns its outcome and the time since the restore began.
     package func end() async -> (result: End, duration: Duration) {
         await withCheckedContinuation { continuation in
             let known = state.withLock { state in
@@ -58,14 +57,14 @@ package final class PostCopyServer: Sendable {
         }
     }
 
-    /// What kept pages from being had; nil as long as nothing did.
+    /// The error that ended the transfer, if any.
     package var failure: (any Error)? {
         if case .failed(let error)? = state.withLock({ $0.end?.result }) { error } else { nil }
     }
 
-    /// Serves the other end of this socket, which is closed when nothing more comes, on a thread of its own.
+    /// Starts the thread that serves the socket, and closes the socket when the transfer ends.
     ///
-    /// `isContainerAlive` is asked when the other end is gone without a word.
+    /// `isContainerAlive` decides the outcome if the daemon disconnects without a close message.
     func begin(
         on socket: consuming OwnedDescriptor,
         isContainerAlive: @escaping @Sendable () -> Bool
@@ -76,8 +75,8 @@ package final class PostCopyServer: Sendable {
                 let result = serve(number)
                 source.close()
                 finish(result ?? (isContainerAlive() ? .failed(Self.gone) : .containerEnded))
-                // The daemon learns of a failure by this, and the shim, which holds it in its exit, kills the container
-                // before it lets it go.
+                // After a failure, closing makes the daemon exit. The shim traces that exit, and kills the container
+                // first.
                 close(number)
             }
         } catch {
@@ -103,7 +102,7 @@ package final class PostCopyServer: Sendable {
         for waiter in waiters { waiter.resume(returning: end) }
     }
 
-    /// Answers until the last message, nil when the other end is gone without one.
+    /// Answers requests until the close message; nil if the daemon disconnects without one.
     private func serve(_ socket: Int32) -> End? {
         var output: [UInt8] = []
         do {
@@ -136,7 +135,7 @@ package final class PostCopyServer: Sendable {
                     )
                     guard try StreamSocket.write(output, to: socket, within: idleLimit) else { return nil }
                     state.withLock { $0.bytesServed += UInt64(length) }
-                    // While CRIU puts these in place: it asks for the next ones only then.
+                    // Prefetch while CRIU installs these pages, because it requests the next ones only afterwards.
                     source.prefetch(process: message.owner, address: message.address + UInt64(length))
                 case .close, .forceClose:
                     _ = try StreamSocket.write([0, 0, 0, 0], to: socket, within: idleLimit)

@@ -2,9 +2,9 @@ package import JobModel
 
 /// Names one image by what it contains, so that a restored container gets exactly the files that it was dumped on.
 ///
-/// `sha256-HEX` is an OCI manifest; `tar-HEX` a root file system tar or a SIF file, by path, size, time and inode;
-/// `folder-HEX` a folder, by path. What was unpacked for an account ends in `-of-UID`, what a user sent in
-/// `-by-USER`, and what another node gave in `@NODE`. `node-HEX` stands for the node's own programs.
+/// `sha256-HEX` is an OCI manifest. `tar-HEX` is a root file system tar or SIF file, hashed by path, size, time and
+/// inode. `folder-HEX` is a folder, hashed by path. `node-HEX` is the node's own software. The suffix `-of-UID` marks
+/// an image that was read as a Unix user, `-by-USER` an upload, and `@NODE` a copy from another node.
 package struct ImageKey: Identifier {
     package let rawValue: String
     package init(rawValue: String) { self.rawValue = rawValue }
@@ -12,20 +12,19 @@ package struct ImageKey: Identifier {
     /// Whether the image is a folder of the node, used as it is.
     var isOfFolder: Bool { rawValue.hasPrefix("folder-") }
 
-    /// Whether it is the node's own programs.
+    /// Whether the image is the node's own software.
     var isOfNode: Bool { rawValue.hasPrefix("node-") }
 
-    /// The key on the node that has unpacked it from its source.
+    /// The key without the `@NODE` suffix of a copy.
     package var origin: ImageKey { ImageKey(rawValue: String(rawValue.prefix { $0 != "@" })) }
 }
 
-/// The one image that will do for a job or a checkpoint, as those remember it.
+/// The exact image to which a job or checkpoint is pinned.
 package struct PinnedImage: Sendable, Hashable {
     package var key: ImageKey
-    /// What its registry calls it, `sha256:HEX`; nil when it came from elsewhere.
+    /// The registry's digest, `sha256:HEX`; nil if the image is not from a registry.
     ///
-    /// Another one than in the key where the registry has Docker's manifest: the key is of the OCI manifest that skopeo
-    /// makes of that.
+    /// For a Docker manifest it differs from the key, which names the OCI manifest that skopeo converts it to.
     package var registryDigest: String?
 
     package init(_ key: ImageKey, registryDigest: String? = nil) {
@@ -33,25 +32,25 @@ package struct PinnedImage: Sendable, Hashable {
         self.registryDigest = registryDigest
     }
 
-    /// The same under the key that it has on this node, and with its digest there where this one knows none.
+    /// Returns a pin with the key of `other`, and with the digest of `other` if this pin has none.
     package func completed(by other: PinnedImage) -> PinnedImage {
         PinnedImage(other.key, registryDigest: registryDigest ?? other.registryDigest)
     }
 
-    /// Reads ``text``, also as it was when it had no second line; nil when there is no key.
+    /// Parses ``text``, whose second line is optional; nil if there is no key.
     package init?(text: String) {
         let words = text.split(whereSeparator: \.isWhitespace).map(String.init)
         guard let key = words.first else { return nil }
         self.init(ImageKey(rawValue: key), registryDigest: words.dropFirst().first)
     }
 
-    /// As it stands in files: the key, then what the registry calls it.
+    /// The stored form: the key and the registry's digest, one per line.
     package var text: String { ([key.rawValue, registryDigest].compactMap(\.self)).map { "\($0)\n" }.joined() }
 
     /// `sha256:HEX`, without what the cache appends to its keys; nil for an image without a manifest.
     package var manifestDigest: String? { digests.first.map { String($0.prefix { $0 != "-" }) } }
 
-    /// By what a registry may know it, the surest first.
+    /// The digests under which a registry may have the image, the most reliable first.
     var digests: [String] {
         let name = key.rawValue.hasPrefix("sha256-") ? "sha256:\(key.origin.rawValue.dropFirst("sha256-".count))" : nil
         return [registryDigest, name == registryDigest ? nil : name].compactMap(\.self)
@@ -67,22 +66,22 @@ package struct PreparedImage: Sendable, Codable, Equatable {
     package var entryPoint: [String]
     /// Further arguments, which a job's own command replaces together with the entry point.
     package var command: [String]
-    /// `NAME=VALUE` each.
+    /// The environment variables, as `NAME=VALUE`.
     package var environment: [String]
-    /// Where its program starts, an absolute path; nil when it names none, which means `/`.
+    /// The absolute working directory; nil means `/`.
     package var workingDirectory: String?
     /// `NAME`, `UID`, `NAME:GROUP` or `UID:GID` as the image has it; nil when it names none, which means root.
     package var user: String?
     /// The signal that the image wants to be stopped with, if not SIGTERM.
     package var stopSignal: Int32?
-    /// What it takes on disk; zero for a folder that is not ours.
+    /// The size on disk; zero for a user's folder that is used in place.
     package var size: ByteCount
-    /// What its registry called it when it was last asked for; see ``PinnedImage``.
+    /// The registry's digest at the last pull; see ``PinnedImage``.
     package var registryDigest: String?
     /// Whether its programs are started through ``SIFLauncher``.
     var hasLauncher: Bool?
 
-    /// As a job or a checkpoint remembers it.
+    /// The pin with which a job or checkpoint refers to this image.
     package var pin: PinnedImage { PinnedImage(key, registryDigest: registryDigest) }
 
     package init(key: ImageKey, rootFolder: String) {

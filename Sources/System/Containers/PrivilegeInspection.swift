@@ -2,10 +2,10 @@ internal import AccessRules
 internal import Glibc
 internal import LinuxSystem
 
-/// Looks whether a process that has not run yet was given more than its account could have taken.
+/// Checks that a process which has not run yet holds nothing that its Unix user could not have obtained.
 ///
-/// runc and CRIU prepare it as root, by names that the job's user controls: they enter its working directory, look its
-/// groups up in the image, and open its files again.
+/// runc and CRIU prepare the process as root, using names that the job's user controls: they enter its working
+/// directory, look up its groups in the image, and reopen its files.
 struct PrivilegeInspection {
     private let unixUser: UnixUser
     private let process: String
@@ -19,7 +19,7 @@ struct PrivilegeInspection {
         mounts = Set(lines.compactMap { UInt64($0.prefix { $0 != " " }) })
     }
 
-    /// Refuses other numbers than those that runc was told, which takes a group named "44" for the group 44.
+    /// Throws unless the process has the requested IDs; runc resolves GID 44 to a group that is named "44".
     func requireIdentity(_ user: RuntimeSpecification.Process.User) throws {
         let lines = try FileSystem.readText("\(process)/status").split(separator: "\n")
         func numbers(_ key: String) -> Set<UInt32>? {
@@ -38,21 +38,20 @@ struct PrivilegeInspection {
         }
     }
 
-    /// Refuses a working directory that the account cannot reach.
+    /// Throws if the Unix user cannot reach the working directory.
     func requireDirectory() throws { try require("\(process)/cwd", F_OK) }
 
-    /// Refuses open and mapped files that the account could not open so.
+    /// Throws if the Unix user could not open each open or mapped file in the same mode.
     ///
-    /// The process still has two descriptors of CRIU's, which it closes before it goes on: the log and a /proc. A
-    /// second
-    /// of either would be the job's.
+    /// The process still holds two descriptors of CRIU, which it closes before it resumes: the log and a /proc. Each is
+    /// exempted only once, because a second one would belong to the job.
     func requireFiles(besides log: String) throws {
         var foreign = [FileSystem.status(log), FileSystem.status("/proc")].compactMap(\.self)
         func isCRIUs(_ link: String) -> Bool {
             guard let file = try? HeldFile(link), let mount = file.mount, !mounts.contains(mount),
                 let status = file.status
             else { return false }
-            // Each /proc is a device of its own.
+            // Every mount of /proc has a different device number.
             let index = foreign.firstIndex {
                 $0.inode == status.inode && $0.kind == status.kind && ($0.kind == .folder || $0.device == status.device)
             }
@@ -85,7 +84,7 @@ struct PrivilegeInspection {
         guard let status = file.status, let mount = file.mount else { return false }
         if status.kind == .file && file.isNameless || status.kind == .other && name == "/dev/null" { return true }
         guard mounts.contains(mount) else { return false }
-        // An owner could change the mode.
+        // The file's owner could grant itself any access with chmod.
         if status.user == unixUser.uid { return true }
         return try unixUser.withRights {
             guard let found = try? HeldFile(root.path + name), let same = found.status else { return false }

@@ -12,17 +12,17 @@ package struct ProcessTree: ProcessGroup {
 
     package var path: String { "" }
 
-    /// Makes the file from which the shim knows that there is no cgroup.
+    /// Creates the control file, whose presence tells the shim that there is no cgroup.
     func create() throws(SystemError) {
         try FileSystem.writePlain(.init(repeating: 0, count: 8 * Int(GODWIT_SLOT_COUNT.rawValue)), to: folder.control)
         try write(GODWIT_DEMAND, 1000)
     }
 
     package func processes() throws -> [Int32] {
-        // A shim that was killed leaves its container to init.
+        // If the shim was killed, start from the container's init process instead.
         let shim = folder.readShim().flatMap { $0.isAlive ? $0.pid : nil }
         let first = folder.readProcess().flatMap { $0.identity.isAlive ? $0.identity.pid : nil }
-        // Those of `job exec` descend from the agent.
+        // The processes of `job exec` descend from the agent, not from the shim.
         let space = first.flatMap { FileSystem.linkTarget("/proc/\($0)/ns/pid") }
         let commands = folder.commands.compactMap(ContainerCommand.session).filter {
             space != nil && FileSystem.linkTarget("/proc/\($0)/ns/pid") == space
@@ -80,13 +80,13 @@ package struct ProcessTree: ProcessGroup {
         try write(GODWIT_MEMORY_LIMIT, limit?.rawValue ?? 0)
     }
 
-    /// Its weight, and the vCPUs that it would use if it were alone.
+    /// The container's CPU weight, and the vCPUs that it would use without contention.
     package func claim() throws -> (weight: Double, demand: Double) {
         let demand = try read(GODWIT_FREEZE) == 0 ? Double(try read(GODWIT_DEMAND)) / 1000 : 0
         return (Double(try read(GODWIT_CPU_WEIGHT)) / 1000, min(demand, try cpuQuota()?.rawValue ?? .infinity))
     }
 
-    /// Holds it to a share of the node, on some of the agent's CPUs by their position; nil lifts either.
+    /// Limits the container to a CPU share and pins it to a range of the agent's CPUs; nil removes either restriction.
     package func confine(to share: VCPUCount?, on processors: Range<Int>?) throws {
         if try read(GODWIT_CPU_SHARE) != Self.thousandths(share) {
             try write(GODWIT_CPU_SHARE, Self.thousandths(share))
@@ -128,14 +128,14 @@ package struct ProcessTree: ProcessGroup {
     }
 
     package func killAll() throws {
-        // The first process before the others: it must not see them die and end by itself.
+        // Kill the init process first, so that it cannot see the others die and exit normally.
         if let first = folder.readProcess(), let process = try? Pidfd(of: first.identity) {
             try? process.signal(SIGKILL)
         }
         try signalAll(SIGKILL)
     }
 
-    // MARK: The file
+    // MARK: The control file
 
     private func read(_ slot: godwit_control_slot) throws(SystemError) -> Int64 {
         let file = try OwnedDescriptor(opening: folder.control, O_RDONLY)
@@ -148,7 +148,7 @@ package struct ProcessTree: ProcessGroup {
         let file = try OwnedDescriptor(opening: folder.control, O_WRONLY)
         guard godwit_control_write(file.rawValue, slot, value) == 0 else { throw .last("write", folder.control) }
         _ = consume file
-        // It is missing until the shim runs, which then reads the file anyway.
+        // Wake the shim. The FIFO is missing until the shim starts, which then reads the file anyway.
         try? OwnedDescriptor(opening: folder.control + ".bell", O_RDWR | O_NONBLOCK).write([1])
     }
 }

@@ -4,17 +4,18 @@ package import FileJournal
 package import JobModel
 package import LinuxSystem
 
-/// Whom the kernel ends first when the node runs out of memory: jobs without a memory limit, then those without a
-/// deadline, then the other jobs, and the machine's own programs last.
+/// A job's priority for the kernel's OOM killer.
+///
+/// Jobs without a memory limit are killed first, then jobs without a deadline, then other jobs, and host processes
+/// last.
 package enum MemoryKillOrder: Sendable, Equatable, CaseIterable {
     case withDeadline, withoutDeadline, withoutLimit
 
-    /// As the job says.
     package init(_ specification: JobSpecification, memoryLimit: ByteCount?) {
         self = memoryLimit == nil ? .withoutLimit : specification.objective == nil ? .withoutDeadline : .withDeadline
     }
 
-    /// `oom_score_adj` (proc(5)): so many thousandths of the machine's memory are added to what a process uses.
+    /// The value for `oom_score_adj` (proc(5)), in thousandths of the machine's memory.
     ///
     /// Never less than the agent's own, which only a process with CAP_SYS_RESOURCE could go below.
     var score: Int {
@@ -23,11 +24,11 @@ package enum MemoryKillOrder: Sendable, Equatable, CaseIterable {
     }
 }
 
-/// What a member of a gang has beyond its files and variables.
+/// The container settings of a gang member.
 package struct ContainerMember: Sendable {
     /// Lines of `/etc/hosts` for all members.
     var hosts: String
-    /// Whether it runs only what other members start in it.
+    /// Whether the member runs only the commands that other members start in it.
     var isIdle: Bool
 
     package init(hosts: String, isIdle: Bool) {
@@ -36,61 +37,61 @@ package struct ContainerMember: Sendable {
     }
 }
 
-/// What one container is to be: an unpacked image and what the job says about it.
+/// The settings of a container to start.
 package struct StartRequest: Sendable {
     package var id: ContainerID
     package var image: PreparedImage
-    /// The container's own name for itself; at most 63 characters.
+    /// The container's host name, of at most 63 characters.
     package var hostname: String
     /// Program and arguments; empty means the image's entry point, and its command unless there are `arguments`.
     package var command: [String]
-    /// What follows `command`, or else the image's entry point, instead of the image's command.
+    /// The arguments for `command` or the image's entry point; they replace the image's default command.
     package var arguments: [String] = []
-    /// Set over the image's own variables.
+    /// Environment variables that override the image's.
     package var environment: [JobSpecification.EnvironmentVariable]
-    /// nil means the image's, or `/`.
+    /// The working directory; nil means the image's, or `/`.
     package var workingDirectory: String?
-    /// nil means the image's, or root.
+    /// The user to run as; nil means the image's, or root.
     package var user: String?
     package var mounts: [JobSpecification.Mount]
     package var suppliedMounts: [SuppliedMount] = []
-    /// Nil if nothing journals its writable mounts.
+    /// The writable mounts to journal for rollback, if any.
     package var tracking: FileTracking?
-    /// Put in place in this order.
+    /// The files to put into the container, in order.
     package var files: [ContainerFile] = []
     /// The paths and patterns of `output`, which must be writable.
     package var outputPaths: [String] = []
-    /// Whether its log is a result, of which far more is kept than usual.
+    /// Whether the log is part of the job's output, and so has a much higher size limit.
     package var keepsMoreLogs = false
-    /// Nil when its streams are not recorded; see ``RecordedStreams``.
+    /// The initial content of the ``RecordedStreams``; nil disables recording.
     package var earlierOutput: EarlierOutput?
-    /// nil means no limit.
+    /// The memory limit; nil means unlimited.
     package var memoryLimit: ByteCount?
-    /// Processes and threads that it may have at once (pids controller); 4,096 unless told otherwise.
+    /// The limit on processes and threads (pids controller); 4,096 by default.
     package var processLimit: Int
     /// A hard ceiling (cgroup quota); nil means none.
     package var cpuLimit: VCPUCount?
-    /// The vCPUs that it is guaranteed under contention (cgroup weight).
+    /// The vCPUs that the container is guaranteed under contention (cgroup weight).
     package var cpuAllocation: VCPUCount
     package var killOrder = MemoryKillOrder.withoutDeadline
-    /// Its capabilities, ulimits, shared memory and stop signal.
+    /// The container's capabilities, ulimits, shared memory and stop signal.
     package var setup = ContainerSetup()
     /// The job's keys that have no field of their own, by path.
     package var extraKeys: [String: ExtraKey] = [:]
     package var devices: [ContainerDevice]
-    /// The network of its own; nil means the node's.
+    /// The container's own network; nil means the node's.
     package var network: ContainerNetwork?
-    /// Whether it is frozen when the node's lease expires (`leaseFile`), also without an agent.
+    /// Whether the shim freezes the container when the node's lease expires, even without an agent.
     package var isFenced = false
-    /// What of the node it may use, and as whom; nil means all but Godwit's own, as anybody.
+    /// The job's Unix user and allowed paths; nil allows any user, and all paths except the agent's.
     package var securityContext: SecurityContext?
-    /// Nil shares the node's users and, without `network`, its network.
+    /// The isolation settings; nil shares the node's user namespace and, without `network`, its network.
     package var isolation: ContainerIsolation?
     /// For a ``PortableContainer``: the folder with the checkpoint that it resumes from, as `checkpoint` wrote it.
     package var checkpoint: String?
     package var member: ContainerMember?
 
-    /// Whether it is kept from its node's network.
+    /// Whether the container is denied the node's network.
     var isNetworkIsolated: Bool { isolation != nil && setup.usesHostNetwork != true }
 
     package init(id: ContainerID, image: PreparedImage) {
@@ -105,7 +106,7 @@ package struct StartRequest: Sendable {
         cpuAllocation = 1
     }
 
-    /// Takes over what a job specification says about its container.
+    /// Copies the container settings from a job specification.
     package init(
         id: ContainerID,
         image: PreparedImage,
@@ -128,19 +129,19 @@ package struct StartRequest: Sendable {
     }
 }
 
-/// A GPU of this node, as far as a container must know it: NVIDIA's, or AMD's if its files lie in `/dev/dri`.
+/// A GPU to give to a container; it is AMD's if its files are in `/dev/dri`, and otherwise NVIDIA's.
 package struct ContainerDevice: Sendable, Equatable, Codable {
-    /// Its number among all GPUs of the node, by which it is known when the agent has started anew.
+    /// The GPU's index on the node, which identifies it across restarts of the agent.
     package var number: Int
-    /// Its name in its maker's CDI specification: index (`0`) or UUID.
+    /// The name in the vendor's CDI specification: an index (`0`) or a UUID.
     package var name: String
-    /// The device files that belong to it alone, used when the node has no CDI specification for it: `/dev/nvidia0`.
+    /// The GPU's own device files, such as `/dev/nvidia0`, for nodes without a CDI specification.
     package var files: [String]
     /// Another name in the CDI specification, which is preferred because it survives a renumbering.
     package var uuid: String?
-    /// Writable folders of the node that come with it, by their path in the container.
+    /// The host folders to mount writable with the GPU, by their path in the container.
     package var folders: [String: String] = [:]
-    /// Environment variables that come with it, as `NAME=VALUE`.
+    /// The environment variables to set with the GPU, as `NAME=VALUE`.
     package var variables: [String] = []
 
     package init(number: Int, name: String, files: [String]) {
@@ -150,58 +151,58 @@ package struct ContainerDevice: Sendable, Equatable, Codable {
     }
 }
 
-/// What a restored container is to be; its program, environment, user and mounts are those of the dump.
+/// The settings of a container to restore; its program, environment, user and mounts come from the dump.
 package struct RestoreRequest: Sendable {
     package var id: ContainerID
     /// The image that the dumped container ran on.
     package var image: PreparedImage
-    /// What `checkpoint` wrote: `images/`, `container.json`, and `layer.tar` unless the layer was empty.
+    /// The checkpoint's folder, with `images/`, `container.json`, and `layer.tar` unless the layer was empty.
     package var folder: String
-    /// Applied after the restore, since a limit slows CRIU down or makes it fail.
+    /// The memory limit, which is applied after the restore because it would slow CRIU down or make it fail.
     ///
-    /// One that is below what the container has in memory is left out: better no limit than no job.
+    /// A limit below the container's current use is skipped instead of failing the job.
     package var memoryLimit: ByteCount?
-    /// Applied after the restore; see `memoryLimit`.
+    /// The CPU quota, which is also applied after the restore.
     package var cpuLimit: VCPUCount?
-    /// The vCPUs that it is guaranteed under contention (cgroup weight).
+    /// The vCPUs that the container is guaranteed under contention (cgroup weight).
     package var cpuAllocation: VCPUCount
-    /// Holds also for what was dumped by an agent that gave its containers none.
+    /// The OOM priority, which is also applied to checkpoints from agents that set none.
     package var killOrder = MemoryKillOrder.withoutDeadline
-    /// The job's, which a checkpoint does not hold; nil means the image's.
+    /// The job's stop signal, which checkpoints do not store; nil means the image's.
     package var stopSignal: Int32?
-    /// The network of its own: with the address that the dumped container had, or its connections are not restored.
+    /// The container's own network; nil means the node's.
     ///
-    /// nil means the node's.
+    /// Connections are restored only if the address is unchanged.
     package var network: ContainerNetwork?
-    /// Whether what arrives goes on being held when the container runs, until `ContainerRuntime.unlockNetwork(of:)`:
-    /// for a caller that has older frames to inject first.
+    /// Whether frames stay buffered until `ContainerRuntime.unlockNetwork(of:)`, so that the caller can inject older
+    /// ones first.
     package var staysLocked = false
-    /// Whether frames are held while it is restored; that takes time, and only serves peers that are still connected.
+    /// Whether to buffer frames during the restore, which takes time and helps only peers that are still connected.
     package var holdsFrames = true
-    /// Whether it is frozen when the node's lease expires; see ``StartRequest/isFenced``.
+    /// Whether the container is frozen when the node's lease expires; see ``StartRequest/isFenced``.
     package var isFenced = false
-    /// What of the node it may use, and as whom; nil means all but Godwit's own, as anybody.
+    /// The job's Unix user and allowed paths; nil allows any user, and all paths except the agent's.
     package var securityContext: SecurityContext?
-    /// Nil shares the node's users and, without `network`, its network.
+    /// The isolation settings; nil shares the node's user namespace and, without `network`, its network.
     package var isolation: ContainerIsolation?
-    /// Where the memory comes from that is not in the folder; nil when all of it is there.
+    /// The page source for a post-copy restore; nil if the folder has all memory.
     ///
-    /// The container then runs before it has arrived: see ``ContainerRuntime/postCopyServer(of:)``.
+    /// See ``ContainerRuntime/postCopyServer(of:)``.
     package var pages: (any PageSource)?
     package var member: ContainerMember?
     /// Its GPUs, which replace those of the dumped container.
     package var devices: [ContainerDevice] = []
-    /// The mounts that the job names; needed with a confinement.
+    /// The mounts that the job names; required with a security context.
     package var mounts: [JobSpecification.Mount] = []
-    /// They replace the dumped container's mounts with the same targets.
+    /// Mounts that replace the dumped container's mounts with the same targets.
     package var suppliedMounts: [SuppliedMount] = []
-    /// Nil if nothing journals its writable mounts.
+    /// The writable mounts to journal for rollback, if any.
     package var tracking: FileTracking?
-    /// Those that the dumped container shared; the checkpoint holds the others.
+    /// The shared input files; the checkpoint contains all others.
     package var files: [ContainerFile] = []
-    /// Whether its log is a result, of which far more is kept than usual.
+    /// Whether the log is part of the job's output, and so has a much higher size limit.
     package var keepsMoreLogs = false
-    /// Nil when its streams are not recorded; see ``RecordedStreams``.
+    /// The initial content of the ``RecordedStreams``; nil disables recording.
     package var earlierOutput: EarlierOutput?
 
     package init(id: ContainerID, image: PreparedImage, folder: String) {
@@ -215,20 +216,20 @@ package struct RestoreRequest: Sendable {
 /// A container whose first process runs.
 package struct RunningContainer: Sendable, Equatable {
     package var id: ContainerID
-    /// The container's first process, as this node sees it.
+    /// The container's init process, by its host PID.
     package var process: ProcessIdentity
     package var startedAt: Timestamp
-    /// From the root of each cgroup hierarchy: `/godwit/ID`.
+    /// The cgroup's path from the root of each hierarchy, such as `/godwit/ID`.
     package var cgroupPath: String
 }
 
 /// How a container ended.
 package struct ContainerExit: Sendable, Equatable, Codable {
-    /// How its first process ended.
+    /// How the init process exited.
     package enum Cause: Sendable, Equatable, Codable {
         case code(Int32)
         case signal(Int32)
-        /// Nobody saw it end: its shim was killed, or the machine went down.
+        /// The status was not recorded, because the shim was killed or the machine went down.
         case unknown
     }
 
@@ -238,13 +239,13 @@ package struct ContainerExit: Sendable, Equatable, Codable {
     package var memoryKillCount: Int
     /// Lines of output that could not be kept because the disk was full.
     package var droppedLineCount: Int
-    /// Whether its shim killed it because the node's lease expired while it started: no fault of the program's.
+    /// Whether the shim killed the container because the node's lease expired during its start.
     package var isFenced: Bool
-    /// Whether its shim killed it because memory that was still to come could not be had: no fault of the program's.
+    /// Whether the shim killed the container because a post-copy restore lost its page source.
     package var isMemoryLost: Bool
-    /// Whether it ended while the machine was shutting down, which tells every process to end.
+    /// Whether the container exited during a shutdown of the machine.
     package var isShutdown = false
-    /// Set when it was killed for its use of the disk.
+    /// The details if the container was killed for its disk use.
     package var diskExcess: DiskExcess?
 
     package init(
@@ -263,32 +264,31 @@ package struct ContainerExit: Sendable, Equatable, Codable {
         self.isMemoryLost = isMemoryLost
     }
 
-    /// Whether its first process ended by itself with status 0.
+    /// Whether the container exited with status 0.
     package var isSuccess: Bool { cause == .code(0) }
 
-    /// Whether the memory limit ended it: the kernel killed something in it, and it did not end well.
+    /// Whether the container failed after the OOM killer had killed one of its processes.
     package var isOutOfMemory: Bool { memoryKillCount > 0 && !isSuccess }
 }
 
-/// What an agent that has just started finds of one container.
+/// A container that the agent has found on disk at startup.
 package struct AdoptedContainer: Sendable, Equatable {
-    /// What became of it while no agent looked.
+    /// The state in which the container was found.
     package enum State: Sendable, Equatable {
         case running(RunningContainer)
         case exited(ContainerExit)
-        /// It has not been started, or is gone without a record; the reason is a sentence.
+        /// The container never started, or is gone without an exit record; `reason` is a sentence.
         case lost(reason: String)
     }
 
     package var id: ContainerID
     package var state: State
-    /// The image it uses, which must not be collected.
+    /// The container's image, which must not be evicted.
     package var image: ImageKey?
-    /// Whether it was found frozen in the middle of a checkpoint; it has been thawed and has its quota back.
+    /// Whether adoption thawed the container after an interrupted checkpoint.
     package var wasThawed: Bool
-    /// Numbers of the devices that it was given.
+    /// The numbers of the container's GPUs.
     package var devices: [Int] = []
-    /// Whether anything of it may have run; false only for one that is lost and whose start or restore did not get so
-    /// far.
+    /// Whether the job's program may have run; false only if the start or restore was interrupted early.
     package var mayHaveRun = true
 }

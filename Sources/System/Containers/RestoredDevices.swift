@@ -7,10 +7,10 @@ internal import LinuxSystem
 /// CRIU brings back the old files and mounts, and the driver looks for the new names. In a user namespace device files
 /// are mounts, and none can be added: the old mounts then show the new devices, and links give them their names.
 struct RestoredDevices: Codable, Equatable {
-    /// The annotation that holds this, for the next agent and the next restore.
+    /// The OCI annotation that stores this value for the next agent and the next restore.
     private static let key = "godwit.restoredDevices"
 
-    /// From the path of a new device to the mount that shows it.
+    /// Maps the path of a new device to the mount that exposes it.
     var links: [String: String] = [:]
     /// Files and links of earlier devices.
     var stale: [String] = []
@@ -22,7 +22,7 @@ struct RestoredDevices: Codable, Equatable {
         self = stored
     }
 
-    /// Gives the adapted copy of a dumped configuration the new devices, and takes the old ones away.
+    /// Replaces the dumped container's devices with the new ones in `adapted`.
     @discardableResult
     init(_ edits: DeviceEdits, replacing dumped: RuntimeSpecification, in adapted: inout RuntimeSpecification) throws {
         let old: [String] = (dumped.linux.devices ?? []).map(\.path)
@@ -58,12 +58,12 @@ struct RestoredDevices: Codable, Equatable {
         adapted.annotations?[Self.key] = String(decoding: try JSONEncoder().encode(self), as: UTF8.self)
     }
 
-    /// Changes the `/dev` that this descriptor stands for; may be repeated.
+    /// Applies the changes to the container's `/dev`, given as a descriptor; idempotent.
     func apply(making nodes: [RuntimeSpecification.Device], in dev: Int32) throws {
         for path in stale { try Self.replace(path, in: dev) { _, _ in true } }
         for (path, target) in links { try Self.replace(path, in: dev) { unsafe symlinkat(target, $0, $1) == 0 } }
         for node in nodes {
-            // makedev(3).
+            // Encode the device number as makedev(3) does.
             let number: Int64 = (node.major << 8) | (node.minor & 0xff) | ((node.minor >> 8) << 20)
             try Self.replace(node.path, in: dev) { folder, name in
                 guard unsafe mknodat(folder, name, node.type == "b" ? S_IFBLK : S_IFCHR, dev_t(number)) == 0,
@@ -99,7 +99,7 @@ struct RestoredDevices: Codable, Equatable {
 }
 
 extension RuntimeSpecification.Mount {
-    /// The job's own mounts all have `nodev`.
+    /// Whether this mounts a device; the job's own mounts all have `nodev`.
     var isDevice: Bool { type == "bind" && destination.hasPrefix("/dev/") && !options.contains("nodev") }
 }
 

@@ -2,7 +2,7 @@ internal import JobModel
 internal import FoundationEssentials
 internal import LinuxSystem
 
-/// Reads why runc failed out of its log.
+/// Extracts the cause of a failed start from runc's log.
 enum RuntimeLog {
     private struct Entry: Decodable {
         var level: String
@@ -24,7 +24,7 @@ enum RuntimeLog {
         return nil
     }
 
-    /// What a failed start means for the person whose job it is.
+    /// Translates runc's message into a reason and a remedy for the user.
     static func explain(_ message: String, _ request: StartRequest) -> ContainerError {
         let words = request.command.isEmpty ? request.image.entryPoint : request.command
         let program = words.first ?? request.arguments.first ?? request.image.command.first ?? ""

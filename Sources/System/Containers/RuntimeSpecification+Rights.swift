@@ -3,7 +3,7 @@ internal import Glibc
 internal import LinuxSystem
 
 extension RuntimeSpecification.Process {
-    /// Refuses capabilities and limits beyond what this node gives; a checkpoint brings those of another node.
+    /// Rejects capabilities and ulimits that this node does not allow; a checkpoint carries those of another node.
     func requireRights(allowing allowed: [String]) throws {
         let names = capabilities.bounding.map { String($0.trimmingPrefix("CAP_")) }
         for name in LinuxCapability.beyondStandard(names) {
@@ -23,7 +23,7 @@ extension RuntimeSpecification.Process {
                 )
             }
         }
-        // runc and CRIU are root, and could raise them.
+        // runc and CRIU run as root, so the kernel would let them exceed the agent's hard limits.
         for name in Ulimit.Name.allCases {
             guard let wanted = rlimits?.first(where: { $0.type == Rlimit.type(of: name) }) else { continue }
             var own = rlimit()

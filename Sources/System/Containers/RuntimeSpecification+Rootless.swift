@@ -1,15 +1,15 @@
 internal import JobModel
 internal import LinuxSystem
 
-// What is different about a container that an ordinary user runs, and about a portable one on any node.
+// Adjustments for the containers of a rootless agent, and for portable containers on any node.
 extension RuntimeSpecification {
-    /// Whether CRIU checkpoints it from inside.
+    /// Whether this is a ``PortableContainer``, which CRIU checkpoints from inside.
     var isPortable: Bool { mounts.contains { $0.destination == PortableContainer.criuFolder } }
 
-    /// Whether its root is another user than the agent, and so cannot enter the agent's folders.
+    /// Whether the container's root maps to another user than the agent, and so cannot enter the agent's folders.
     var isShifted: Bool { linux.uidMappings?.first.map { $0.hostID != 0 } ?? false }
 
-    /// Leaves out what the kernel refuses in a user namespace that does not own the network and the cgroups.
+    /// Removes the settings that the kernel rejects in a user namespace that owns neither the network nor the cgroups.
     mutating func fitUserNamespace(hasAllIDs: Bool) {
         linux.namespaces.removeAll { $0.type == "cgroup" }
         linux.maskedPaths.append("/sys/fs/cgroup")
@@ -28,19 +28,19 @@ extension RuntimeSpecification {
         if linux.cgroupsPath.isEmpty { linux.resources = Resources(devices: linux.resources.devices) }
     }
 
-    /// Fits it to the user namespace of an agent without root.
+    /// Adapts the mounts to a rootless agent's user namespace.
     mutating func fitRootlessAgent() {
-        // The kernel does not uncover what is mounted below a folder of the node.
+        // The kernel rejects a non-recursive bind mount there, because it would reveal files that submounts hide.
         for index in mounts.indices { mounts[index].options.replace(["bind"], with: ["rbind"]) }
     }
 
-    /// Gives it a user namespace with one user, CRIU, and a `/dev/shm` that the agent can reach.
+    /// Adds a single-user namespace, the mount of CRIU, and a `/dev/shm` that the agent can reach.
     mutating func makePortable(as hostUser: UInt32, criu: String, in folder: ContainerFolder) {
         let hostGroup = PortableContainer.hostGroup(of: hostUser)
         linux.uidMappings = [IDMapping(containerID: 0, hostID: hostUser, size: 1)]
         linux.gidMappings = [IDMapping(containerID: 0, hostID: hostGroup, size: 1)]
         linux.namespaces.append(.init(type: "user"))
-        // The kernel lets only the machine's root suspend a filter, as a dump must.
+        // A dump must suspend the seccomp filter, which only the host's root may do.
         linux.seccomp = nil
         if linux.namespaces.contains(where: { $0.type == "network" }) { addNetworkNamespace() }
         let options = ["bind", "rprivate", "nosuid", "nodev"]
@@ -54,7 +54,7 @@ extension RuntimeSpecification {
 }
 
 extension ContainerRuntime {
-    /// The map for the layers of a container whose only user is this one of the node; nil for the agent's own.
+    /// The ID map for the layers of a container whose root is `hostUser`; nil if that is the agent's own user.
     func layerMap(root hostUser: UInt32) throws -> IDMap? {
         guard hostUser != 0 else { return nil }
         let first = UserNamespace.firstID

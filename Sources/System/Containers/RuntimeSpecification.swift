@@ -95,7 +95,7 @@ struct RuntimeSpecification: Codable, Equatable {
 
     struct Namespace: Codable, Equatable {
         var type: String
-        /// One that exists; nil makes a new one.
+        /// The existing namespace to join; nil creates a new one.
         var path: String?
     }
 
@@ -129,11 +129,11 @@ struct RuntimeSpecification: Codable, Equatable {
     var linux: Linux
 }
 
-/// Which system calls a container may use, as runc takes it.
+/// A container's seccomp filter, in runc's format.
 ///
-/// Everything is allowed but what is named. An allow-list as other engines ship it must be kept in step with every
-/// kernel, and what it adds over this list is already withheld by the missing capabilities. What CRIU cannot dump is
-/// answered with ENOSYS, so that a runtime falls back to what CRIU can (libuv, Java and tokio do for io_uring).
+/// This is a deny list. An allow list would have to follow every kernel release, and the further calls that it blocks
+/// already need capabilities. Calls whose state CRIU cannot dump return ENOSYS, so that programs fall back to others,
+/// as libuv, Java and tokio do for io_uring.
 struct SeccompProfile: Codable, Equatable {
     struct Argument: Codable, Equatable {
         var index: Int
@@ -158,7 +158,7 @@ struct SeccompProfile: Codable, Equatable {
             architectures: architectures,
             syscalls: [
                 Rule(names: notDumpable, errnoRet: notImplemented),
-                // Its flags lie in memory, where a filter cannot look; the C library falls back to clone.
+                // A filter cannot read the flags of clone3, which are in memory; the C library falls back to clone.
                 Rule(names: ["clone3"], errnoRet: notImplemented),
                 Rule(names: dangerous, errnoRet: notPermitted),
                 Rule(names: ["clone"], errnoRet: notPermitted, args: [newUserNamespace]),
@@ -166,7 +166,7 @@ struct SeccompProfile: Codable, Equatable {
         )
     }()
 
-    /// The same without what would keep capabilities from having an effect; as Docker has it.
+    /// Allows the system calls that the given capabilities are meant for, as Docker does.
     func opened(for capabilities: [String]) -> SeccompProfile {
         let opened = Set(capabilities.flatMap { Self.callsOfCapabilities[$0] ?? [] })
         var profile = self
@@ -202,7 +202,7 @@ struct SeccompProfile: Codable, Equatable {
 
     private static let notDumpable = ["io_uring_setup", "io_uring_enter", "io_uring_register", "memfd_secret"]
 
-    /// What changes the node, reaches beyond the container, or opens kernel code with a history of flaws.
+    /// Calls that change the node, reach beyond the container, or expose kernel code with a history of flaws.
     private static let dangerous = [
         "acct", "add_key", "bpf", "clock_adjtime", "clock_settime", "create_module", "delete_module", "fanotify_init",
         "finit_module", "fsconfig", "fsmount", "fsopen", "fspick", "get_kernel_syms", "init_module", "ioperm", "iopl",

@@ -3,7 +3,7 @@ internal import FoundationEssentials
 internal import Glibc
 internal import LinuxSystem
 
-/// Where an image of Apptainer (Singularity) has its root file system.
+/// Locates the root file system in an Apptainer (Singularity) image.
 ///
 /// A SIF file starts with a header of 128 bytes: a launch script, `SIF_MAGIC` at byte 32, the number of descriptors at
 /// 88 and their offset at 96. A descriptor has 585 bytes: its type at 0, a flag "used" at 4, offset and size of its
@@ -20,21 +20,21 @@ struct SIFFile {
     /// The settings of the OCI image that it was built from, as JSON.
     var ociConfiguration: [UInt8]?
 
-    /// Whether a file is such an image, whatever it is called.
+    /// Whether a file is a SIF or SquashFS image, judged by its content.
     static func isOne(_ file: HeldFile) -> Bool {
         let head = (try? FileSystem.readHead(file.path, count: 41)) ?? []
         return head.dropFirst(32).elementsEqual("SIF_MAGIC".utf8) || squashFSOffset(in: head) != nil
     }
 
     private static func squashFSOffset(in head: [UInt8]) -> Int? {
-        // The version, 4.0, tells it from a tar whose first name begins so.
+        // The version field (4.0) distinguishes SquashFS from a tar whose first name starts with "hsqs".
         [0, 31].first { start in
             head.dropFirst(start).starts(with: "hsqs".utf8)
                 && (start > 0 ? head.starts(with: "#!".utf8) : head.dropFirst(28).starts(with: [4, 0, 0, 0]))
         }
     }
 
-    /// Reads the descriptors; `name` is the file's for messages.
+    /// Parses the descriptors; `name` is used in error messages.
     init(_ file: HeldFile, name: String) throws {
         func invalid(_ problem: String, _ remedy: String = "Copy the image again.") -> ContainerError {
             ContainerError(.imageInvalid, "The SIF image \(name) \(problem).", remedy: remedy)
@@ -92,7 +92,7 @@ struct SIFFile {
 enum SIFLauncher {
     /// Where the unpacked image has the script.
     static let path = "/.godwit-sif"
-    /// Lists the job's own variables, which win over the image's.
+    /// The environment variable that lists the job's own variables, which override the image's.
     private static let list = "GODWIT_JOB_VARIABLES"
 
     static func script(for shell: String) -> String {
@@ -107,7 +107,7 @@ enum SIFLauncher {
         """#
     }
 
-    /// The variable that the script needs; it evaluates the names, so only those of a shell's variables are listed.
+    /// Builds that variable; the script evaluates the names, so only valid shell identifiers are listed.
     static func variable(keeping names: [String]) -> String {
         let plain = names.filter { name in
             name.first?.isNumber == false && name.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "_") }
@@ -115,7 +115,7 @@ enum SIFLauncher {
         return "\(list)=\(plain.joined(separator: " "))"
     }
 
-    /// What precedes a further program in a container with this environment.
+    /// The prefix for a `job exec` command in a container with this environment.
     static func prefix(in environment: [String]) -> [String] {
         environment.contains { $0.hasPrefix(list + "=") } ? [path] : []
     }
@@ -129,17 +129,17 @@ extension ImageCache {
             let result = try await Extractor(into: FileSystem.parent(of: root), timeout: timeout)
                 .unpackSquashFS(file, offset: sif.offset, as: FileSystem.name(of: root))
             if saysDiskIsFull(result.complaint) { throw diskFull("unpacking \(name)") }
-            // 2 means that an owner or a device could not be set, as is usual without root.
+            // Exit code 2 means that an owner or a device could not be set, which is usual without root.
             guard result.isSuccess || result.exit == .exited(code: 2) else { throw damaged(name, result.complaint) }
             try requireRootFileSystem(root, name: name)
             let settings = sif.ociConfiguration.flatMap {
                 try? JSONDecoder().decode(OCIImage.Configuration.Execution.self, from: Data($0))
             }
             var image = describe(settings, key: key, root: root)
-            // Apptainer ignores it, so images are not made to work as that user.
+            // Apptainer ignores the image's user, so SIF images are not built to work as that user.
             image.user = nil
             let files = ContainerFiles(root: root, mounts: [], user: .init(uid: 0, gid: 0))
-            // Apptainer's own interpreter understands bash.
+            // Prefer bash, whose syntax Apptainer's built-in interpreter accepts.
             guard let shell = ["/bin/bash", "/bin/sh"].first(where: files.isExecutable) else { return image }
             try explaining("completing the image \(name)") { () throws(SystemError) in
                 try FileSystem.setMode(root, 0o755)
@@ -150,7 +150,7 @@ extension ImageCache {
             let runscript = "/.singularity.d/runscript"
             image.entryPoint = files.isExecutable(runscript) ? [runscript] : []
             image.command = []
-            // Or a generated runscript would evaluate its arguments as shell code.
+            // Without this, a generated runscript evaluates its arguments as shell code.
             image.environment = ["SINGULARITY_NO_EVAL=1"]
             image.hasLauncher = true
             return image

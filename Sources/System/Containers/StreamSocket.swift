@@ -2,13 +2,13 @@ internal import JobModel
 internal import Glibc
 internal import LinuxSystem
 
-/// Reads and writes of a stream with a limit on each wait, on a thread that may be held up.
+/// Blocking reads and writes with an idle timeout, for use on a dedicated thread.
 enum StreamSocket {
-    /// No signal when the other end is gone, no waiting beyond ours.
+    /// The flags that keep send(2) from raising SIGPIPE and from blocking.
     private static let quietly =
         Int32(truncatingIfNeeded: Int(MSG_NOSIGNAL)) | Int32(truncatingIfNeeded: Int(MSG_DONTWAIT))
 
-    /// The next bytes of a socket or pipe, nil when the other end is gone; throws when nothing comes for too long.
+    /// Reads exactly `count` bytes; returns nil if the peer has closed, and throws on a timeout.
     static func read(_ count: Int, from descriptor: Int32, within limit: Duration) throws -> [UInt8]? {
         var bytes = [UInt8](repeating: 0, count: count)
         var done = 0
@@ -24,7 +24,7 @@ enum StreamSocket {
         return bytes
     }
 
-    /// Writes all bytes; false when the other end is gone, throws when it takes nothing for too long.
+    /// Writes all bytes; returns false if the peer has closed, and throws on a timeout.
     static func write(_ bytes: [UInt8], to socket: Int32, within limit: Duration) throws -> Bool {
         var done = 0
         while done < bytes.count {

@@ -2,11 +2,11 @@ internal import CLinux
 internal import Glibc
 internal import LinuxSystem
 
-/// The mode in which CRIU reads a TCP socket; the socket's program can neither send nor receive meanwhile.
+/// The `TCP_REPAIR` mode, in which CRIU reads a socket's state and the program can neither send nor receive.
 ///
 /// CRIU leaves it on when it is killed, and when a lazy dump is aborted.
 enum TCPRepair {
-    /// Turns it off for every socket of a frozen process, as far as this agent may.
+    /// Turns repair mode off on every socket of a frozen process that the agent can access.
     static func end(in pid: Int32) {
         let process = godwit_pidfd_open(pid)
         guard process >= 0 else { return }
@@ -25,7 +25,7 @@ enum TCPRepair {
         var size = socklen_t(MemoryLayout<Int32>.size)
         guard unsafe getsockopt(socket, SOL_TCP, TCP_REPAIR, &mode, &size) == 0, mode != 0 else { return }
         _ = unsafe setsockopt(socket, SOL_TCP, TCP_REPAIR, &off, size)
-        // The kernel has forgotten this option, and without it a server could not listen on its port again.
+        // Leaving repair mode clears SO_REUSEADDR, without which a server could not bind its port again.
         _ = unsafe setsockopt(socket, SOL_SOCKET, SO_REUSEADDR, &on, size)
     }
 }

@@ -2,9 +2,8 @@ internal import JobModel
 internal import Glibc
 internal import LinuxSystem
 
-/// Runs the programs of others and turns what they complain of into our errors.
+/// An external program, such as runc or tar, whose failures to start or finish become a ``ContainerError``.
 struct Tool: Sendable {
-    /// What it is called and which package has it.
     let name: String
     let package: String
     let path: String
@@ -23,17 +22,17 @@ struct Tool: Sendable {
         self.path = path
     }
 
-    /// A program that this node has no use for, and need not have.
+    /// Creates a placeholder for a program that this node never runs.
     init(unused name: String) {
         self.name = name
         package = name
         path = name
     }
 
-    /// Runs it to its end; the caller judges the result.
+    /// Runs the program to completion; the caller checks the exit status.
     ///
-    /// `forContainers`: it unpacks files for a container's users, so what their archive gives no mode (a folder that is
-    /// only part of a name) must not get it from the umask of the agent, which may hide everything.
+    /// `forContainers` sets umask 022. The agent's umask could otherwise hide implicitly created folders from a
+    /// container's users.
     func run(
         _ arguments: [String],
         environment: [String] = ProcessRunner.toolEnvironment,
@@ -75,7 +74,7 @@ struct Tool: Sendable {
     static var searchPath: String { ProcessRunner.toolSearchPath }
 }
 
-/// Whether a program's complaint says that a disk is full.
+/// Whether a program's error output reports a full disk or an exceeded quota.
 func saysDiskIsFull(_ complaint: String) -> Bool {
     complaint.contains("no space left on device") || complaint.contains("No space left on device")
         || complaint.contains("disk quota exceeded") || complaint.contains("Disk quota exceeded")
@@ -85,14 +84,13 @@ extension FileSystem {
     /// The last part of a path.
     static func name(of path: String) -> String { String(path.split(separator: "/").last ?? "") }
 
-    /// The first bytes of a file, as many as there are.
+    /// Reads up to `count` bytes from the start of a file.
     static func readHead(_ path: String, count: Int) throws(SystemError) -> [UInt8] {
-        // A pipe may be in its place, for whose writer an open would wait.
+        // O_NONBLOCK keeps the open from waiting if the path is a FIFO.
         try OwnedDescriptor(opening: path, O_RDONLY | O_NONBLOCK).read(upTo: count)
     }
 
-    /// The bytes that a folder takes on disk, links not followed; what vanishes while it is being read counts as
-    /// nothing.
+    /// The disk space of a tree, without following links; entries that vanish meanwhile count as zero.
     static func allocatedBytes(of path: String) -> ByteCount {
         var raw = stat()
         guard unsafe lstat(path, &raw) == 0 else { return .zero }

@@ -2,7 +2,7 @@ internal import Glibc
 
 /// Asks the kernel which Unix sockets are connected with which (sock_diag(7)).
 enum UnixSocketPeers {
-    /// Inode of a socket and of its peer, for all of this network namespace; nil when the kernel does not say.
+    /// Maps the inode of each Unix socket in this network namespace to its peer's; nil if the query fails.
     static func all() -> [UInt32: UInt32]? {
         let netlink = socket(
             16 /* AF_NETLINK */,
@@ -63,7 +63,6 @@ enum UnixSocketPeers {
                 while attribute + 4 <= at + length {
                     let size = Int(number(attribute, 2))
                     if size < 4 { break }
-                    // UNIX_DIAG_PEER
                     if number(attribute + 2, 2) == 2, size >= 8 { peers[inode] = number(attribute + 4, 4) }
                     attribute += (size + 3) & ~3
                 }

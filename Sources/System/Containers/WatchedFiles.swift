@@ -6,13 +6,11 @@ internal import LinuxSystem
 /// The kernel tells CRIU the inode alone, and overlayfs finds no file by its inode; so CRIU is told where to look.
 struct WatchedFiles {
     let processes: [Int32]
-    /// Where the container's root file system is on the node.
+    /// The host path of the container's root file system.
     let root: String
-    /// Where its writable layer is: most of what a program watches it has made itself.
+    /// The host path of the writable layer, which is searched first because most watched files are there.
     let upper: String
-    /// Files that are looked at, at most.
-    ///
-    /// The container stands still for that long: some tenths of a second.
+    /// The most files to examine, which takes a few tenths of a second.
     var limit = 200_000
 
     /// CRIU's options that name the paths; empty when nothing is watched.
@@ -31,7 +29,7 @@ struct WatchedFiles {
         return path
     }
 
-    /// What is watched on the root file system.
+    /// The inodes on the root file system that the processes watch.
     private func inodes() -> Set<UInt64> {
         guard let device = FileSystem.status(root)?.device else { return [] }
         // The kernel's own form of a device number, as `fdinfo` has it.
@@ -54,7 +52,7 @@ struct WatchedFiles {
         return inodes
     }
 
-    /// Looks for inodes of the root file system at the paths that a tree has.
+    /// Walks `tree`, and returns the paths whose inode in the root file system is wanted.
     private func find(_ wanted: inout Set<UInt64>, like tree: String, _ rest: inout Int) -> [String] {
         var found: [String] = []
         var folders = [""]

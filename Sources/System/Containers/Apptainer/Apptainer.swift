@@ -4,10 +4,10 @@ internal import LinuxSystem
 
 /// Runs containers with the site's Apptainer, which is setuid where ordinary users get no user namespace.
 ///
-/// Apptainer stays in the foreground, hands signals to godwit-init, and ends as that does. Arguments and environment
-/// bypass it in a file: it would evaluate and extend them, and show secrets in the process list.
+/// Apptainer stays in the foreground, forwards signals to godwit-init, and exits with it. Arguments and environment
+/// reach godwit-init in a file, because Apptainer would evaluate and extend them, and show secrets in the process list.
 package struct Apptainer: Sendable {
-    /// Its absolute path.
+    /// The absolute path of the `apptainer` executable.
     let program: String
 
     /// Starts a container with nothing but godwit-init in it; returns why that failed, or nil.
@@ -70,10 +70,10 @@ package struct Apptainer: Sendable {
         return (options + [InitProcess.path, "--from=" + name], folder.upper + name)
     }
 
-    /// Runs a further program with a container's files.
+    /// Builds the command that runs an extra process (`job exec`) on a container's files.
     ///
-    /// An ordinary user cannot enter the container's namespaces, so it stays in the node's PID namespace, from where it
-    /// sees the job's processes.
+    /// An ordinary user cannot enter the container's namespaces, so the process stays in the node's PID namespace,
+    /// where it sees the job's processes.
     func command(
         _ process: RuntimeSpecification.Process,
         of container: RuntimeSpecification,
@@ -97,17 +97,18 @@ extension ContainerFolder {
     /// Exists for a container that runs under Apptainer; see ``ApptainerRoot``.
     var apptainerLayout: String { "\(path)/apptainer.json" }
 
-    /// Whether the process that the shim has announced is Apptainer's, and the parent of the container's first.
+    /// Whether the container runs under Apptainer; the PID that the shim reports is then the parent of the init
+    /// process.
     var isOfApptainer: Bool { FileSystem.exists(apptainerLayout) }
 }
 
 extension ContainerRuntime {
-    /// Nil where runc or nothing runs the containers.
+    /// The Apptainer engine; nil unless the node is configured to use it.
     var apptainer: Apptainer? {
         if case .apptainer(let program) = configuration.engine { Apptainer(program: program) } else { nil }
     }
 
-    /// The rest of ``start(_:)`` under Apptainer, when the container's folder has been made.
+    /// Completes ``start(_:)`` under Apptainer, after the container's folder has been created.
     func start(
         _ request: StartRequest,
         _ specification: RuntimeSpecification,
@@ -150,7 +151,7 @@ extension ContainerRuntime {
             keepsMoreLogs: request.keepsMoreLogs
         )
         try await waitUntilTaken(start.file, in: folder)
-        // Only now, since Apptainer itself needs more than a small job may have.
+        // Limits are set after the start, because Apptainer itself needs more than a small job is allowed.
         try tree.setLimits(weight: request.cpuAllocation, cpu: request.cpuLimit, memory: request.memoryLimit)
         return running
     }
@@ -162,7 +163,7 @@ extension ContainerRuntime {
             if !FileSystem.exists(file) || exit?.isFenced == true { return }
             guard exit == nil, ContinuousClock.now < end else {
                 let log = (try? FileSystem.readText(folder.logs + "/0000000001.log")) ?? ""
-                // After the time, the stream and a flag.
+                // The message follows the timestamp, the stream name and the partial-line flag.
                 let said = lastSentence(of: log).split(separator: " ", maxSplits: 3).last ?? ""
                 throw ContainerError(
                     exit == nil ? .timedOut : .runtimeFailed,

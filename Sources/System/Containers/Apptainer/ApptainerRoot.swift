@@ -14,10 +14,10 @@ struct ApptainerRoot {
     /// Apptainer mounts these itself.
     private static let provided = ["/proc", "/sys", "/dev"]
 
-    /// What the root consists of; it is kept in the container's folder.
+    /// The mounts and entries that make up the root file system; stored in the container's folder.
     struct Layout: Codable {
         var mounts: [Bind] = []
-        /// What was put into the layer for the image's sake, with its time of modification, outer entries first.
+        /// The entries that were added to the layer to mirror the image, parents first, with their modification times.
         var borrowed: [Entry] = []
     }
 
@@ -67,7 +67,7 @@ struct ApptainerRoot {
         let home = process.env.first { $0.hasPrefix("HOME=/") }.map { String($0.dropFirst(5)) } ?? "/"
         for path in Self.provided + ["/etc", "/run", "/tmp", "/var/tmp", home, process.cwd] { try makeFolder(path) }
         for output in outputs {
-            // Only what the image has: the job may expect to make the rest itself.
+            // Create only folders that the image has, because the job may expect to create the rest itself.
             var names = resolved(
                 "/"
                     + output.split(separator: "/").prefix { !JobOutput.isPattern(String($0)) }
@@ -99,13 +99,15 @@ struct ApptainerRoot {
 
     private static func path(_ names: some Sequence<Substring>) -> String { names.map { "/" + $0 }.joined() }
 
-    /// Where a path leads through the links of the image; empty for the root.
+    /// Resolves a path through the image's symbolic links; returns an empty string for the root.
     private func resolved(_ path: String) -> String {
         let files = ContainerFiles(root: image, mounts: [], user: .init(uid: 0, gid: 0))
         return Self.path((files.place(of: path)?.dropFirst(image.count) ?? "").split(separator: "/"))
     }
 
-    /// A file or link of the job's that is in the way ends the path: it must not lead out of the layer.
+    /// Creates a folder and its parents in the layer.
+    ///
+    /// Returns false at a file or link of the job, which must not be followed out of the layer.
     @discardableResult
     private mutating func makeFolder(_ path: String) throws -> Bool {
         var place = ""
@@ -134,7 +136,7 @@ struct ApptainerRoot {
         }
     }
 
-    /// Gives a folder of the layer, and those below it, the entries of the image's folder that it lacks.
+    /// Recursively adds the image's entries that a folder of the layer lacks.
     private mutating func fill(_ path: String, from image: String, skipping skipped: Set<String>) throws {
         for name in ((try? FileSystem.list(image + path)) ?? []).sorted() {
             let entry = "\(path)/\(name)"
@@ -159,11 +161,11 @@ struct ApptainerRoot {
     }
 
     private mutating func copy(_ path: String, from image: String, _ status: FileSystem.Status) throws {
-        // The job could not read it either.
+        // Skip an unreadable file; the job could not read it either.
         guard unsafe access(image + path, R_OK) == 0 else { return }
         let copy = try FileSystem.create(folder.upper + path, mode: status.mode & 0o755 | 0o600)
         try OwnedDescriptor(opening: image + path, O_RDONLY).copy(to: copy, path: path)
-        // make and Python's caches compare these.
+        // Keep the modification time, which make and Python's caches compare.
         let (seconds, rest) = status.modified.rawValue.quotientAndRemainder(dividingBy: 1_000_000_000)
         let time = timespec(tv_sec: Int(seconds), tv_nsec: Int(rest))
         _ = unsafe futimens(copy.rawValue, [time, time])
@@ -180,7 +182,7 @@ struct ApptainerRoot {
         return try? JSONDecoder().decode(Layout.self, from: Data(bytes))
     }
 
-    /// Removes from the layer what the job has not written, so that it is not taken for output.
+    /// Removes the entries that the job has not written from the layer, so that they are not stored as output.
     static func strip(_ folder: ContainerFolder) {
         guard let entries = layout(of: folder)?.borrowed, let layer = try? HeldFile(folder.upper).realPath else {
             return

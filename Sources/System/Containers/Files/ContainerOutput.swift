@@ -9,19 +9,19 @@ internal import LinuxSystem
 package struct ContainerOutput: Sendable {
     let folder: ContainerFolder
 
-    /// Moves what a container that has ended wrote at some paths and patterns into a folder on the same disk; may be
-    /// repeated.
+    /// Moves the files that match `paths` into `target`, which must be on the same file system; idempotent.
     ///
-    /// The files at `secrets` are deleted first, so that no pattern selects them. `staging` takes the place of `paths`.
+    /// The files at `secrets` are deleted first, so that no pattern selects them. If `staging` is given, it replaces
+    /// `paths`.
     package func takeOut(
         _ paths: [String],
         withholding secrets: [String],
         to target: String,
         staging: [StagedOutput]? = nil
     ) throws -> OutputPlan {
-        // After a restart of the machine only the writable layer is there.
+        // After a reboot the overlay is not mounted, and only the writable layer remains.
         let root = try Mounts.isMountPoint(folder.rootMount) ? folder.rootMount : folder.upper
-        // No link is left in it, and no process could make one.
+        // A resolved path contains no links, and no process is left that could create one.
         let files = ContainerFiles(root: root, mounts: [], user: .init(uid: 0, gid: 0))
         func resolve(_ path: String) throws -> String? {
             guard let inner = files.place(of: path)?.dropFirst(root.count),
@@ -30,7 +30,7 @@ package struct ContainerOutput: Sendable {
             else { return nil }
             return String(inner)
         }
-        // A repetition would not find what has moved already, so it follows the first plan.
+        // Save the plan, because a retry would not find the files that have already been moved.
         let saved = folder.path + "/output-plan.json"
         let plan: OutputPlan
         if let bytes = try? FileSystem.read(saved, limit: 1 << 30) {
@@ -44,7 +44,7 @@ package struct ContainerOutput: Sendable {
             plan =
                 try staging.map { try OutputPlan(staging: $0, layer: folder.upper, resolve: resolve) }
                 ?? OutputPlan(paths: paths, layer: folder.upper, resolve: resolve)
-            // A full disk is no reason to lose the output.
+            // Store the output even if the disk is too full for the plan.
             try? FileSystem.writeAtomically([UInt8](JSONEncoder().encode(plan)), to: saved, mode: 0o600)
         }
         for item in plan.items where FileSystem.status(folder.upper + item.source) != nil {

@@ -3,13 +3,16 @@ internal import Glibc
 internal import JobModel
 internal import LinuxSystem
 
-/// Copies files of the agent's into a user's folder, with that user's rights; it blocks its thread.
+/// Copies the agent's files into a user's folder with that user's permissions, blocking the calling thread.
+///
+/// Each file is written under a hidden name, flushed, and renamed only while the ``WritePermit`` allows it. Readers
+/// therefore never see a partial file, and a superseded attempt stops publishing.
 struct FolderDelivery {
     let unixUser: UnixUser
-    /// The modification time of the copies; a repetition leaves those alone that have it.
+    /// The modification time to give the copies; a retry skips files that already have it.
     var modified: Timestamp?
     var permit: WritePermit?
-    /// How many files have taken the place of others.
+    /// The number of existing files that were overwritten.
     var overwritten = 0
 
     /// Copies a file or folder to the path that `names` give below `root`.
@@ -31,13 +34,13 @@ struct FolderDelivery {
         try synchronize(folders)
     }
 
-    /// With this mode whatever the agent's umask; one that is there stays as it is.
+    /// Creates a folder with exactly this mode, regardless of the umask; an existing folder is left unchanged.
     func makeFolder(_ path: String, mode: UInt32) throws {
         try unixUser.withRights {
             if FileSystem.status(path, followingLinks: true)?.kind == .folder { return }
             try FileSystem.createFolder(path)
             let folder = try OwnedDescriptor(opening: path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW)
-            // A folder of a group passes that on by its set-group-ID bit.
+            // Keep the set-group-ID bit that the folder has inherited.
             _ = fchmod(folder.rawValue, mode | (FileSystem.status(path)?.mode ?? 0) & 0o2000)
         }
     }
@@ -50,16 +53,16 @@ struct FolderDelivery {
         try synchronize(entries.filter { $0.status.kind == .folder }.map { target + $0.path })
     }
 
-    /// Fills a hidden folder, which then takes the target's place in one step.
+    /// Fills a hidden folder, then swaps it with the target.
     private func replace(_ target: String, with source: String) throws {
         let draft = draftPath(of: source, beside: target)
         func removeDraft() throws { try unixUser.withRights { try FileSystem.removeAll(draft) } }
         try removeDraft()
         do {
-            // Its owner may have closed the earlier folder to others.
+            // Keep the old folder's mode, which its owner may have restricted.
             let earlier = try unixUser.withRights { FileSystem.status(target) }
             try makeFolder(draft, mode: earlier.flatMap { $0.kind == .folder ? $0.mode | 0o700 : nil } ?? 0o755)
-            // This fails for a group that the user is not in, who then gets the group of a new folder.
+            // Keep its group too. This fails harmlessly if the user is not a member of that group.
             if let earlier { try unixUser.withRights { _ = unsafe lchown(draft, .max, earlier.group) } }
             var hidden = FolderDelivery(unixUser: unixUser, modified: modified)
             try hidden.merge(source, into: draft)
@@ -72,17 +75,17 @@ struct FolderDelivery {
         try removeDraft()
     }
 
-    /// The same after a restart of the agent, which can then remove what it has left.
+    /// A temporary path that is stable across restarts of the agent, so that leftovers can be removed.
     private func draftPath(of source: String, beside path: String) -> String {
         FileSystem.parent(of: path) + "/.godwit-\(stableHash(source + (permit?.name ?? "")))"
     }
 
-    /// The agent deletes its own copy next.
+    /// Flushes the folders, because the agent deletes its own copy next.
     private func synchronize(_ folders: [String]) throws {
         try unixUser.withRights { for folder in folders { try FileSystem.synchronizeFolder(of: folder + "/x") } }
     }
 
-    /// A file appears whole or not at all, and takes the place of a link instead of following it.
+    /// Copies one entry atomically; a symbolic link at the destination is replaced, not followed.
     private mutating func copy(_ source: String, _ kind: FileSystem.Status.Kind, mode: UInt32, to path: String) throws {
         let there = try unixUser.withRights { FileSystem.status(path) }
         if kind == .other || kind == .folder && there?.kind == .folder { return }

@@ -2,14 +2,14 @@ internal import JobModel
 internal import Glibc
 internal import LinuxSystem
 
-/// A file or folder that a container finds when it starts.
+/// A file or folder to put into a container before it starts.
 package struct ContainerFile: Sendable, Equatable {
-    /// What it holds.
+    /// The source of the file or folder.
     package enum Content: Sendable, Equatable {
         case bytes([UInt8], mode: UInt32)
-        /// A copy of a file or folder of the agent's; it belongs to the container's user, and goes into checkpoints.
+        /// A copy of one of the agent's files or folders; the container's user owns it, and checkpoints include it.
         case copy(of: String)
-        /// The same without a copy: its files stay root's, and a restore must be given it again.
+        /// Hard links to one of the agent's files or folders; root owns them, and a restore must be given them again.
         case shared(String)
         case folder
     }
@@ -26,9 +26,9 @@ package struct ContainerFile: Sendable, Equatable {
     }
 }
 
-/// Puts files into the layers of a container that does not run yet.
+/// Puts files into a container's layers before it starts.
 ///
-/// Root writes here by names that users chose, so no link is ever followed on the node: what is in the way is replaced.
+/// The agent writes as root to paths that users chose, so it never follows a link on the node, and replaces it instead.
 struct LayerWriter: Sendable {
     let folder: ContainerFolder
     /// The root file system of the image.
@@ -40,7 +40,7 @@ struct LayerWriter: Sendable {
         try await tryOnThread {
             for file in files {
                 do { try put(file) } catch let error as SystemError {
-                    // The name of a call's input may be a patient's.
+                    // Omit the name of a function call's input, which may identify a patient.
                     guard !file.target.hasPrefix(FunctionCall.inputFolder + "/") else {
                         let reason = "An input cannot be put into the container: \(error.reason)."
                         throw ContainerError(.settingInvalid, reason, remedy: "")
@@ -89,7 +89,7 @@ struct LayerWriter: Sendable {
         }
     }
 
-    /// False when the file must be copied, as between two disks.
+    /// Renames a file into the layer; false if it must be copied instead, as between file systems.
     private func move(_ source: String, to path: String, in layer: String) throws -> Bool {
         try requireNoFolder(at: path)
         guard unsafe rename(source, layer + path) == 0 else { return false }
@@ -97,7 +97,8 @@ struct LayerWriter: Sendable {
         return true
     }
 
-    /// Where a path leads through the links of the image: a folder `/bin` in a layer would hide the link of that name.
+    /// Resolves a path through the image's links, because a folder `/bin` in a layer would hide the image's link
+    /// `/bin`.
     private func resolved(_ target: String) throws -> String {
         let files = ContainerFiles(root: image, mounts: [], user: specification.process.user)
         let path = files.place(of: target).map { String($0.dropFirst(image.count)) } ?? ""
@@ -110,7 +111,7 @@ struct LayerWriter: Sendable {
         )
     }
 
-    /// The uppermost layer says whose a folder is, so one that the image has too is made like that.
+    /// Creates a folder with the owner and mode that it has in the image, because the top layer's attributes win.
     private func makeFolder(_ path: String, in layer: String) throws(SystemError) {
         let place = layer + path
         guard FileSystem.status(place)?.kind != .folder else { return }

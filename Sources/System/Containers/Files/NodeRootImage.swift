@@ -1,22 +1,22 @@
 internal import LinuxSystem
 
-/// The node's own programs as an image: a few links, with folders of the node mounted between them for reading.
+/// An image that exposes the node's own software through read-only bind mounts and a few links.
 ///
-/// `/` itself cannot be a layer, since the writable one lies below it.
+/// `/` itself cannot be an overlay layer, because it contains the writable layer.
 enum NodeRootImage {
     private static let places = ["/bin", "/etc", "/lib", "/lib32", "/lib64", "/libx32", "/opt", "/sbin", "/usr"]
 
-    /// Those that are links into another one, as with a merged `/usr`.
+    /// The system folders that are links into `/usr`.
     private static var links: [(path: String, target: String)] {
         places.compactMap { path in
             FileSystem.linkTarget(path).flatMap { $0.trimmingPrefix("/").hasPrefix("usr/") ? (path, $0) : nil }
         }
     }
 
-    /// The same on nodes that are laid out alike.
+    /// The image's key, which is equal on nodes with the same links.
     static var key: ImageKey { ImageKey(rawValue: "node-" + fingerprint(links.map { "\($0)>\($1)" }.joined())) }
 
-    /// Without what is mounted below them, which would stay writable.
+    /// The bind mounts; they are not recursive, because submounts would stay writable.
     static var mounts: [RuntimeSpecification.Mount] {
         let linked = links.map(\.path)
         return places.filter { !linked.contains($0) && FileSystem.exists($0) }.map {

@@ -6,9 +6,9 @@ internal import LinuxSystem
 package struct OutputPlan: Sendable, Codable, Equatable {
     /// A file or folder to store.
     package struct Item: Sendable, Codable, Equatable {
-        /// In the container, with links resolved.
+        /// The path in the container, with links resolved.
         package var source: String
-        /// Relative to the destination.
+        /// The path relative to the destination.
         package var name: String
     }
 
@@ -16,31 +16,32 @@ package struct OutputPlan: Sendable, Codable, Equatable {
     package struct Match: Sendable, Codable, Equatable {
         /// The index of the entry.
         package var entry: Int
-        /// In the container, as the entry names it.
+        /// The path in the container, as the entry names it.
         package var path: String
-        /// The same with links resolved; it keeps this path when it is taken out.
+        /// The path with links resolved, which the file keeps in the agent's output folder.
         package var source: String
     }
 
-    /// Nil unless the plan is for `stageOut`.
+    /// The matches of `stageOut`; nil in a plan for `output.paths`.
     package private(set) var staged: [Match]?
-    /// What is selected.
+    /// The selected files and folders.
     package private(set) var items: [Item] = []
     /// The paths and patterns that select nothing.
     package private(set) var missing: [String] = []
-    /// One sentence for each kind of surprise, such as a file that had to be renamed.
+    /// Warnings for the user, such as that a file had to be renamed.
     package private(set) var warnings: [String] = []
 
     /// Most directory entries that one pattern is compared with.
     private static let visitLimit = 1 << 20
 
-    /// `resolve` follows the container's links in a path, and gives nil unless the result is in `layer`.
+    /// Plans for `output.paths`; `resolve` follows the container's links, and returns nil for a path that is not in
+    /// `layer`.
     package init(paths: [String], layer: String, resolve: (String) throws -> String?) throws {
         var plain = [Item]()
         var matched = [Item]()
         for path in paths {
             let names = path.split(separator: "/").map(String.init)
-            // As in a shell, a file may have a wildcard in its name.
+            // Try the literal path first, because a file's name may contain a wildcard character.
             if let source = try resolve(path), !source.isEmpty {
                 plain.append(Item(source: source, name: names.last ?? ""))
                 continue
@@ -85,10 +86,11 @@ package struct OutputPlan: Sendable, Codable, Equatable {
         staged = all
     }
 
-    /// Relative paths, sorted; links are not followed, and a folder that matches is taken whole.
+    /// Returns the sorted relative paths that match a glob pattern, without following links or entering a matching
+    /// folder.
     private mutating func matches(of pattern: [String], in root: String) throws -> [String] {
         guard FileSystem.status(root)?.kind == .folder else { return [] }
-        // Each folder is read once, with all positions in the pattern that its entries may stand at.
+        // Each folder is read once, with the set of pattern components that its entries may match.
         var found = [String]()
         var open = [(folder: "", positions: Set([0]))]
         var visits = 0
@@ -105,7 +107,7 @@ package struct OutputPlan: Sendable, Codable, Equatable {
                 if kind == nil {
                     unreadable = folder + name
                 } else if passed.contains(pattern.count - 1) {
-                    // The layer marks a deleted file of the image with a device.
+                    // Skip whiteouts, the devices with which overlayfs marks deleted files.
                     if kind != .other { found.append(folder + name) }
                 } else if kind == .folder {
                     open.append(("\(folder)\(name)/", Set(passed.map { pattern[$0] == "**" ? $0 : $0 + 1 })))
@@ -123,7 +125,8 @@ package struct OutputPlan: Sendable, Codable, Equatable {
         return found.sorted()
     }
 
-    /// Takes each file once, and lets none replace another or lie below another's link.
+    /// Removes duplicates and assigns unique names, so that no item overwrites another or is stored below another's
+    /// link.
     private mutating func name(_ wanted: [Item]) {
         let sources = Set(wanted.map(\.source))
         var seen = Set<String>()
@@ -153,7 +156,7 @@ package struct OutputPlan: Sendable, Codable, Equatable {
         )
     }
 
-    /// Outermost first.
+    /// The parent paths, outermost first.
     private static func ancestors(of path: String) -> [String] {
         let bytes = Array(path.utf8)
         return bytes.indices.dropFirst().filter { bytes[$0] == UInt8(ascii: "/") }.map {

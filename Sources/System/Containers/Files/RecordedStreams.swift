@@ -7,10 +7,10 @@ internal import LinuxSystem
 /// The shim appends to the copy in its container's folder. Other copies carry the output to the job's next container.
 package struct RecordedStreams: Sendable, Equatable {
     private static let streams = [JobOutput.streamNames.output, JobOutput.streamNames.errors]
-    /// An empty file that exists while nothing is missing.
+    /// The name of a marker file that exists while the recording has no gap.
     private static let mark = "complete"
 
-    /// What the paths of the files begin with.
+    /// The common prefix of the files' paths.
     let prefix: String
 
     package init(prefix: String) { self.prefix = prefix }
@@ -21,7 +21,7 @@ package struct RecordedStreams: Sendable, Equatable {
     /// Whether the files hold all that the job has printed.
     package var isComplete: Bool { FileSystem.exists(prefix + Self.mark) }
 
-    /// Of both streams together.
+    /// The total size of both streams.
     package var size: ByteCount { Self.streams.reduce(.zero) { $0 + size(of: $1) } }
 
     private func size(of stream: String) -> ByteCount { FileSystem.status(prefix + stream)?.size ?? .zero }
@@ -36,9 +36,9 @@ package struct RecordedStreams: Sendable, Equatable {
         try FileSystem.writePlain([], to: prefix + Self.mark)
     }
 
-    /// Appends to a copy what it lacks, and makes it if need be; blocks its thread.
+    /// Creates `copy` if necessary and appends the bytes that it lacks, blocking the calling thread.
     ///
-    /// At `end` it stops, and leaves the rest to the next call.
+    /// It stops at the deadline `end`, and the next call continues.
     package func update(_ copy: RecordedStreams, until end: ContinuousClock.Instant? = nil) throws {
         if !copy.exists { try copy.create(isComplete: false) }
         for stream in Self.streams {
@@ -53,7 +53,7 @@ package struct RecordedStreams: Sendable, Equatable {
         try copy.setComplete(isComplete)
     }
 
-    /// Gives the files other names on the same file system, and copies them where that has no hard links.
+    /// Hard-links the files to `copy`, or copies them if that fails.
     package func link(to copy: RecordedStreams, withMark: Bool = true) throws {
         for stream in Self.streams {
             let path = copy.prefix + stream
@@ -71,13 +71,13 @@ package struct RecordedStreams: Sendable, Equatable {
     }
 }
 
-/// What the recorded streams of a new container begin with.
+/// The initial content of a new container's recorded streams.
 package enum EarlierOutput: Sendable, Equatable {
     /// The job starts from its beginning.
     case empty
-    /// What the job's earlier containers have printed.
+    /// The output of the job's earlier containers.
     case recorded(RecordedStreams)
-    /// They have printed what this node does not have.
+    /// Earlier containers printed output that this node does not have.
     case lost
 }
 
@@ -86,16 +86,16 @@ extension ContainerFolder {
 }
 
 extension ContainerRuntime {
-    /// How many times the size of an ordinary log a job's stored output may have.
+    /// The size limit of stored output, as a multiple of an ordinary log's limit.
     static let storedOutputFactor = 64
 
-    /// The most that is recorded of both streams together.
+    /// The size limit of both recorded streams together.
     package var streamLimit: ByteCount {
         let files = Double(configuration.logFileCount * Self.storedOutputFactor)
         return .bytes(Int64(saturating: Double(configuration.logFileLimit.rawValue) * files))
     }
 
-    /// Nil when the container's output is only in its log.
+    /// The container's recorded streams; nil if its output goes only to the log.
     package func recordedStreams(of id: ContainerID) -> RecordedStreams? {
         guard let streams = try? folder(of: id).streams, streams.exists else { return nil }
         return streams
@@ -120,7 +120,7 @@ extension ContainerRuntime {
         try await tryOnThread {
             let pipe = try OwnedDescriptor(opening: path, O_RDWR | O_NONBLOCK)
             try pipe.write([0], path: path)
-            // The shim takes the byte when it is done.
+            // The shim consumes the byte when it has flushed.
             let end = ContinuousClock.now + .seconds(30)
             var request = pollfd(fd: pipe.rawValue, events: Int16(POLLIN), revents: 0)
             while unsafe poll(&request, 1, 0) != 0, folder.readExit() == nil {

@@ -16,9 +16,9 @@ package struct SuppliedMount: Sendable {
 }
 
 extension SuppliedMount {
-    /// Gives a writable folder to the user of a new container, so that its program can change the owner and the mode.
+    /// Makes a new container's user the owner of a writable folder, so that the job can call chown and chmod on it.
     ///
-    /// Only a folder that is still open to all changes hands, so no other container loses its access.
+    /// Only a world-writable folder is changed, so no other container loses access.
     func giveToUser(of specification: RuntimeSpecification) throws(SystemError) {
         guard !mount.isReadOnly, let status = folder.status, status.mode == 0o777 else { return }
         let user = specification.process.user.uid + (specification.linux.uidMappings?.first?.hostID ?? 0)

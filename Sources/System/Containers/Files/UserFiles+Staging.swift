@@ -3,11 +3,11 @@ internal import JobModel
 internal import Glibc
 internal import LinuxSystem
 
-// Copies between the node's folders and the agent's, with the rights of a job's user.
+// Stage-in and stage-out between users' folders and the agent's, with the permissions of the job's Unix user.
 extension UserFiles {
-    /// Copies a file or folder of the user's to the agent's `target`; `willCopy` gets the size of each entry.
+    /// Copies a user's file or folder to the agent's `target`, and calls `willCopy` with the size of each entry.
     ///
-    /// Links are followed wherever the job may read, since they would lead nowhere in the container.
+    /// Links are followed wherever the job may read, because they would dangle in the container.
     package func stageIn(
         _ path: String,
         to target: String,
@@ -28,7 +28,7 @@ extension UserFiles {
         }
     }
 
-    /// Copies a file or folder of the agent's to `path`, and makes the folders above that; nil only checks the rights.
+    /// Copies the agent's file or folder `source` to `path`, creating its parents; a nil `source` only checks access.
     ///
     /// The job must be allowed to write the innermost folder that exists, so a missing shared folder is noticed.
     package func stageOut(_ source: String?, to path: String, under securityContext: SecurityContext?) async throws {
@@ -48,7 +48,7 @@ extension UserFiles {
     }
 }
 
-/// Copies through held descriptors, so that nothing can be swapped between the check and the copy.
+/// Copies a tree through open descriptors, so that no entry can be swapped between the check and the copy.
 private struct TreeCopier {
     private static let (entryLimit, depthLimit) = (1 << 20, 100)
 
@@ -58,7 +58,7 @@ private struct TreeCopier {
 
     private var unixUser: UnixUser { pathGuard.securityContext?.unixUser ?? UnixUser(uid: 0, gid: 0) }
 
-    /// `above` has the real paths of the folders that are being copied.
+    /// Copies one entry recursively; `above` has the real paths of its ancestors, to detect loops.
     mutating func copy(_ source: HeldFile, to target: String, above: [String]) throws {
         defer { withExtendedLifetime(source) {} }
         guard let status = source.status, let path = source.realPath, status.kind != .other else { return }
@@ -92,7 +92,7 @@ private struct TreeCopier {
         }
     }
 
-    /// Nil for a link that leads nowhere; only links and mount points need the guard's slow check.
+    /// Opens an entry, or returns nil for a dangling link; only links and mount points need the guard's slow check.
     private func open(_ name: String, in folder: HeldFile, at path: String) throws -> HeldFile? {
         let place = "\(folder.path)/\(name)"
         let entry = try? unixUser.withRights { try HeldFile(place) }

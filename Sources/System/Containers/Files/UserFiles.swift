@@ -12,7 +12,7 @@ package struct UserFiles: Sendable {
 
     package init(_ configuration: ContainersConfiguration) { self.configuration = configuration }
 
-    /// Refuses mounts that a job may not have on this node.
+    /// Throws if the job may not use one of the mounts on this node.
     package func requireMounts(_ mounts: [JobSpecification.Mount], under securityContext: SecurityContext?) throws {
         for mount in mounts {
             _ = try pathGuard(securityContext).open(mount.source, for: .mount(isWritten: !mount.isReadOnly))
@@ -36,12 +36,12 @@ package struct UserFiles: Sendable {
         PathGuard(configuration: configuration, securityContext: securityContext)
     }
 
-    /// Copies the content of a folder of the agent's into one of the user's; nil only makes that one.
+    /// Copies the agent's file or folder `source` to `path/names`; a nil `source` only creates `path` and checks
+    /// access.
     ///
-    /// The folder above `path` must be there: on a node that lacks a shared one, the output would stay unseen. `names`
-    /// are folders below it. With `hidesNames`, an error names nothing below `path`. With `modified`, the copies get
-    /// that modification time, and a repetition leaves the finished ones alone. A `source` that is a file gets the last
-    /// of `names`. With `asWhole`, the last of `names` is replaced with all that it holds.
+    /// The parent of `path` must exist, so that a node without the shared file system fails instead of writing locally.
+    /// With `hidesNames`, errors name nothing below `path`. With `modified`, the copies get that modification time, and
+    /// a retry skips those that have it. With `asWhole`, the destination folder is replaced instead of merged.
     ///
     /// - Returns: how many single files were overwritten.
     @discardableResult
@@ -86,7 +86,7 @@ package struct UserFiles: Sendable {
         }
     }
 
-    /// What a folder below one of the user's holds; empty if there is none.
+    /// Lists the folder `name` in the user's folder `path` recursively; empty if it does not exist.
     package func content(
         of name: String,
         in path: String,
@@ -103,7 +103,7 @@ package struct UserFiles: Sendable {
         }
     }
 
-    /// The entries beside a delivered output that `source` lacks, and that were written at or after a time.
+    /// Lists the entries of an output folder that are not in `source`, and were modified at or after `since`.
     ///
     /// Only the output's own folders are listed, since `path` may be a whole project.
     package func leftovers(
@@ -128,9 +128,9 @@ package struct UserFiles: Sendable {
         }
     }
 
-    /// Copies a file below a folder of the user's to the agent's `target`; no error has the file's name.
+    /// Copies the file `name` in a user's folder to the agent's `target`; errors omit the file's name.
     ///
-    /// Links below `folder` are refused: whoever may put files there may not choose what the owner reads.
+    /// Links below `folder` are rejected, so that somebody who can write there cannot make the owner read other files.
     package func copyIn(
         _ name: String,
         from folder: String,
@@ -153,7 +153,8 @@ package struct UserFiles: Sendable {
                     guard file.status?.kind == .file, file.realPath == "\(real == "/" ? "" : real)/\(name)" else {
                         throw refusal("it is not a regular file, or its path has a link")
                     }
-                    // It was finished when it was listed, but may be overwritten while its call waits.
+                    // The file was complete when the trigger listed it, but may be overwritten while its call is
+                    // queued.
                     let before = file.status
                     try OwnedDescriptor(opening: file.path, O_RDONLY).copy(to: copy, path: target)
                     guard try !OpenFolder(root).isBeingWritten(name), file.status == before else {
@@ -164,7 +165,9 @@ package struct UserFiles: Sendable {
         }
     }
 
-    /// As whom a job without an account writes: the last on the path who is not root, or who has put a link there.
+    /// Chooses the Unix user that writes for a job without a security context.
+    ///
+    /// That is the last non-root owner on the path, or the first one that owns a symbolic link on it.
     private static func owner(of path: String) -> UnixUser {
         var owner = UnixUser(uid: 0, gid: 0)
         var place = ""

@@ -1,26 +1,26 @@
 internal import LinuxSystem
 internal import Synchronization
 
-/// A node's right to store the output of one container where others see it.
+/// Fences a container's output: a node may publish it only while it has a lease and still owns the job.
 ///
-/// Every step that makes output visible asks the permit of its task first, because a lease can expire during a long
-/// copy. Without a permit, as when a user has kept output stored, nothing waits.
+/// A lease can expire during a long copy, so every step that makes output visible first checks the task-local permit. A
+/// task without a permit, such as a user's request to store kept output, is not fenced.
 package final class WritePermit: Sendable {
-    /// What the node knows of the container's job.
+    /// Whether the container is still its job's current attempt.
     package enum Ownership: Sendable {
         case owned
-        /// It has no lease, so the job may have run elsewhere.
+        /// The node has no lease, so the job may have run elsewhere.
         case unknown
         case superseded
     }
 
-    /// The job has ended or has gone on without this container.
+    /// The job has ended, or continues in another container.
     package struct Superseded: Error {}
 
-    /// That of the running task.
+    /// The permit of the current task.
     @TaskLocal package static var current: WritePermit?
 
-    /// Differs between the attempts of a job.
+    /// A name that is unique to this attempt of the job.
     let name: String
     private let ownership: @Sendable () async -> Ownership
     private let isCancelled = Atomic(false)
@@ -31,12 +31,13 @@ package final class WritePermit: Sendable {
         self.ownership = ownership
     }
 
-    /// Whether it has refused a write for good.
+    /// Whether a write was rejected because the container is superseded.
     package var isSuperseded: Bool { wasSuperseded.load(ordering: .relaxed) }
 
-    /// Runs `body` under this permit once the node has a lease; nil if the container is superseded before its end.
+    /// Runs `body` under this permit once the node has a lease; nil if the container is superseded before `body`
+    /// returns.
     package func run<Value: Sendable>(_ body: @Sendable () async throws -> Value) async rethrows -> Value? {
-        // After a cancellation the body still runs, so that it keeps what it may not store.
+        // Run the body even after a cancellation, so that it can keep the output locally.
         try? await require()
         guard !isSuperseded else { return nil }
         let value = try await withTaskCancellationHandler {

@@ -5,19 +5,19 @@ internal import Synchronization
 
 /// Why a container was killed for its use of the disk.
 package struct DiskExcess: Sendable, Equatable, Codable {
-    /// What its files and log took.
+    /// The space that the container's files and logs used.
     package var used: ByteCount
-    /// What they may take; nil when the node's disk was nearly full.
+    /// The container's disk limit; nil if it was killed because the node's disk was nearly full.
     package var limit: ByteCount?
-    /// How many files it had; nil unless the disk lacked inodes.
+    /// The container's number of files; nil unless the disk ran out of inodes.
     package var fileCount: Int64?
 }
 
-// Holds isolated containers to their disk limits, as ``DiskWatch`` decides.
+// Enforces the disk limits of isolated containers, as ``DiskWatch`` decides.
 extension ContainerRuntime {
-    /// What the container takes on disk: its writable layer, its logs, and deleted files that it keeps open.
+    /// Measures a container's disk use: its writable layer, its logs, and deleted files that it keeps open.
     ///
-    /// Reads the whole layer, so not for every second.
+    /// This walks the whole layer, so it is too slow for frequent calls.
     package func diskUse(of id: ContainerID) async throws -> ByteCount {
         let folder = try existingFolder(of: id)
         let total = await DiskUse.bytes(of: [folder.upper, folder.logs])
@@ -49,7 +49,7 @@ extension ContainerRuntime {
         return .bytes(blocks.values.reduce(0, +) * 512)
     }
 
-    /// Watches a container that runs, if it is isolated; one task serves all, and ends with the last.
+    /// Starts monitoring an isolated container; one task monitors all of them, and ends when none is left.
     func watchDisk(of id: ContainerID, _ isolation: ContainerIsolation?) {
         guard let isolation else { return }
         disk.withLock { disk in
@@ -63,7 +63,7 @@ extension ContainerRuntime {
         }
     }
 
-    /// Says whether there is anything left to watch.
+    /// Runs one check, and returns whether any container is still monitored.
     private func checkDisk() async -> Bool {
         let containers = disk.withLock { disk in
             disk.isRunning = !disk.watch.containers.isEmpty
@@ -83,7 +83,7 @@ extension ContainerRuntime {
         return true
     }
 
-    /// The same rules with each inode counted as an amount of space.
+    /// Applies the same rules to inodes, by counting each as a fixed amount of space.
     private func checkInodes(_ space: FileSystem.Space) async {
         func weight(_ files: Int64) -> ByteCount { .bytes(files * DiskUse.bytesPerFile) }
         let free = weight(space.freeFiles)
@@ -92,7 +92,7 @@ extension ContainerRuntime {
         var uses: [ContainerID: DiskUse] = [:]
         for id in disk.withLock({ $0.inodes.containers }) {
             guard let layer = try? folder(of: id).upper else { continue }
-            // Only very many files cannot be counted in time.
+            // A count that times out implies very many files, so charge the container with all used inodes.
             uses[id] = await DiskUse.of([layer]) ?? DiskUse(bytes: 0, files: space.totalFiles - space.freeFiles)
         }
         let weights = uses.mapValues { weight($0.files) }
@@ -105,7 +105,7 @@ extension ContainerRuntime {
     private func kill(_ id: ContainerID, for excess: DiskExcess) async {
         let numbers = [excess.used.rawValue, excess.limit?.rawValue, excess.fileCount]
         let note = numbers.map { $0.map(String.init) ?? "none" }.joined(separator: " ")
-        // In a link, which needs no free block.
+        // Store the reason as a symbolic link, which needs no free block.
         try? FileSystem.link(folder(of: id).diskMark, to: note)
         try? await kill(id)
     }

@@ -4,12 +4,12 @@ internal import Glibc
 internal import LinuxSystem
 internal import Synchronization
 
-// What starts and restores do for containers with namespaces that runc or CRIU makes.
+// Setup for containers whose user or network namespace is created by runc or CRIU.
 extension ContainerRuntime {
     /// How a container is isolated; nil when it is not, or is gone.
     package func isolation(of id: ContainerID) -> ContainerIsolation? { try? folder(of: id).readRecord()?.isolation }
 
-    /// A failure is remembered only if it is for good, which a full disk is not.
+    /// Returns the cached ID map; only permanent failures are cached, so a full disk is retried.
     private func layerMap() throws(SystemError) -> IDMap {
         try knownLayerMap.withLock { (known) throws(SystemError) in
             if let known { return try known.get() }
@@ -24,7 +24,7 @@ extension ContainerRuntime {
         }
     }
 
-    /// The map for a new isolated container; nil where the kernel has none to give.
+    /// The ID map for a new isolated container; nil if the kernel does not support it.
     func layerMapIfSupported() throws -> IDMap? {
         do throws(SystemError) { return try layerMap() } catch {
             if error.meansNoUserNamespaces { return nil }
@@ -43,7 +43,7 @@ extension ContainerRuntime {
         )
     }
 
-    /// Mounts what runc and CRIU need where they can reach it, and writes the bundle that names those places.
+    /// Stages the mounts where runc and CRIU can reach them, and writes a bundle with the staged paths.
     ///
     /// In a user namespace they are not root, and cannot enter the agent's folders.
     func stage(
@@ -61,14 +61,14 @@ extension ContainerRuntime {
             sources.group = group
             root.group = group
         }
-        // Restrictions that a mount has on the stage cannot be lifted by the CRIU inside a portable container.
+        // The CRIU inside a portable container cannot clear flags that are set on the staged mount.
         var staged = try paths.stage(
             specification,
             on: sources,
             isRestore: isRestore || specification.isPortable
         )
         if specification.hasUserNamespace || !Privileges.current.isRoot {
-            // runc could not clear that flag of a source.
+            // In a user namespace runc cannot clear a source's `noexec` flag.
             for (index, mount) in staged.mounts.enumerated() where mount.type == "bind" && Mounts.isNoExec(mount.source)
             {
                 staged.mounts[index].options.append("noexec")
@@ -90,7 +90,7 @@ extension ContainerRuntime {
             hooks.createRuntime = [NetworkHook.declaration(in: folder)] + (hooks.createRuntime ?? [])
             staged.hooks = hooks
         } else if specification.makesNetwork, Privileges.current.isRoot, !specification.isPortable {
-            // The same as `ContainerLink.startLoopback` sets.
+            // These are the settings of `ContainerLink.startLoopback`.
             staged.linux.sysctl = [
                 "net.ipv4.ping_group_range": "0 \(UserNamespace.idCount - 1)",
                 "net.ipv4.ip_unprivileged_port_start": "0",
@@ -101,14 +101,14 @@ extension ContainerRuntime {
         try FileSystem.writePlain(Array(try JSONEncoder().encode(staged)), to: folder.stagedBundle + "/config.json")
     }
 
-    /// Where the sources of a container's mounts are while it starts.
+    /// The staging folder for a container's mount sources during its start.
     func stage(of id: ContainerID, isShifted: Bool) -> MountStage {
         isShifted
             ? MountStage(path: "\(Mounts.shiftedStages)/\(networkPrefix)\(id).sources", group: UserNamespace.firstID)
             : MountStage(path: "\(configuration.runtimeFolder)/mounts/\(id)")
     }
 
-    /// Where the root of a container with a user namespace is for as long as it exists; `runc exec` enters it.
+    /// The staging folder for the root of a container with a user namespace; it stays mounted for `runc exec`.
     func rootStage(of id: ContainerID) -> MountStage {
         MountStage(path: "\(Mounts.shiftedStages)/\(networkPrefix)\(id).root", group: UserNamespace.firstID)
     }
@@ -143,7 +143,7 @@ extension ContainerRuntime {
 }
 
 extension SystemError {
-    /// Whether the kernel, its settings or the file system refuse for good; a limit of 0 namespaces gives ENOSPC.
+    /// Whether the error means that user namespaces are permanently unavailable; a limit of 0 namespaces gives ENOSPC.
     fileprivate var meansNoUserNamespaces: Bool {
         [EINVAL, ENOSYS, EPERM, EOPNOTSUPP].contains(code)
             || code == ENOSPC && (try? FileSystem.readLine("/proc/sys/user/max_user_namespaces")) == "0"

@@ -3,16 +3,17 @@ internal import LinuxSystem
 
 /// Decides when the disk use of isolated containers is measured, and which of them are killed for it.
 ///
-/// Measuring reads whole layers, so it is done only when the file system has lost enough space for one to be too large.
+/// Measuring walks whole layers, so it is done only when free space has dropped by enough for a container to exceed its
+/// limit.
 struct DiskWatch: Sendable {
-    /// Between two readings of the free space.
+    /// The interval between readings of the free space.
     static let period = Duration.milliseconds(200)
-    /// Between two measurements at most: what one container deletes can hide what another writes.
+    /// The longest interval between measurements, because one container's deletions can hide another's writes.
     static let longestPause = Duration.seconds(30)
-    /// A user whose containers take less is not who has filled a disk.
+    /// A user whose containers use less than this is never blamed for a full disk.
     static let negligible = ByteCount.mebibytes(16)
 
-    /// A container to kill; `limit` is nil when that is for the node's sake.
+    /// A container to kill; `limit` is nil if the reason is the node's full disk.
     struct Excess: Equatable {
         var id: ContainerID
         var used: ByteCount
@@ -28,14 +29,14 @@ struct DiskWatch: Sendable {
 
     private var entries: [ContainerID: Entry] = [:]
     private var lastFree: ByteCount?
-    /// Space that was lost since the last measurement.
+    /// The sum of the drops in free space since the last measurement.
     private var written = ByteCount.zero
     private var measured: ContinuousClock.Instant?
 
-    /// Those that still run.
+    /// The containers that have not been killed.
     var containers: [ContainerID] { entries.filter { !$0.value.isKilled }.keys.sorted { $0.rawValue < $1.rawValue } }
 
-    /// One with a limit is measured at once, since it may have brought files along.
+    /// Adds a container; one with a limit is measured immediately, because it may start with files.
     mutating func add(_ id: ContainerID, of owner: UserID, limit: ByteCount?) {
         entries[id] = Entry(owner: owner, limit: limit)
         if limit != nil { measured = nil }
@@ -57,10 +58,10 @@ struct DiskWatch: Sendable {
         return true
     }
 
-    /// Takes a measurement, and gives the containers to kill.
+    /// Records a measurement, and returns the containers to kill.
     ///
-    /// On a disk that is nearly full, the user whose containers take most loses the largest of them. Those without a
-    /// reservation go first, and none goes unless one grows.
+    /// A container over its limit is always killed. If the disk is nearly full and some container has grown, the user
+    /// with the highest use loses their largest container. Containers without a disk limit are chosen first.
     mutating func excesses(among uses: [ContainerID: ByteCount], free: ByteCount, total: ByteCount) -> [Excess] {
         var found = [Excess]()
         var hasGrown = false

@@ -2,16 +2,16 @@ internal import FoundationEssentials
 internal import Glibc
 internal import LinuxSystem
 
-/// Holds runc or CRIU up, after they have made a container's namespaces, while the agent sets its network up.
+/// An OCI `createRuntime` hook that blocks runc or CRIU while the agent configures the new network namespace.
 ///
-/// The hook and the agent speak through two named pipes. Without an agent the hook fails, and so does the start.
+/// The hook and the agent communicate through two FIFOs. Without an agent the hook fails, and so does the start.
 final class NetworkHook: Sendable {
     private let question: OwnedDescriptor
     private let answer: OwnedDescriptor
 
     private struct State: Decodable { var pid: Int32 }
 
-    /// As runc's configuration has it.
+    /// The hook's entry in the runtime specification.
     static func declaration(in folder: ContainerFolder) -> RuntimeSpecification.Hook {
         let script =
             #"read -r state; printf '%s\n' "$state" >"$0.question" && read -r word <"$0.answer" && [ "$word" = yes ]"#
@@ -22,7 +22,7 @@ final class NetworkHook: Sendable {
         func open(_ name: String) throws(SystemError) -> OwnedDescriptor {
             let path = "\(folder.path)/network.\(name)"
             guard unsafe mkfifo(path, 0o600) == 0 else { throw .last("make", path) }
-            // For both directions, so that neither side waits for the other to open it.
+            // Open for reading and writing, so that neither side blocks in open(2).
             return try OwnedDescriptor(opening: path, O_RDWR)
         }
         let first = try open("question")
@@ -30,7 +30,7 @@ final class NetworkHook: Sendable {
         question = first
     }
 
-    /// Makes a hook fail that waits to open the pipes of a dead agent.
+    /// Fails a hook that is blocked on the FIFOs of a dead agent.
     static func abandon(in folder: ContainerFolder) {
         for name in ["question", "answer"] {
             _ = try? OwnedDescriptor(opening: "\(folder.path)/network.\(name)", O_RDWR)

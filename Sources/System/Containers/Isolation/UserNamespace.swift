@@ -1,11 +1,11 @@
 package import JobModel
 internal import LinuxSystem
 
-/// What keeps a container apart from its node: a network and a user namespace of its own, and a limit on its disk.
+/// The settings of an isolated container, which has its own network and user namespaces and a disk limit.
 package struct ContainerIsolation: Sendable, Equatable, Codable {
-    /// Whose job it is.
+    /// The job's owner.
     package var owner: UserID
-    /// What its files and log may take; nil leaves it the free space, down to the node's reserve.
+    /// The limit for the container's files and logs; nil allows all free space above the node's reserve.
     package var diskLimit: ByteCount?
 
     package init(owner: UserID, diskLimit: ByteCount?) {
@@ -22,10 +22,10 @@ package enum UserNamespace {
     static let firstID: UInt32 = 0x7000_0000
     static let idCount: UInt32 = 1 << 27
 
-    /// The name of its ``capability(in:)``.
+    /// The name of the check that ``capability(in:)`` reports.
     package static let capabilityName = "userNamespaces"
 
-    /// Whether this machine can give containers with their layers below a folder a user namespace.
+    /// Checks whether containers whose layers are in `folder` can have a user namespace.
     package static func capability(in folder: String) -> CapabilityReport {
         var place = folder
         while !FileSystem.exists(place), place != "/" { place = FileSystem.parent(of: place) }
@@ -43,7 +43,7 @@ package enum UserNamespace {
         }
     }
 
-    /// The map for the layers of containers, after a trial with an overlay in a folder.
+    /// Creates the ID map for container layers, and tests it by mounting an overlay in `folder`.
     static func workingMap(in folder: String) throws(SystemError) -> IDMap {
         // overlayfs makes its own files as the node's root, which therefore needs an ID too.
         let lines = "0 \(firstID) \(idCount)\n\(idCount) 0 1\n"
@@ -62,7 +62,7 @@ package enum UserNamespace {
 extension RuntimeSpecification {
     var hasUserNamespace: Bool { linux.uidMappings != nil }
 
-    /// Whether runc or CRIU makes its network namespace, instead of joining one.
+    /// Whether runc or CRIU creates the network namespace, instead of joining an existing one.
     var makesNetwork: Bool { linux.namespaces.contains { $0.type == "network" && $0.path == nil } }
 
     /// Has runc make a network namespace.
@@ -74,7 +74,7 @@ extension RuntimeSpecification {
         linux.namespaces.append(.init(type: "network"))
     }
 
-    /// Gives it a user namespace, in which it keeps the node's groups that its devices need.
+    /// Adds a user namespace that also maps the host groups which the container's devices need.
     mutating func addUserNamespace(deviceGroups: Set<UInt32>, sharesNetwork: Bool = false) throws {
         let user = process.user
         let count = UserNamespace.idCount

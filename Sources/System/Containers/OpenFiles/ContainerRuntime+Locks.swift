@@ -8,17 +8,17 @@ extension ContainerRuntime {
         ProcessFile.all(of: try ownProcesses(of: id), try folder(of: id).readSpecification())
     }
 
-    /// Whether a container must end before its dump can be restored.
+    /// Whether the container holds file locks in its mounts, and so must exit before its dump is restored.
     package func holdsLocks(_ id: ContainerID) -> Bool {
         (try? processFiles(of: id).contains(where: \.hasExternalLock)) ?? false
     }
 
-    /// The same for the container of a migration's dump.
+    /// Whether the container of a migration's dump held such locks.
     package static func hasLocks(images: String) -> Bool { MountedFiles.read(in: images)?.hasLocks ?? false }
 
     /// Throws if a migration would harm the container's locks or databases; returns ``holdsLocks(_:)``.
     ///
-    /// `hasOlderNodes`: whether the cluster has agents that can keep neither.
+    /// `hasOlderNodes` says whether the cluster has agents that cannot migrate locks or databases.
     package func requireMigratableFiles(of id: ContainerID, hasOlderNodes: Bool) async throws -> Bool {
         try await tryOnThread { [self] in
             let files = try processFiles(of: id)
@@ -63,7 +63,7 @@ extension ContainerRuntime {
     private func requireUncontended(_ files: [ProcessFile], of id: ContainerID) throws {
         let locks = FileLock.parse(try FileSystem.readText("/proc/locks", limit: 64 << 20))
         let own = Set(try group(of: id).processes())
-        // A lock keeps the number of the flock(1) that took it for a shell, which has ended.
+        // A lock that flock(1) took for a shell still shows that program's PID after it has exited.
         try MountedFiles.requireUncontended(files, among: locks) {
             !own.contains($0) && FileSystem.exists("/proc/\($0)")
         }
@@ -79,7 +79,7 @@ extension ContainerRuntime {
                 try await Task.sleep(for: .milliseconds(500))
                 let waits = Set(((try? group.processes()) ?? []).compactMap { LockWait(of: $0) })
                 if let wait = waits.intersection(earlier).first {
-                    // From then on it is the program that waits.
+                    // After the resume, it is the job itself that waits for the lock.
                     guard !CRIULog.mayHaveResumed(log), !Task.isCancelled else { return nil }
                     _ = Glibc.kill(wait.process, SIGKILL)
                     return wait.path
@@ -91,7 +91,7 @@ extension ContainerRuntime {
         do { return try await restore() } catch {
             watch.cancel()
             let path = try? await watch.value
-            // CRIU does not wait for this kind.
+            // For an open file description (OFD) lock, CRIU fails instead of waiting.
             let isOFD = (error as? ContainerError)?.details.map(CRIULog.saysLockIsTaken) ?? false
             guard path != nil || isOFD else { throw error }
             throw ContainerError(

@@ -2,11 +2,12 @@ internal import FoundationEssentials
 internal import JobModel
 internal import LinuxSystem
 
-/// The device numbers that open SQLite databases had at a dump, which no restore can choose.
+/// The device numbers of open SQLite databases at a dump, which a restore cannot preserve.
 ///
-/// SQLite matches the connections of one process by device and inode, so it takes a new one for that of another file.
+/// SQLite matches a process's connections by device and inode, so after a change it treats a new connection as another
+/// file.
 enum DatabaseDevices {
-    /// Beside CRIU's images, and in a restored container's folder until it has been checked.
+    /// The file's name beside CRIU's images, and in the restored container's folder until it has been checked.
     fileprivate static let name = "godwit-database-devices.json"
 
     static func write(_ files: [ProcessFile], in images: String) throws {

@@ -1,8 +1,8 @@
 /// A file lock, or a request that waits for one, as `/proc/locks` and `fdinfo` list it (proc_locks(5)).
 struct FileLock: Sendable, Equatable {
-    /// `MAJOR:MINOR:INODE`.
+    /// The locked file, as `MAJOR:MINOR:INODE`.
     var file: String
-    /// -1 for an OFD lock.
+    /// The holder's PID, or -1 for an open file description (OFD) lock.
     var process: Int32
     var isExclusive: Bool
     var isWaiting: Bool

@@ -2,15 +2,17 @@
 ///
 /// An inode's number in EROFS is its position, in units of 32 bytes. So the image is a large, sparse file.
 struct InodeImage {
-    /// What is not zero.
+    /// The parts of the image to write; the rest is zeros.
     private(set) var extents: [(offset: Int64, bytes: [UInt8])] = []
 
-    /// The entries of the folder fit one block.
+    /// The most files whose directory entries fit into one block.
     static let fileLimit = 64
-    /// 0 is the folder's; beyond the last, the image would be larger than a file on ext4 can be.
+    /// The usable inode numbers: 0 is the root folder, and larger ones would exceed the maximum file size of ext4.
     static let numbers: Range<UInt64> = 1..<1 << 38
 
-    /// Takes distinct `numbers` by names of at most 48 bytes; older kernels need `blockBytes` to be the page size.
+    /// Builds the image from names of at most 48 bytes and their distinct inode numbers.
+    ///
+    /// Older kernels need `blockBytes` to be the page size.
     init(files: [String: UInt64], blockBytes: Int) {
         // Block 0 has the superblock, block 1 the folder's entries, and the inodes follow.
         let block = UInt64(blockBytes)

@@ -11,18 +11,18 @@ internal import Synchronization
 struct KeptInodes: Sendable, Codable {
     /// One database.
     struct File: Sendable, Codable {
-        /// In the container.
+        /// The path in the container.
         var path: String
         var inode: UInt64
-        /// A file that only may be a database stands in nobody's way.
+        /// Whether the file is certainly a database; otherwise losing its inode number is not an error.
         var isRequired: Bool
     }
 
     var files: [File] = []
 
-    /// Begins the names of placeholders, whose whiteouts are no part of a checkpoint.
+    /// The name prefix of placeholders, whose whiteouts are excluded from checkpoints.
     static let prefix = ".godwit-inode-"
-    /// Beside CRIU's images.
+    /// The file's name beside CRIU's images.
     private static let name = "godwit-inodes.json"
     private static let fileLimit = 512
     private static let hasWorked = Atomic(false)
@@ -78,9 +78,9 @@ struct KeptInodes: Sendable, Codable {
         let bytes = try FileSystem.read("\(images)/\(name)", limit: 16 << 20)
         let listed = try JSONDecoder().decode(Self.self, from: Data(bytes)).files.prefix(fileLimit)
         var files = listed.filter { InodeImage.numbers.contains($0.inode) && isPlainFile($0.path, in: folder.upper) }
-        // Random, so that the job cannot have a file of that name.
+        // The name is random, so that it cannot collide with a file of the job.
         let stem = "\(prefix)\(UInt64.random(in: 0 ... .max))-"
-        // The overlay keeps its own references.
+        // The overlay keeps its own references to the EROFS mounts.
         defer { clear(folder) }
         do {
             for (index, layer) in layers(of: files, stem: stem).enumerated() {
@@ -101,7 +101,7 @@ struct KeptInodes: Sendable, Codable {
         return held
     }
 
-    /// After an earlier restore two files can have the same number, and then need an image each.
+    /// Distributes the placeholders over images; after an earlier restore, two files can have the same inode number.
     private static func layers(of files: [File], stem: String) -> [[String: UInt64]] {
         var layers: [[String: UInt64]] = []
         for (index, file) in files.enumerated() {
@@ -128,7 +128,7 @@ struct KeptInodes: Sendable, Codable {
         return held
     }
 
-    /// A checkpoint can come from a user's own node, so its paths must not lead out of the layer.
+    /// Whether a path is a regular file inside the layer; a checkpoint from a user's own node is untrusted.
     private static func isPlainFile(_ path: String, in upper: String) -> Bool {
         guard path.utf8.first == UInt8(ascii: "/"), !path.utf8.contains(0) else { return false }
         var place = upper

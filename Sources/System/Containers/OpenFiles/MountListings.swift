@@ -3,15 +3,15 @@ internal import FoundationEssentials
 package import JobModel
 internal import LinuxSystem
 
-/// The names at the top of a job's mounts, by which the destination of a migration notices that it has other folders.
+/// The top-level names in a job's mounts, from which a migration's destination detects that a folder is not shared.
 ///
 /// Device and inode numbers cannot tell: they may differ between the clients of one file server.
 struct MountListings: Codable {
-    /// Beside CRIU's images.
+    /// The file's name beside CRIU's images.
     static let name = "godwit-mount-listings.json"
     private static let limit = 500
 
-    /// Of each source that can be listed; hashed, since the dump may go to a user's node.
+    /// The names in each readable mount source; hashed, because the dump may go to a user's own node.
     private var names: [String: Set<UInt64>] = [:]
 
     init(_ mounts: [JobSpecification.Mount]) {
@@ -20,7 +20,7 @@ struct MountListings: Codable {
         }
     }
 
-    /// A source that has less than half of its earlier names; other programs may have deleted some.
+    /// Finds a source that has lost more than half of its names; other programs may have deleted a few.
     func replacedSource(since earlier: MountListings) -> String? {
         names.first { source, present in
             guard let before = earlier.names[source], present.count < Self.limit else { return false }
@@ -43,7 +43,7 @@ extension ContainerRuntime {
         }
     }
 
-    /// Throws if a mount is another folder here than where the dump was made; it blocks its thread.
+    /// Throws if a mount source is a different folder than on the source node; blocks the calling thread.
     package func requireSameMounts(_ mounts: [JobSpecification.Mount], as unixUser: UnixUser?, images: String) throws {
         guard let bytes = try? FileSystem.read("\(images)/\(MountListings.name)", limit: 8 << 20) else { return }
         let earlier = try JSONDecoder().decode(MountListings.self, from: Data(bytes))

@@ -4,7 +4,7 @@ internal import LinuxSystem
 
 /// What a migrating job relies on in its mounts: locked files do not change, and databases keep their inodes.
 struct MountedFiles: Sendable, Codable, Equatable {
-    /// One file when the job was frozen; nil is what may change.
+    /// A file's metadata at the freeze; nil fields are not checked.
     struct Stamp: Sendable, Codable, Equatable {
         var size: Int64?
         var modified: Int64?
@@ -12,10 +12,10 @@ struct MountedFiles: Sendable, Codable, Equatable {
     }
 
     var hasLocks: Bool
-    /// By path in the container.
+    /// The stamps, by path in the container.
     var stamps: [String: Stamp] = [:]
 
-    /// Beside CRIU's images.
+    /// The file's name beside CRIU's images.
     private static let name = "godwit-mounted-files.json"
 
     init(_ files: [ProcessFile]) {
@@ -31,7 +31,7 @@ struct MountedFiles: Sendable, Codable, Equatable {
         }
     }
 
-    /// Nil when the dump relies on nothing, as that of a checkpoint.
+    /// Reads the record from a dump; nil if it has none, as in an ordinary checkpoint.
     static func read(in images: String) -> MountedFiles? {
         guard let bytes = try? FileSystem.read("\(images)/\(name)", limit: 64 << 20) else { return nil }
         return try? JSONDecoder().decode(Self.self, from: Data(bytes))
@@ -42,7 +42,7 @@ struct MountedFiles: Sendable, Codable, Equatable {
         try FileSystem.writePlain(Array(try JSONEncoder().encode(self)), to: "\(images)/\(Self.name)")
     }
 
-    /// Throws unless the files are still as the job remembers them.
+    /// Throws if a file differs from its stamp.
     func verify(_ files: [ProcessFile]) throws {
         for file in files {
             guard let stamp = stamps[file.path], let now = file.status() else { continue }
@@ -64,7 +64,7 @@ struct MountedFiles: Sendable, Codable, Equatable {
         }
     }
 
-    /// Throws if another process of this node would get at a file when the job's locks are released.
+    /// Throws if another process on this node could take one of the job's locks once it is released.
     static func requireUncontended(_ files: [ProcessFile], among locks: [FileLock], isForeign: (Int32) -> Bool) throws {
         let byFile = Dictionary(grouping: locks, by: \.file)
         for file in files where file.hasExternalLock {

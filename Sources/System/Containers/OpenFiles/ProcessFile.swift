@@ -6,24 +6,24 @@ internal import ResourceSamples
 
 /// A file that a container's process has open, as `/proc` describes it.
 struct ProcessFile: Sendable {
-    /// What becomes of the file in a restore.
+    /// Where the file is stored, which decides what a restore does with it.
     enum Place: Sendable {
-        /// It is made anew, in the writable layer or in a tmpfs of the container.
+        /// In the writable layer or a tmpfs of the container; a restore recreates it.
         case layer, memory
-        /// It stays where it is.
+        /// In a bind mount; a restore reopens it.
         case mount, readOnlyMount
     }
 
     /// Whether a file is an SQLite database that is open for writing.
     enum Database: Sendable {
-        /// A new or encrypted one has no header, and is known only by how SQLite opens it.
+        /// The file is opened as SQLite does but has no header, like a new or encrypted database.
         case possible
         case certain
     }
 
     let process: Int32
     let descriptor: Int32
-    /// In the container.
+    /// The path in the container.
     let path: String
     let place: Place
     let flags: Int32
@@ -32,12 +32,12 @@ struct ProcessFile: Sendable {
     var link: String { "/proc/\(process)/fd/\(descriptor)" }
     var isWritable: Bool { flags & O_ACCMODE != O_RDONLY }
 
-    /// Whether its locks could be in the way of the job's next container; shared ones are if the job can write.
+    /// Whether the file's locks could block the job's next container; shared locks count only in a writable mount.
     var hasExternalLock: Bool {
         place == .mount ? !locks.isEmpty : place == .readOnlyMount && locks.contains(where: \.isExclusive)
     }
 
-    /// The files that still have a name; it touches none of them, so a file server cannot hold it up.
+    /// Lists the open files that are not deleted; it reads only /proc, so a hung file server cannot block it.
     static func all(of processes: [Int32], _ specification: RuntimeSpecification) -> [ProcessFile] {
         let own = Set(specification.mounts.filter { $0.type != "bind" }.map(\.destination))
         var places: [UInt64: Place] = [:]
@@ -78,7 +78,7 @@ struct ProcessFile: Sendable {
         )
     }
 
-    /// Nil unless it is a regular file.
+    /// The file's metadata; nil unless it is a regular file.
     func status() -> FileSystem.Status? {
         FileSystem.status(link, followingLinks: true).flatMap { $0.kind == .file ? $0 : nil }
     }
@@ -113,7 +113,7 @@ struct ProcessFile: Sendable {
         if fsync(copy) != 0, errno != EINVAL { throw .last("write back", path) }
     }
 
-    /// The process's own open file: root may not be allowed to open it again on NFS.
+    /// Duplicates the process's descriptor, because root may not be allowed to reopen the file on NFS.
     private func duplicate() -> Int32? {
         let owner = godwit_pidfd_open(process)
         guard owner >= 0 else { return nil }

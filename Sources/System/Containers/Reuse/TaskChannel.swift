@@ -2,18 +2,18 @@ package import JobModel
 internal import Glibc
 internal import LinuxSystem
 
-/// The agent's way to the shim of a container that runs one task after another.
+/// The agent's channel to the shim of a reused container, which runs one task after another.
 ///
 /// A request is one write to the named pipe `task-requests`: the line `TASK CPU-NANOSECONDS LENGTH`, and that many
 /// bytes for godwit-init. The shim appends `began TASK TIME CPU-NANOSECONDS .` and `ended TASK TIME WAIT-STATUS .`
 /// (`shutdown` while the machine shuts down) to `task-journal`, and writes the end to the named pipe `task-results`
 /// too. The dot shows that a line is whole.
 package struct TaskChannel: Sendable {
-    /// What the journal says of one task.
+    /// One task's record in the journal.
     package struct Entry: Sendable {
         package var task: ContainerID
         package var startedAt: Timestamp
-        /// What the container had used before it.
+        /// The container's CPU time before the task started.
         package var earlierCPUTime: Duration
         package var exit: ContainerExit?
     }
@@ -33,7 +33,7 @@ package struct TaskChannel: Sendable {
     /// Where the shim writes a task's log; the folder exists once the task has printed something.
     package func logs(of task: ContainerID) -> String { "\(folder.logs)/\(task)" }
 
-    /// Starts a task; when this throws, it has not started and the container takes no other.
+    /// Starts a task; after an error the task has not started, and the container must not be reused.
     package func start(_ task: ContainerID, variables: [String], arguments: [String], earlierCPUTime: Duration) throws {
         var body: [UInt8] = []
         for word in variables + [""] + arguments {
@@ -41,7 +41,7 @@ package struct TaskChannel: Sendable {
             body.append(0)
         }
         let path = "\(folder.path)/task-requests"
-        // The first fails without a shim. The second is for reading too, so that the shim's end brings no SIGPIPE.
+        // The first open fails if the shim is gone. The second also reads, so that the write cannot raise SIGPIPE.
         _ = try OwnedDescriptor(opening: path, O_WRONLY | O_NONBLOCK)
         try OwnedDescriptor(opening: path, O_RDWR | O_NONBLOCK)
             .write(Array("\(task) \(earlierCPUTime.nanoseconds) \(body.count)\n".utf8) + body, path: path)
@@ -105,10 +105,10 @@ package struct TaskChannel: Sendable {
 }
 
 extension ContainerID {
-    /// Whether it names a container that runs one task after another.
+    /// Whether this ID names a reused container, which runs one task after another.
     package var isReused: Bool { rawValue.hasSuffix(".reused") }
 
-    /// The name of such a container whose first task this is.
+    /// The ID of the reused container that starts with this task.
     package var reused: ContainerID { ContainerID(rawValue: rawValue + ".reused") }
 }
 
