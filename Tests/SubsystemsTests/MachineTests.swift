@@ -126,7 +126,7 @@ import YAML
 
         let piece = WireOutputFetchReply.with { ($0.job, $0.incarnation, $0.file) = ("../../state", 1, "log") }
         func escape() async throws { try await keeper.keep(from: name) { take in try take(piece) } }
-        await #expect(throws: OutputFolders.Problem.self) { try await escape() }
+        await #expect(throws: FolderTransfer.Failure.self) { try await escape() }
         #expect(try FileSystem.list(folder + "/to").sorted() == ["logs", "logs-arriving"])
     }
 }

@@ -20,7 +20,7 @@ extension FileService {
         let destination = output.destination.appending(job.outputSubfolders.joined(separator: "/"))
         var found = (try? await leftovers(at: destination, beside: folder, since: since, for: job)) ?? []
         // The other members of a gang store their output below the first member's.
-        let members = Set((0..<(job.specification.gang?.nodes ?? 0)).map(GangLaunch.hostname))
+        let members = Set((0..<(job.specification.gang?.count ?? 0)).map(GangLaunch.hostname))
         found.removeAll { members.contains(String($0.dropFirst().prefix { $0 != "/" })) }
         guard let first = found.first else { return nil }
         return "Its output is beside files that a failed attempt may have stored (\(found.count)), "
