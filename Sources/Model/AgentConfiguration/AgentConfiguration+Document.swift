@@ -11,7 +11,6 @@ extension AgentConfiguration {
         /// What the user wrote, for messages.
         package var origin: String
 
-        /// Takes the values as they are.
         package init(path: String, value: String, origin: String) {
             self.path = path
             self.value = value

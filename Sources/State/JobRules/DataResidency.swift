@@ -4,9 +4,9 @@ import StateCore
 
 // Which nodes may have the data of a job that has `allowedSites`.
 extension NodeRecord {
-    /// Whether it may have data that is restricted to these sites; nil is no restriction.
+    /// Whether the node may have data that is restricted to these sites; nil is no restriction.
     ///
-    /// An owned node never may, since its owner chooses its site.
+    /// A node that a user owns never may, since its owner chooses its site.
     package func isInside(_ sites: [SiteID]?) -> Bool { sites.map { owner == nil && $0.contains(site) } ?? true }
 }
 
@@ -16,7 +16,7 @@ extension [SiteID] {
 }
 
 extension ServiceView {
-    /// The only sites that may get the answers of all its instances; nil is all.
+    /// The sites that may receive responses from every instance of the service; nil means all sites.
     package var allowedSites: [SiteID]? {
         let lists: [[SiteID]] = (instances.isEmpty ? [record] : instances).compactMap(\.specification.allowedSites)
         return lists.first?.filter { site in lists.allSatisfy { $0.contains(site) } }

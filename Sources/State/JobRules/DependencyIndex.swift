@@ -1,11 +1,11 @@
 import JobModel
 
-/// The live jobs that wait for each name: the members of the groups ``JobGroup/after(_:)``.
+/// The live jobs that depend on each job name, which form the groups ``JobGroup/after(_:)``.
 ///
-/// A job is in up to a thousand of these groups, so they hold marks, not records: storing a record touches only the
-/// groups of the dependencies that changed.
+/// A job is in up to a thousand of these groups, so they hold sort keys instead of records. Storing a record then
+/// touches only the groups of the dependencies that changed.
 struct DependencyIndex: Sendable {
-    /// With the number of that job's unmet dependencies on that name.
+    /// For each name and dependent job, the number of that job's unmet dependencies on the name.
     private var waiting = SortedMap<String, SortedMap<JobSortKey, Int>>()
 
     subscript(name: String) -> SortedMap<JobSortKey, Int> { waiting[name] ?? SortedMap() }

@@ -1,8 +1,8 @@
 package import JobModel
 
-/// What a container's end means, in words for its owner.
+/// An explanation of a container's exit, for the job's owner.
 package struct ExitDiagnosis: Sendable, Equatable {
-    /// What happened and what to do: plain sentences, ending with a full stop.
+    /// A message with the cause and the remedy, ending with a full stop.
     package var sentence: String
 
     /// Explains an exit of a job's container.
@@ -76,10 +76,9 @@ package struct ExitDiagnosis: Sendable, Equatable {
         }
     }
 
-    /// Whether a container was taken from the job, rather than ending by itself: the recovery rule applies, not
-    /// retries.
+    /// Whether something outside the job ended the container, so that `checkpoint.recovery` applies instead of retries.
     ///
-    /// A kill signal that neither the program nor the kernel's memory limit explains comes from outside.
+    /// A SIGKILL that is not an OOM kill counts as external.
     package static func isLoss(_ exit: ContainerExit) -> Bool {
         switch exit {
         case .fenced, .lost, .shutdown, .signalled(number: 9, isOutOfMemory: false): true
@@ -128,22 +127,21 @@ package struct ExitDiagnosis: Sendable, Equatable {
     }
 }
 
-/// Processes of a job that the kernel ended for want of memory, while its program went on or ended otherwise.
+/// OOM kills of a job's processes that did not end its main program.
 package struct MemoryShortage: Sendable, Equatable {
-    /// How many; at least one.
+    /// The number of killed processes; at least one.
     package var killed: UInt64
     /// The node that had no memory left; nil when the job had reached its own limit.
     package var node: NodeID?
     package var memoryLimit: ByteCount?
 
-    /// Takes the values as they are.
     package init(killed: UInt64, node: NodeID?, memoryLimit: ByteCount?) {
         self.killed = killed
         self.node = node
         self.memoryLimit = memoryLimit
     }
 
-    /// What happened and what to do: plain sentences, ending with a full stop.
+    /// A message with the cause and the remedy, ending with a full stop.
     package var sentence: String {
         if let node {
             let whom = killed == 1 ? "one of the job's processes" : "\(killed) of the job's processes"

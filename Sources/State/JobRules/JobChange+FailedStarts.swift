@@ -48,9 +48,11 @@ extension JobChange {
         return true
     }
 
-    /// Tries again for a while, since the cause may pass, as when a mount is absent after a reboot; then fails the job.
+    /// Retries a failed start until a timeout, and then fails the job.
+    ///
+    /// The cause may be temporary, such as a mount that is absent after a reboot.
     mutating func waitToStartAgain(_ reason: String) {
-        // Only the pauses count, not the time that the job was held or had no node.
+        // Only the backoff counts, not the time in which the job was held or had no node.
         let tries = record.restoreObstacle?.tries ?? 0
         let waited = (0..<tries).reduce(Duration.zero) { $0 + RestoreObstacle(reason: "", tries: $1 + 1).pause }
         let limit = record.startTimeout

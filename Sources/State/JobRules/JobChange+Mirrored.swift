@@ -4,7 +4,7 @@ package import StateCore
 
 /// What a batch system last said about a mirrored job.
 package struct MirrorStatus: Sendable, Codable, Equatable {
-    /// Most characters of each text.
+    /// The maximum length of each text, in characters.
     package static let textLimit = 200
 
     /// The batch system's own job ID.
@@ -45,7 +45,7 @@ extension Reason.Code {
 }
 
 extension JobRecord {
-    /// Refuses for a mirrored job what needs a container; `verb` is a past participle.
+    /// Refuses an operation that needs a container if this is a mirrored job; `verb` is a past participle.
     package func requireUnmirrored(_ verb: String) throws(Refusal) {
         guard specification.isMirrored else { return }
         throw Refusal(
@@ -80,7 +80,7 @@ extension JobChange {
         record.specification.isMirrored && record.node.flatMap { nodes[$0] }?.state == .lost
     }
 
-    /// Keeps the job on a lost node: its batch job runs on, and another start would double it.
+    /// Keeps the job on a lost node, because its batch job still runs and a new start would duplicate it.
     mutating func awaitMirror(because cause: String) {
         record.mirror?.isOutdated = true
         let sentence = "\(cause) The batch job is not affected, and is followed again when the node is back."

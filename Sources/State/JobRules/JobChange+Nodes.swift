@@ -2,7 +2,7 @@ import JobModel
 import NodeRules
 import StateCore
 
-// Which node runs the job, and what follows when that node is gone.
+// Assigning a job to a node, evicting it, and recovering when the node is gone.
 extension JobChange {
     mutating func assign(to node: NodeID, because reason: String) throws(Refusal) {
         guard record.state == .queued else {
@@ -50,7 +50,7 @@ extension JobChange {
         decide(.reported(.placed, reason, reason: cause))
     }
 
-    /// Lets only the assigned node begin the job; an agent that never registered is alone and begins what it likes.
+    /// Refuses a start on any node but the assigned one; a single agent without a node record may start any job.
     func requireAssigned(to node: NodeID) throws(Refusal) {
         guard !nodes.all.isEmpty else { return }
         guard let target = nodes[node] else {
@@ -65,7 +65,7 @@ extension JobChange {
         }
     }
 
-    /// Whether what is known of the job ties it to a node.
+    /// Whether the job has a container, an assignment, a migration or a checkpoint on a node.
     func depends(on node: NodeID) -> Bool {
         if let migration = record.migration, migration.source == node || migration.destination == node { return true }
         if record.state.mayHaveContainer { return record.node == node }
@@ -74,7 +74,7 @@ extension JobChange {
         return record.catalog.contains { $0.holders.contains(node) && $0.state == .complete }
     }
 
-    /// Goes on without a node that is gone; `cause` is a sentence that says so.
+    /// Recovers the job after a node was lost or has left; `cause` is the message for its history.
     mutating func nodeGone(_ node: NodeID, cause: String) {
         trigger = Reason(nodes[node]?.state == .lost ? .nodeLost : .nodeLeft, node: node)
         if migrationNodeGone(node, cause: cause) { return }
@@ -93,7 +93,7 @@ extension JobChange {
         }
         if record.state == .queued, let resumption = record.resumption {
             let why = cause + " Checkpoint \(entry.generation) is there."
-            // It is as good as it was: no restore of it has failed.
+            // The checkpoint is only unreachable, so it is not added to the failed restores.
             if keepsWaitingRestores, resumption.origin == .recovery, let other = restorable(before: nil) {
                 return goOn(from: other, because: why)
             }
@@ -107,7 +107,7 @@ extension JobChange {
         }
     }
 
-    /// Goes on from what a node brings back, for a job that waits for another one.
+    /// Restores a checkpoint from a returning node, if the job was waiting for another lost node.
     mutating func nodeReturned(_ node: NodeID) {
         guard keepsWaitingRestores, record.resumption?.origin == .recovery, let entry = restorable(before: nil) else {
             return
@@ -115,20 +115,20 @@ extension JobChange {
         goOn(from: entry, because: "Node \(node) is back.")
     }
 
-    /// The checkpoint that the job goes on from, or would.
+    /// The checkpoint that a queued job will restore, or that a suspended job would.
     private var chosenEntry: CatalogEntry? {
         if record.state == .queued { return record.resumption.flatMap { record.checkpoint($0.generation) } }
         return record.state == .suspended ? record.newestGoodCheckpoint : nil
     }
 
-    /// The newest checkpoint that would do if its node were there.
+    /// The newest usable checkpoint that no live node has.
     var unreachable: CatalogEntry? {
         record.catalog.last {
             $0.state == .complete && !nodes.holds($0) && $0.completedIterations == record.completedIterations
         }
     }
 
-    /// The newest checkpoint that will do when its node is back, unless it was tried in vain.
+    /// The newest checkpoint that can be restored once a lost node returns, and has not failed to restore.
     var absent: CatalogEntry? {
         record.catalog.last {
             $0.state == .complete && !nodes.holds($0) && mayReturn($0) && !record.failedRestores.contains($0.generation)
@@ -136,11 +136,12 @@ extension JobChange {
         }
     }
 
-    /// Whether a node that has the files is lost, but has not left for good.
+    /// Whether a holder of the checkpoint is lost, but has not left the cluster.
     private func mayReturn(_ entry: CatalogEntry) -> Bool { entry.holders.contains { nodes[$0]?.state == .lost } }
 
-    /// Lets the job wait for the node that alone has its work: only who owns it knows whether that is worth less than
-    /// the time.
+    /// Requeues the job to wait for the lost node that has its only checkpoint.
+    ///
+    /// Only the owner can decide whether a restart is better than waiting.
     mutating func waitForNode(
         with entry: CatalogEntry,
         because why: String,
@@ -164,10 +165,11 @@ extension JobChange {
             && !usable.contains { entry in nodes.liveHolders(of: entry).contains { $0 != node } }
     }
 
-    /// Asks for a stop and a new start elsewhere; whether the job may be started anew is its own rule.
+    /// Stops the job without a checkpoint, to start it on another node; false if its state or recovery rule forbids
+    /// that.
     mutating func requestMove(graceLimit: Duration = ContainerSetup.graces.upperBound, by user: UserID) -> Bool {
         guard !drainInstance(), record.specification.checkpoint.recovery != .fail else { return false }
-        // It is about to end with a checkpoint, as its user asked.
+        // The job is about to be suspended with a checkpoint, as its user asked.
         if case .checkpoint(stops: true, _, let moves, _) = record.request, moves != true { return false }
         switch record.state {
         case .starting, .restoring, .running, .checkpointing: break
@@ -181,7 +183,7 @@ extension JobChange {
         return true
     }
 
-    /// Asks for a last checkpoint of a job on a node that is being drained, from which it goes on elsewhere.
+    /// Requests a final checkpoint of a job on a draining node, from which it resumes on another node.
     mutating func moveAway() throws(Refusal) {
         guard nodes.isDraining(record.node) else {
             throw refuse("its node is not being drained", "There is nothing to do.")
@@ -192,7 +194,7 @@ extension JobChange {
         record.request = .checkpoint(stops: true, requested: time, moves: true)
     }
 
-    /// Asks for a last checkpoint of a job whose place another one needs; it goes on from it when there is room.
+    /// Requests a final checkpoint of a job whose capacity another job needs; it resumes when capacity is free.
     mutating func preempt(for other: JobID, because reason: String) throws(Refusal) {
         guard other != record.id, record.canEvictWithCheckpoint(at: time), record.migration == nil else {
             throw refuse("it cannot be preempted with a checkpoint now", "Wait.")
@@ -201,13 +203,13 @@ extension JobChange {
         decide(.reported(.preempted, reason))
     }
 
-    /// Takes a job out of the way of a reservation; it goes on when there is room.
+    /// Preempts a job whose capacity a reservation needs; it continues when capacity is free.
     mutating func preemptForReservation(checkpoints: Bool, because reason: String) throws(Refusal) {
         if drainInstance() { return decide(.reported(.preempted, reason)) }
         if checkpoints, record.canEvictWithCheckpoint(at: time) {
             record.request = .checkpoint(stops: true, requested: time, moves: true, yieldsTo: record.id)
         } else if !checkpoints, record.state == .running, record.request == nil, record.migration == nil,
-            // The room is promised to another.
+            // The grace period is short, because the reservation is guaranteed the capacity.
             requestMove(graceLimit: ContainerSetup.standardGrace, by: UserID(rawValue: "A reservation"))
         {
             enter(.stopping, reason)
@@ -217,7 +219,7 @@ extension JobChange {
         decide(.reported(.preempted, reason))
     }
 
-    /// Lets a job stay that was to leave its node, unless its last checkpoint is being taken.
+    /// Cancels the job's eviction from a node, unless its final checkpoint or its handover has begun.
     mutating func stay() {
         if let migration = record.migration, migration.by == nil, !migration.isHandedOver {
             abandonMigration(because: "node \(migration.source) is not being drained any more")
@@ -230,13 +232,13 @@ extension JobChange {
         record.quickLosses = 0
         let place = record.node.map { " on node \($0)" } ?? ""
         let why = cause ?? "\(user) stopped it\(place)."
-        // It never ran on from what a user asked for, so that still holds.
+        // The restore that a user requested has not happened yet, so the request still applies.
         if keepsWaitingRestores, let resumption = record.resumption, resumption.origin != .recovery,
             record.checkpoint(resumption.generation)?.state == .complete
         {
             return requeue("\(why) It waits to resume from checkpoint \(resumption.generation) elsewhere.")
         }
-        // Only what another node can have: this one is to become empty.
+        // The job must leave this node, and only an encrypted checkpoint can be copied to another.
         if record.specification.checkpoint.recovery == .restore, let entry = restorable(before: nil), entry.seal != nil
         {
             return goOn(from: entry, because: why)

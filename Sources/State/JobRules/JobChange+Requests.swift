@@ -2,7 +2,8 @@ import JobModel
 import NodeRules
 import StateCore
 
-// What users ask of a job. A request is kept in the record until it is done, so that a crash in between resumes it.
+// Users' requests to checkpoint, restore, resize and cancel a job. A request stays in the record until it is done, so
+// an agent that crashes in between resumes it.
 extension JobChange {
     mutating func requestCheckpoint(stops: Bool, by user: UserID) throws(Refusal) {
         try record.requireNoParent()
@@ -17,7 +18,7 @@ extension JobChange {
             throw refuse("only a running job can be checkpointed", remedyUntilItRuns)
         }
         if case .checkpoint(let known, let requested, let moves, let other) = record.request {
-            // Two requests for one container are served by one checkpoint; the stronger wish wins.
+            // One checkpoint serves both requests. It stops the container if either of them asks for that.
             record.request = .checkpoint(
                 stops: known || stops,
                 requested: requested,
@@ -32,7 +33,7 @@ extension JobChange {
         record.request = .checkpoint(stops: stops, requested: time)
     }
 
-    /// What to do about a job that does not run.
+    /// The advice for a user whose request needs a running job.
     var remedyUntilItRuns: String {
         let name = record.specification.name
         guard record.state == .suspended else { return "Wait until it runs; `godwit job show \(name)` tells." }
@@ -51,9 +52,9 @@ extension JobChange {
         if generation != .beginning { try requireRestorable(generation) }
         switch record.state {
         case .suspended, .queued:
-            // Who asks again wants all of them tried again.
+            // An explicit request also retries the generations that have failed before.
             if keepsWaitingRestores { record.failedRestores = [] }
-            // A job that tries by itself goes on doing so, whatever comes of the try that is asked for.
+            // A job in automatic recovery stays in it, whatever the outcome of the requested attempt.
             let triesByItself =
                 keepsWaitingRestores && record.state == .queued && record.resumption?.origin == .recovery
             resume(from: generation, origin: generation != nil ? .named : triesByItself ? .recovery : .newest)
@@ -67,7 +68,7 @@ extension JobChange {
             enter(.stopping, "Is being stopped, to \(what) as \(user) asked.")
         case .restoring
         where keepsWaitingRestores && (generation == nil || generation == record.resumption?.generation):
-            // That is under way.
+            // The requested restore is already in progress.
             break
         case .starting, .restoring, .checkpointing, .migrating, .stopping, .completed, .failed, .cancelled:
             throw refuse("a restore needs it running, queued or suspended", "Try again when it is.")
@@ -97,7 +98,7 @@ extension JobChange {
         throw Refusal(.notFound, "'\(record.specification.name)' has no checkpoint \(generation). Good ones: \(good).")
     }
 
-    /// Refuses when no node that is there has the generation, or any when it is nil.
+    /// Refuses the restore unless a live node has the generation or, for nil, any generation.
     private func requireReachable(_ generation: CheckpointGeneration?) throws(Refusal) {
         let wanted = record.goodCheckpoints.filter { generation == nil || $0.generation == generation }
         guard !wanted.contains(where: nodes.holds), let entry = wanted.last else { return }
@@ -108,8 +109,7 @@ extension JobChange {
         )
     }
 
-    /// Puts the job into the queue to go on from a generation, or from the newest good one; without any it is
-    /// suspended.
+    /// Requeues the job to restore a generation, or the newest complete one; suspends the job if none is available.
     mutating func resume(from generation: CheckpointGeneration?, origin: Resumption.Origin) {
         record.restoreObstacle = nil
         guard generation != .beginning else { return beginAnew(JobEvent.restartsOnRequest) }
@@ -134,8 +134,7 @@ extension JobChange {
         requeue("Waits to resume from checkpoint \(entry.generation).")
     }
 
-    /// Puts the job into the queue to start from its beginning, because a user wants it to: nothing of before is needed
-    /// any more.
+    /// Requeues the job to start from its beginning, and retires all its checkpoints.
     mutating func beginAnew(_ event: (LostWork) -> JobEvent) {
         let lost = lostWork(since: record.iterationBase, isTold: true)
         fallBack(to: record.iterationBase)
@@ -204,7 +203,7 @@ extension JobChange {
             try record.requireNoService("cancelled")
             throw record.templateRefusal
         }
-        // A second request does not wait for the instance's requests.
+        // The first cancellation lets an instance finish its requests. A second one stops it at once.
         if record.instance?.retirement?.purpose != .stop {
             if owesStopSignal { return try retireInstance(to: .stop) }
             if drainInstance() { return }

@@ -3,7 +3,7 @@ import StateCore
 
 // The job keys `hold`, `notBefore` and `notAfter`.
 extension JobRecord {
-    /// When a waiting job must start to have its time limit before `notAfter`; nil for all others.
+    /// The last time at which a waiting job can start and reach its time limit by `notAfter`; nil for other jobs.
     package var latestStart: Timestamp? {
         guard state == .queued, assignment == nil, role.hasOwnLifecycle, let end = specification.notAfter,
             role.isRunnable || tasks?.implicitCount ?? 0 > 0
@@ -35,7 +35,7 @@ extension JobChange {
         decide(.halted(JobControl(.hold, by: record.submitter, time: time)))
     }
 
-    /// Lets the time limit of a job that begins end no later than its `notAfter`.
+    /// Shortens the time limit of a starting job, so that the job ends by its `notAfter`.
     mutating func fitTimeLimit() {
         guard let end = record.specification.notAfter else { return }
         let limit = record.runTime(at: time) + max(.seconds(1), end - time)

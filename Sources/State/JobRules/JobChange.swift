@@ -3,11 +3,14 @@ import MachineRules
 import NodeRules
 import StateCore
 
-/// One transition of one job: works on a copy of the record and gathers the decisions that come with it.
+/// One transition of one job's state machine.
+///
+/// It changes a copy of the record, and collects the entries for the job's history (decisions). The job table stores
+/// both only if the transition is not refused, so a refused command changes nothing.
 struct JobChange {
     var record: JobRecord
     let time: Timestamp
-    /// As they are when the transition happens.
+    /// The nodes at the time of the transition.
     let nodes: NodeTable
     let machines: MachineTable
     /// See `JobContext.keepsWaitingRestores`.
@@ -17,7 +20,7 @@ struct JobChange {
     let stateVersion: Int
     let isPrivate: Bool
     let recovered: Timestamp?
-    /// What set this transition off; the reason of its decisions, unless they have their own.
+    /// The cause of this transition, which is the default reason of its events.
     var trigger: Reason?
     private(set) var decisions: [Decision] = []
 
@@ -36,26 +39,26 @@ struct JobChange {
     /// Whether every node applies the rules of a feature.
     func has(_ feature: StateFeature) -> Bool { feature.exists(in: stateVersion) }
 
-    /// Adds a decision of this transition.
+    /// Adds an event to the job's history.
     mutating func decide(_ event: JobEvent) {
         let cause = trigger ?? Reason(event.kind.code, node: record.state.mayHaveContainer ? record.node : nil)
         decisions.append(event.decision(for: record.id, at: time, cause: cause))
     }
 
-    /// Adds a decision that a policy made, and takes over what it says about the deadline.
+    /// Adds a policy's decision to the history, and records the deadline's outcome if the decision has one.
     mutating func note(_ decision: Decision) {
         var decision = decision
         decision.job = record.id
         oweMail(about: decision)
         if decision.kind == .deadlineMissed || decision.kind == .deadlineMet {
-            // The deadline has one outcome; the first to see it tells it.
+            // A deadline has one outcome, so only the first report counts.
             guard record.metDeadline == nil else { return }
             record.metDeadline = decision.kind == .deadlineMet
         }
         decisions.append(decision)
     }
 
-    /// Enters a state, with the reason.
+    /// Sets the state and its message, and clears the fields that do not apply in that state.
     mutating func enter(_ state: JobState, _ message: String) {
         if record.state != state {
             record.stateSince = time
@@ -84,7 +87,7 @@ struct JobChange {
         Refusal(.conflict, "Job '\(record.specification.name)' is \(record.state.rawValue): \(what). \(remedy)")
     }
 
-    /// Refuses what only a job can have done to it that has not ended; `else` says what follows from that.
+    /// Refuses the operation if the job has ended; `what` completes the message.
     func requireUnended(else what: String) throws(Refusal) {
         guard record.state.isFinal else { return }
         throw Refusal(.conflict, "Job '\(record.specification.name)' has ended (\(record.state.rawValue)): \(what)")
@@ -119,7 +122,7 @@ extension JobChange {
         decide(.reported(.queued, reason, reason: cause))
     }
 
-    /// Puts the job back into the queue; its node keeps no claim on it.
+    /// Puts the job back into the queue, without an assigned node.
     mutating func requeue(_ message: String, notBefore: Timestamp? = nil) {
         record.notBefore = notBefore
         record.incarnationStarted = nil
@@ -159,7 +162,7 @@ extension JobChange {
         nextIncarnation()
     }
 
-    /// Gives the job its next container, from the resumption when there is one.
+    /// Begins the job's next container, which is restored if `resumption` is set.
     mutating func nextIncarnation() {
         _ = record.takeIncarnation()
         record.failedMigrations = nil
@@ -205,7 +208,7 @@ extension JobChange {
         if record.state == .starting || record.state == .restoring || record.state == .migrating {
             try started(incarnation)
         }
-        // Whatever the agent before wanted to hand over, it cannot any more: its container may run on now.
+        // The previous agent process can no longer complete its handover, so the container may keep running here.
         if let migration = record.migration, migration.phase == .prepared {
             abandonMigration(because: "the agent of node \(migration.source) was restarted")
         }
@@ -224,14 +227,19 @@ extension JobChange {
         }
         if let consumed { record.ledger.record(consumed) }
         if record.state == .checkpointing, record.openCheckpoint?.stops == true, record.role.hasOwnLifecycle {
-            // A dump that stops ends the container itself; whether the work is saved is known when the images are.
+            // The dump itself has ended the container. Whether the work is saved is known only when the images are
+            // stored.
             record.openCheckpoint?.exit = exit
             return
         }
         ended(exit, vcpus: vcpus)
     }
 
-    /// Decides what follows now that the container is gone; `cause` is told instead of what the exit says.
+    /// Decides what happens to the job after its container has ended.
+    ///
+    /// A pending request to cancel, restore or evict decides first. Otherwise the exit does: success completes the job
+    /// or its iteration, a loss follows `checkpoint.recovery`, and a failure of the program uses a retry. `cause`
+    /// replaces the exit's own explanation in messages.
     mutating func ended(_ exit: ContainerExit, vcpus: VCPUCount? = nil, cause: String? = nil) {
         if let failure = takeGPUFailure(exit) { return ended(.lost, cause: failure) }
         if record.role == .member { return memberEnded(exit, cause: cause) }
@@ -244,10 +252,10 @@ extension JobChange {
         record.lastExit = exit
         record.openCheckpoint = nil
         if case .checkpoint = record.request { record.request = nil }
-        // Versions before 7 left the request of a drain behind when it broke a restore off; a real one has the job in
-        // `stopping`.
+        // Versions before 7 left a drain's request behind after interrupting a restore. A job with a current request is
+        // in the state `stopping`.
         if keepsWaitingRestores, record.state != .stopping, case .move = record.request { record.request = nil }
-        // It had ended before the drain, and the report waited for its output or for the batch of its block.
+        // The container may have ended before the drain, with its report delayed by storing output or by its block.
         let isReportedLate = record.specification.files.hasOutput || record.heldBlock != nil
         if isReportedLate, case .move(_, let requested, _) = record.request, time < requested { record.request = nil }
         checkObjective()
@@ -273,7 +281,8 @@ extension JobChange {
                 // The result of a call is not kept when it cannot be stored.
                 retry(exit, ran: ran, because: keptOutput)
             } else if exit.isSuccess, let keptOutput {
-                // No retry: the work is done, and those that wait for it would not find its result.
+                // The job is not retried, since its work is done. It fails, because its dependents would not find its
+                // result.
                 finish(.outputNotStored(keptOutput))
             } else if exit.isSuccess {
                 succeeded(ran: ran ?? .zero, consumed: record.ledger.total - base, vcpus: vcpus)
@@ -291,7 +300,7 @@ extension JobChange {
         let total = record.totalIterations
         record.quickLosses = 0
         guard record.specification.kind == .iterative else {
-            // From the first start: a job that was restored did not begin when its last container did.
+            // The duration counts from the first start, since a restored job began before its last container did.
             let whole = record.firstStarted.map { time - $0 } ?? ran
             return finish(.completed(record, after: whole))
         }
@@ -312,7 +321,7 @@ extension JobChange {
         guard record.completedIterations < total else {
             return finish(.completed(record, after: ran))
         }
-        // A checkpoint holds a process of an iteration that is over; no restore may bring it back.
+        // The checkpoints belong to the finished iteration, and must never be restored.
         retireAll()
         record.resumption = nil
         if nodes.isDraining(record.node), let node = record.node {
@@ -357,8 +366,8 @@ extension JobChange {
         let rule = record.specification.checkpoint.recovery
         let entry = rule == .restore ? restorable(before: nil) : nil
         let absent = rule == .restore && keepsWaitingRestores ? self.absent : nil
-        // A node that is fenced again and again is no fault of the job's, and work that is saved is not given up for
-        // what happens outside of it: such a job waits longer and longer, but does not fail for that.
+        // Repeated fencing is not the job's fault, and checkpointed work is not given up for external failures. Such a
+        // job backs off, but never reaches the limit at which it would fail.
         if exit == .fenced || keepsWaitingRestores && (entry ?? absent) != nil {
             record.quickLosses = min(record.quickLosses, JobRecord.quickLossLimit)
         }
@@ -368,7 +377,7 @@ extension JobChange {
         guard record.quickLosses <= JobRecord.quickLossLimit else {
             return finish(.lostTooOften(record.quickLosses, after: diagnosis))
         }
-        // The first loss costs no time; a container that is lost again and again waits longer and longer.
+        // The first loss restarts the job at once. Repeated losses back off exponentially.
         let delay =
             record.quickLosses < 2
             ? Duration.zero
@@ -386,9 +395,9 @@ extension JobChange {
         }
     }
 
-    /// Puts the job back into the queue, to go on from a checkpoint.
+    /// Puts the job back into the queue, to be restored from a checkpoint.
     ///
-    /// `ranSince`: when its container began that has just been lost.
+    /// `ranSince` is the start time of the container that was just lost.
     mutating func goOn(
         from entry: CatalogEntry,
         because why: String,
@@ -402,10 +411,10 @@ extension JobChange {
         requeue(.resumes(from: entry, on: holders, because: why, lost), notBefore: notBefore)
     }
 
-    /// What the job loses when it falls back to `consumed`.
+    /// The work that the job loses when its CPU time is rolled back to `consumed`.
     ///
-    /// `from` is when its lost container began the work that no checkpoint has. An agent that never registered reports
-    /// the loss only with `isTold`.
+    /// `from` is when the lost container began the work that no checkpoint has. A single agent without a node record
+    /// reports the loss only with `isAlwaysReported`.
     func lostWork(since consumed: Duration, from: Timestamp? = nil, isTold: Bool = false) -> LostWork {
         LostWork(
             cpuTime: max(.zero, record.ledger.total - consumed),
@@ -438,7 +447,7 @@ extension JobChange {
         if state == .completed { settleDeadline(cpuTime: nil) }
     }
 
-    /// Notices that the CPU time of the objective is granted; a job may run on after it.
+    /// Records the deadline's outcome once the job has had its objective's CPU time; the job may keep running.
     mutating func checkObjective() {
         guard case .cpuTime(let amount, _) = record.specification.objective, record.metDeadline == nil,
             record.ledger.total >= amount, !record.specification.hasFixedCPUs
@@ -453,11 +462,10 @@ extension JobChange {
         decide(.deadlineSettled(slack: slack, cpuTime: cpuTime))
     }
 
-    /// Lets the ledger fall back: work after `consumed` is lost.
+    /// Rolls the CPU ledger back to `consumed`, and counts the difference as lost work.
     mutating func fallBack(to consumed: Duration) {
         let lost = record.ledger.total - consumed
-        // Of a job that has not run since, a newer checkpoint that is tried again gives back what an older one had
-        // cost.
+        // If the job has not run since it fell back to an older checkpoint, retrying a newer one regains that work.
         let mayGiveBack = keepsWaitingRestores && record.incarnationStarted == nil
         record.lost = mayGiveBack ? max(.zero, record.lost + lost) : record.lost + max(.zero, lost)
         record.ledger.rollBack(to: consumed)

@@ -3,36 +3,36 @@ package import JobModel
 package import StateCore
 package import UserRules
 
-/// What users ask of a job, what its agent sees, and what policies decide about it.
+/// The commands of a job's basic life cycle, from users, agents and the scheduler.
 package enum JobCommand: SubsystemCommand {
-    /// Sets the bounds of the state.
+    /// Sets the limits on the number of jobs and their retention.
     case configure(StateLimits)
     indirect case submit(Submission)
     case requestResize(Resize)
-    /// Without a grace the job and each of its children have their own; version 9.
+    /// Cancels a job; with a nil `grace`, it and each of its children use their own grace period (version 9).
     case requestCancel(job: JobID, grace: Duration?, by: UserID, time: Timestamp)
     /// Says why a queued job still waits.
     ///
     /// Before version 10 every replica ignores `cause`, as 0.4.0 does, so the command needs no newer version.
     case waiting(job: JobID, reason: String, time: Timestamp, cause: Reason? = nil)
-    /// Chooses the node that a queued job is to be begun on, and from version 10 the IDs of its GPUs.
+    /// Assigns a queued job to a node and, from version 10, to the GPUs with these IDs.
     case assign(job: JobID, node: NodeID, reason: String, time: Timestamp, gpus: [String]? = nil)
     /// A node says which GPUs it gave a job before the leader chose them; version 10.
     case reportGPUs(job: JobID, indexes: [Int], time: Timestamp)
-    /// Takes the choice back; `cause` is as in `waiting`.
+    /// Removes a queued job's assignment; `cause` is as in `waiting`.
     case unassign(job: JobID, reason: String, time: Timestamp, cause: Reason? = nil)
     /// Gives a queued job its next incarnation on a node.
     ///
     /// `network` is what the node offers, for a job that has an address of its own; version 5.
     case begin(job: JobID, node: NodeID, time: Timestamp, network: NodeNetwork? = nil)
-    /// The container runs, newly made or restored.
+    /// The container has started or was restored.
     case started(job: JobID, incarnation: Incarnation, time: Timestamp)
     /// A restarted agent found the container running and took it over.
     case adopted(job: JobID, incarnation: Incarnation, time: Timestamp)
-    /// The container is no more.
+    /// The container has ended.
     ///
-    /// `consumed` is the last reading of its CPU time counter, nil when there is none; `vcpus` the mean of what it
-    /// could have run on, nil when nobody watched: then what it used stands for that.
+    /// `consumed` is the last reading of its CPU time, if there is one. `vcpus` is the mean of the vCPUs that it could
+    /// use; if that was not measured, its mean usage is taken.
     case exited(
         job: JobID,
         incarnation: Incarnation,
@@ -48,15 +48,14 @@ package enum JobCommand: SubsystemCommand {
     /// Readings of CPU time counters.
     case ledger(readings: [LedgerReading], time: Timestamp)
     case allocate(changes: [AllocationChange], time: Timestamp)
-    /// Keeps decisions that change nothing else. Those about unknown jobs are left out.
+    /// Adds decisions to the history of jobs, and ignores those about unknown jobs.
     case note([Decision])
-    /// Forgets jobs that ended longer ago than the bounds say, and with them nodes that left and revocations that are
-    /// over.
+    /// Deletes ended jobs after their retention time, and also departed nodes and expired revocations.
     case prune(time: Timestamp)
-    /// Moves the oldest ended jobs beyond the bounds to the archives; version 9.
+    /// Moves the oldest ended jobs beyond the limit to the archives; version 9.
     case archive
 
-    /// The names in the stored form.
+    /// The commands' names in the replicated log, which must never change.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case configure, submit, requestResize, requestCancel, waiting, assign, unassign, begin, started, adopted
         case exited, ledger, allocate, note, prune, archive, reportGPUs, startDeclined, quarantine
@@ -101,7 +100,7 @@ package enum JobCommand: SubsystemCommand {
 }
 
 extension JobTable {
-    /// Carries a command out, or refuses it and changes nothing.
+    /// Applies a command, or refuses it and changes nothing.
     package mutating func apply(_ command: JobCommand, in cluster: JobContext) throws(Refusal) -> Acceptance {
         switch command {
         case .configure(let limits): try configure(limits)
@@ -150,23 +149,22 @@ extension JobTable {
 package struct Submission: Sendable, Codable, Equatable {
     package var id: JobID
     package var specification: JobSpecification
-    /// The values that the specification lacks; version 8.
+    /// The encrypted values that were removed from the specification; version 8.
     package var sealedEnvironment: SealedEnvironment?
     package var submitter: UserID
     package var time: Timestamp
-    /// At most 64 characters.
+    /// The key that identifies a repeated submission; at most 64 characters.
     package var idempotencyKey: String?
     package var admission: AdmissionSummary?
-    /// With whose rights it uses paths of a node; nil when it uses none, or is free to use any; version 8.
+    /// The Unix user as whom the job accesses paths of a node; nil if it uses none or is unrestricted; version 8.
     package var account: UnixUser?
     /// The key with which the job's containers act as its owner; version 10.
     @Rare package var token: UserKey?
-    /// What the leader has found out about its ties to other jobs; version 9.
+    /// The job's relations to other jobs, as the leader has resolved them; version 9.
     @Rare package var flow: Flow?
     /// The wait reason that the admission describes; ignored before version 10.
     @Rare package var waitReason: Reason?
 
-    /// Takes the values as they are; `apply(_:)` checks them.
     package init(
         id: JobID,
         specification: JobSpecification,
@@ -188,10 +186,10 @@ package struct Submission: Sendable, Codable, Equatable {
 
 /// What `job resize` changes; nil leaves a value as it is.
 package struct Resize: Sendable, Codable, Equatable {
-    /// The guarantee under contention.
+    /// A change of the vCPUs that the job is guaranteed under contention.
     package enum Allocation: Sendable, Codable, Equatable {
         case pin(VCPUCount)
-        /// The policy decides again.
+        /// Returns the allocation to the policy's control.
         case release
     }
 
@@ -203,7 +201,6 @@ package struct Resize: Sendable, Codable, Equatable {
     package var by: UserID
     package var time: Timestamp
 
-    /// Takes the values as they are; `apply(_:)` checks them.
     package init(
         job: JobID,
         allocation: Allocation? = nil,
@@ -227,7 +224,6 @@ package struct LedgerReading: Sendable, Codable, Equatable {
     package var incarnation: Incarnation
     package var consumed: Duration
 
-    /// Takes the values as they are.
     package init(job: JobID, incarnation: Incarnation, consumed: Duration) {
         self.job = job
         self.incarnation = incarnation
@@ -235,13 +231,12 @@ package struct LedgerReading: Sendable, Codable, Equatable {
     }
 }
 
-/// A new guarantee for a job, with the decision when it is worth telling.
+/// A job's new CPU guarantee, with a decision if the change belongs in its history.
 package struct AllocationChange: Sendable, Codable, Equatable {
     package var job: JobID
     package var allocation: VCPUCount
     package var decision: Decision?
 
-    /// Takes the values as they are.
     package init(job: JobID, allocation: VCPUCount, decision: Decision? = nil) {
         self.job = job
         self.allocation = allocation
@@ -249,7 +244,7 @@ package struct AllocationChange: Sendable, Codable, Equatable {
     }
 }
 
-/// The bounds of the state.
+/// The limits on the jobs in the replicated state.
 package struct StateLimits: Sendable, Codable, Equatable {
     /// Jobs that have not ended; 1...250,000.
     package var liveJobs = 1000
@@ -258,6 +253,5 @@ package struct StateLimits: Sendable, Codable, Equatable {
     /// How long an ended job is remembered.
     package var endedRetention: Duration = .seconds(7 * 86400)
 
-    /// What holds until a command says otherwise.
     package init() {}
 }

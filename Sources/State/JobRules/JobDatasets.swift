@@ -15,7 +15,7 @@ package struct JobDatasets: Sendable, Codable, Equatable {
     package var outputs: [DatasetVersionID] = []
     /// The digests of the images that its containers had.
     package var imageDigests: [String] = []
-    /// When a node first began it; the audit log has an entry from then.
+    /// When a node first began the job, which is the time of its entry in the audit log.
     package var firstUse: Timestamp?
     /// Whether its provenance record was handed out.
     package var isRecorded = false
@@ -31,7 +31,7 @@ extension JobRecord {
         zip(datasets?.inputs ?? [], specification.datasets ?? []).map { ($0, $1.target) }
     }
 
-    /// Its key `datasets`, with the versions written out.
+    /// The job's key `datasets`, with the pinned version numbers filled in.
     package var pinnedDatasets: [DatasetUse]? {
         let uses = datasetMounts.map { DatasetUse(DatasetReference($0.name, $0.number), target: $1) }
         return uses.isEmpty ? specification.datasets : uses
@@ -51,7 +51,7 @@ extension JobTable {
         return job.parent.flatMap { records[$0] }?.awaitsOthers != true
     }
 
-    /// The array or service version whose versions a job shares.
+    /// The array or service version from which a job inherits its data set versions.
     package func pinSource(of job: JobRecord) -> JobRecord? {
         guard let parent = job.parent.flatMap({ records[$0] }) else { return nil }
         guard let instance = job.instance, let service = parent.service else { return job.role.isTask ? parent : nil }

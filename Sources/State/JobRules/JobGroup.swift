@@ -1,46 +1,46 @@
 package import JobModel
 
-/// Jobs that can be found and counted without a look at the others.
+/// An index of the job table: a set of jobs that can be listed and counted without scanning the others.
 package enum JobGroup: Sendable, Comparable {
     case all
-    /// Those that have not ended.
+    /// Jobs that have not ended.
     case live
     case ended
-    /// Live ones that ``JobRecord/awaitsFirstPlacement`` is not true of: about as many as the nodes can run.
+    /// Live jobs that have been placed at least once; about as many as the nodes can run.
     case active
-    /// Those that only wait; there may be very many.
+    /// Jobs that await their first placement; there may be very many.
     case waiting
-    /// Those that only wait and have an objective.
+    /// Waiting jobs that have an objective and are not gated.
     case waitingDeadline
     /// Live arrays whose deadlines were admitted.
     case admittedArrays
-    /// Active ones that wait for a node again.
+    /// Active jobs that are back in the queue without a node.
     case interrupted
-    /// Live ones that are held because an agent crashed on them.
+    /// Live jobs that are held because an agent crashed on them.
     case quarantined
-    /// Live ones that a node runs, ran last, is to begin, or takes part in the move of.
+    /// Live jobs that run or last ran on a node, are assigned to it, or migrate to or from it.
     case on(NodeID)
-    /// Those with checkpoint files, ended or not; a gang's belong to its members.
+    /// Live and ended jobs with checkpoint files; a gang's files belong to its members.
     case checkpointed
-    /// Those of them with a checkpoint that a node holds, is to copy, or has declined to copy.
+    /// Jobs with a checkpoint that a node holds, is asked to copy, or has declined to copy.
     case checkpointOn(NodeID)
-    /// Live ones that have an address of their own, or name one.
+    /// Live jobs that have or request an address of their own.
     case addressed
-    /// Live ones that name files by their digests, without tasks and turns.
+    /// Live jobs that name files by their digests, except children that use their parent's files.
     case needingFiles
-    /// Live ones that read or write data sets.
+    /// Live jobs that read or write data sets.
     case usingDatasets
-    /// Those that hold the volume with this key; see ``JobRecord/holdsVolumes``.
+    /// Jobs that hold the volume with this key; see ``JobRecord/holdsVolumes``.
     case holdingVolume(String)
-    /// Live ones that are to write that volume, and do not hold it yet.
+    /// Live jobs that will write to the volume, and do not hold it yet.
     case wantingVolume(String)
-    /// The instances in those two groups that must be its only writer.
+    /// Service instances that hold or want the volume, and must be its only writer.
     case claimingVolume(String)
-    /// The live tasks, turns or jobs of a parent.
+    /// The live children of a parent.
     case children(of: JobID)
-    /// Those of them that it does not let run yet.
+    /// The children that a parent keeps out of the queue.
     case throttled(by: JobID)
-    /// Those of them that it lets run, and that only wait.
+    /// The children that are not throttled, and await their first placement.
     case queuedChildren(of: JobID)
     /// The tasks that wait in the blocks of a node.
     case leased(to: NodeID)
@@ -50,11 +50,11 @@ package enum JobGroup: Sendable, Comparable {
     case blockHolder(JobID)
     /// The jobs of a scheduled workflow, of which each run gets copies.
     case templates(of: JobID)
-    /// Live ones that wait for the end of a job or task of this name.
+    /// Live jobs with an unmet dependency on a job or task of this name.
     case after(String)
-    /// Schedules with a turn to come.
+    /// Schedules with a future run.
     case scheduled
-    /// Those that wait and have a ``JobRecord/latestStart``; these are in the order of that time.
+    /// Waiting jobs with a ``JobRecord/latestStart``, ordered by that time.
     case expiring
     /// The parent records of live services.
     case services
@@ -62,30 +62,30 @@ package enum JobGroup: Sendable, Comparable {
     case functions
     /// The ended calls of a function.
     case endedCalls(of: JobID)
-    /// Those of them that its trigger made, and that are listed as failed.
+    /// A function's triggered calls that are listed as failed.
     case failedCalls(of: JobID)
-    /// Those of them that the leader is to run again.
+    /// A function's ended calls that the leader is to retry.
     case dueCalls(of: JobID)
     /// Gangs whose members have nodes.
     case placedGangs
-    /// Those of them that do not run yet.
+    /// Placed gangs that do not run yet.
     case startingGangs
     /// Live parents of which a child has started.
     case startedParents
-    /// Those with an environment that is sealed under this key; 0: that is not sealed.
+    /// Jobs whose environment is encrypted with this key; key 0 means unencrypted.
     case environment(key: UInt64)
-    /// Those with private parts that are not encrypted, as agents before version 10 stored them.
+    /// Jobs with unencrypted private parts, as agents before version 10 stored them.
     case plainParts
-    /// Ended ones whose end is still to be told.
+    /// Jobs with a notification that is still to be sent.
     case withPendingNotifications
-    /// Ended ones that nothing keeps in the state; these are in the order of their ends.
+    /// Ended jobs, except tasks, whose records are no longer needed, ordered by their end.
     case archivable
-    /// The tasks among such, which are not in that group: they leave at once, since their array has their end.
+    /// Ended tasks whose records are no longer needed; they are archived at once, since the array keeps their outcome.
     case archivableTasks
 }
 
 extension JobRecord {
-    /// Whether no node has had anything to do with the job yet.
+    /// Whether the job is queued, and has no assignment, no earlier node and no checkpoint.
     package var awaitsFirstPlacement: Bool {
         state == .queued && assignment == nil && node == nil && catalog.isEmpty && !hasBeenPlaced
     }
@@ -139,6 +139,6 @@ extension JobRecord {
         return groups
     }
 
-    /// Where it stands in lists.
+    /// The key by which jobs are listed in the order of their submission.
     package var mark: JobSortKey { JobSortKey(time: submitted, id: id) }
 }

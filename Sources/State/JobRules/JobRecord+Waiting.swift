@@ -86,7 +86,7 @@ extension Reason.Code {
     package static let insufficientMemory = Self(rawValue: "insufficientMemory")
     /// Too few GPUs are free.
     package static let insufficientGPUs = Self(rawValue: "insufficientGPUs")
-    /// Too little of the node's disk is not promised to other jobs.
+    /// Too little of the node's disk is unreserved.
     package static let insufficientDisk = Self(rawValue: "insufficientDisk")
     /// The disk of its node is full.
     package static let diskFull = Self(rawValue: "diskFull")

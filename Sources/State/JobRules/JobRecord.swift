@@ -3,30 +3,29 @@ package import JobModel
 import ShareRules
 package import UserRules
 
-/// Everything the cluster knows about one job: what was asked for, where it stands, and what it has behind it.
+/// Everything that the cluster knows about one job: its specification, its state and its progress.
 ///
-/// Records change only through `ClusterState.apply(_:)`. What an agent must do about a record follows from the record
-/// alone (`task`), so an agent that was killed at any moment reads it again and goes on.
+/// Records change only through `ClusterState.apply(_:)`. An agent's next step follows from the record alone (`task`),
+/// so an agent that is killed at any moment can read the record again and continue.
 package struct JobRecord: Sendable, Codable, Equatable {
     package internal(set) var id: JobID
-    /// From 1, in the order of submission; nil before version 10.
+    /// The job's number, from 1 in the order of submission; nil before version 10.
     package internal(set) var number: Int?
-    /// The values of its environment are empty once there is a ``sealedEnvironment``.
+    /// What the user submitted; the environment's values are empty once there is a ``sealedEnvironment``.
     package internal(set) var specification: JobSpecification
-    /// Nil for a job without variables, and before version 8.
+    /// The encrypted values of the environment; nil for a job without variables, and before version 8.
     @Rare package internal(set) var sealedEnvironment: SealedEnvironment?
     package let submitter: UserID
     package internal(set) var submitted: Timestamp
-    /// The submitter's own mark of the request: a second submission with the same mark finds this job instead of making
-    /// one.
+    /// The submitter's key for the request; a second submission with the same key returns this job.
     package internal(set) var idempotencyKey: String?
-    /// What admission control said when the job came; nil when nobody asked.
+    /// The result of admission control; nil if the job did not go through it.
     @Rare package internal(set) var admission: AdmissionSummary?
-    /// With whose rights it uses paths of a node; nil when it uses none, or is free to use any.
+    /// The Unix user as whom the job accesses paths of a node; nil if it uses none or is unrestricted.
     @Rare package internal(set) var account: UnixUser?
     /// The key with which its containers act as its owner; version 10.
     @Rare package internal(set) var token: UserKey?
-    /// Nil for a job that has nothing to do with others.
+    /// The job's relations to other jobs; nil for a standalone job.
     @Rare package internal(set) var flow: Flow?
 
     package internal(set) var state: JobState = .queued
@@ -40,13 +39,13 @@ package struct JobRecord: Sendable, Codable, Equatable {
 
     /// The node that runs the job, or ran it last.
     package internal(set) var node: NodeID?
-    /// Where the job is to be begun, or was; nil while nobody chose, and when there is nothing to run.
+    /// The node that the scheduler chose; nil before placement, and for a suspended or ended job.
     package internal(set) var assignment: JobAssignment?
-    /// The present or last start of the job's container; 0 before the first.
+    /// The number of the job's current or last container; 0 before the first.
     package internal(set) var incarnation = Incarnation(rawValue: 0)
-    /// When the first container ran.
+    /// When the first container started.
     package internal(set) var firstStarted: Timestamp?
-    /// When the present incarnation's container ran; nil while it is being made.
+    /// When the current container started; nil while it is being created.
     package internal(set) var incarnationStarted: Timestamp?
     /// When the job reached its final state.
     package internal(set) var ended: Timestamp?
@@ -56,34 +55,34 @@ package struct JobRecord: Sendable, Codable, Equatable {
     package internal(set) var ledger = CPULedger()
     /// CPU time that was used but whose work was lost when the job fell back to a checkpoint or to its beginning.
     package internal(set) var lost: Duration = .zero
-    /// What the job is guaranteed under contention.
+    /// The vCPUs that the job is guaranteed under contention.
     package internal(set) var allocation: VCPUCount = .zero
-    /// Set by `job resize`: overrides the policy until it is handed back.
+    /// The allocation that `job resize` has set, which overrides the policy until it is released.
     package internal(set) var pinnedAllocation: VCPUCount?
     /// Set by `job resize`: overrides the specification's limits.
     package internal(set) var limits = LimitOverride()
 
-    /// Iterations done, of an iterative job.
+    /// The number of iterations that an iterative job has completed.
     package internal(set) var completedIterations = 0
     /// The newest measured iterations, oldest first; at most `JobRecord.measuredIterationLimit`.
     package internal(set) var measuredIterations: [IterationMeasurement] = []
-    /// The ledger when the present iteration began: where an iteration that fails falls back to.
+    /// The CPU time at the start of the current iteration, to which a failed iteration is rolled back.
     package internal(set) var iterationBase: Duration = .zero
 
-    /// Failures of the program itself that were answered with another start, over the whole life of the job.
+    /// The retries after failures of the program, over the whole life of the job.
     ///
-    /// At most the specification's `retries.limit`; what the node lost is not counted here.
+    /// This is at most `retries.limit`. Lost containers are not counted.
     package internal(set) var retriesUsed = 0
-    /// Losses one after the other, each of a container that had hardly run; bounds a loop of crashes.
+    /// The number of consecutive containers that were lost soon after their start, which bounds a crash loop.
     package internal(set) var quickLosses = 0
     /// A queued job is not started before this.
     package internal(set) var notBefore: Timestamp?
 
     /// The job that keeps it from starting, because a volume of both can have only one writer; version 11.
     @Rare package internal(set) var awaitedWriter: JobID?
-    /// Who keeps it from starting.
+    /// Who has held the job, which keeps it from starting.
     @Rare package internal(set) var hold: JobHalt?
-    /// Who wants it to stand still.
+    /// Who has paused the job.
     @Rare package internal(set) var pause: JobHalt?
     /// Why its owner may not run it now; version 11.
     package internal(set) var lock: AccessLock?
@@ -91,48 +90,47 @@ package struct JobRecord: Sendable, Codable, Equatable {
     @Rare package internal(set) var readmitted: Timestamp?
     /// The container that its node has frozen for a pause or a lock.
     package internal(set) var frozen: Incarnation?
-    /// How long it has run; nil before it did, and before version 9.
+    /// The job's run time; nil before its first start, and before version 9.
     var clock: RunClock?
-    /// What the usage of its account grows by.
+    /// The resources that are currently charged to the job's account.
     var charged: Amounts?
     /// Where its next usage record begins; nil when that is the start of its container.
     @Rare var meter: UsageMeter?
-    /// What a user asked for and what is not done yet; survives a crash of the agent.
+    /// The request that the agent has still to carry out, which survives a crash of the agent.
     @Rare package internal(set) var request: PendingRequest?
     /// The checkpoint that is being taken, while the state is `checkpointing`.
     @Rare package internal(set) var openCheckpoint: OpenCheckpoint?
-    /// How far a member of a gang is in waiting for the others, while it is `checkpointing` or `restoring`.
+    /// A gang member's position at the barrier, while it is `checkpointing` or `restoring`.
     package internal(set) var barrier: GangBarrier?
     /// The generation that the next start continues from; nil starts from the beginning.
     package internal(set) var resumption: Resumption?
     /// Checkpoints that exist or are about to be deleted, by rising generation.
     package internal(set) var catalog: [CatalogEntry] = []
-    /// Generations that could not be restored since the job last ran; not tried again by themselves.
+    /// The generations that failed to restore since the job last ran, which the search for a fallback skips.
     package internal(set) var failedRestores: [CheckpointGeneration] = []
-    /// What keeps the job from going on from its checkpoint while it waits for that to pass; nil when nothing does.
+    /// The external problem that blocks the job's restore or restart, if any.
     @Rare package internal(set) var restoreObstacle: RestoreObstacle?
-    /// When a checkpoint last ended, well or not; the interval counts from it.
+    /// When the last checkpoint succeeded or failed; the interval counts from this time.
     package internal(set) var lastCheckpointAttempt: Timestamp?
-    /// Checkpoints of the present container that failed one after the other; nil means none, as in states of older
-    /// versions.
+    /// The number of consecutive failed checkpoints of the current container; nil means none.
     package internal(set) var failedCheckpoints: Int?
-    /// Whether the objective was reached in time; nil while that is open.
+    /// Whether the objective was reached in time; nil while that is undecided.
     package internal(set) var metDeadline: Bool?
-    /// The job's way to another node, while it is on it; nil as in states of older versions.
+    /// The live migration that is in progress.
     @Rare package internal(set) var migration: Migration?
-    /// How the newest move to another node went that succeeded; nil before the first.
+    /// The measurements of the latest successful migration.
     @Rare package internal(set) var lastMove: MeasuredMigration?
-    /// The number of the newest move; nil before the first.
+    /// The number of the latest migration; nil before the first.
     package internal(set) var lastMigration: UInt64?
-    /// Moves of the present container that came to nothing; nil when none did.
+    /// The failed migrations of the current container.
     @Rare package internal(set) var failedMigrations: FailedMigrations?
-    /// The greatest incarnation that a move gave which then failed and went back to the one before; nil when none did.
+    /// The highest incarnation that a failed migration used, so that the number is not reused.
     package internal(set) var lastIncarnation: Incarnation?
     /// The newest generation that was ever begun; a generation is never used again.
     package internal(set) var lastGeneration = CheckpointGeneration(rawValue: 0)
-    /// The address of the containers' own, from the first begin to the end of the job; nil for jobs that have none.
+    /// The job's own IP address, which it keeps from its first start to its end.
     package internal(set) var address: IPv4Prefix?
-    /// Those of its last end that were sent or given up.
+    /// The notifications about the job's latest end that were sent or given up.
     var settledNotifications: [JobNotification]?
     /// A warning that is still to be mailed; version 10.
     @Rare var owedWarning: JobNotification?
@@ -163,9 +161,9 @@ package struct JobRecord: Sendable, Codable, Equatable {
 }
 
 extension JobRecord {
-    /// Newest measured iterations that a record keeps.
+    /// The number of recent iteration measurements that a record keeps.
     package static let measuredIterationLimit = 64
-    /// A container that ended sooner than this after its start was lost quickly.
+    /// A container that is lost within this time of its start counts in ``quickLosses``.
     package static let quickLoss: Duration = .seconds(60)
     /// Quick losses in a row after which a job fails instead of being started once more.
     package static let quickLossLimit = 10
@@ -173,7 +171,7 @@ extension JobRecord {
     /// When the job must be done; nil without an objective.
     package var deadline: Timestamp? { specification.objective != nil && role.isRunnable ? endOfObjective : nil }
 
-    /// Of an array, which has no deadline itself.
+    /// The deadline of an array's tasks; the array itself has none.
     package var deadlineOfTasks: Timestamp? { tasks == nil ? nil : endOfObjective }
 
     private var endOfObjective: Timestamp? {
@@ -184,11 +182,10 @@ extension JobRecord {
         }
     }
 
-    /// Whether the job kept its deadline; nil while that is open, without one, and where the job was cancelled before
-    /// it was settled.
+    /// Whether the job met its deadline; nil if it has none, or the outcome is undecided or was so at its cancellation.
     package var keptDeadline: Bool? {
         guard let deadline else { return nil }
-        // What was declared may be granted in time, and the job all the same not be done by then.
+        // A job may get its declared CPU time before the deadline, and still end after it.
         if let ended, state != .cancelled, ended > deadline || state == .completed { return ended <= deadline }
         return metDeadline ?? (state == .failed ? false : nil)
     }
@@ -204,13 +201,13 @@ extension JobRecord {
     /// The node that may begin the job, or has begun it.
     package var assignedNode: NodeID? { assignment?.node }
 
-    /// The memory limit that holds now; nil means none.
+    /// The effective memory limit; nil means none.
     package var memoryLimit: ByteCount? {
-        // A queue may have given it a default, but it takes none of its node's memory.
+        // A queue may give a mirrored job a default limit, but the job uses none of its node's memory.
         specification.execution.usesClusterResources ? limits.memory ?? specification.resources.memory : nil
     }
 
-    /// The hard CPU ceiling that holds now; nil means none.
+    /// The effective hard CPU limit; nil means none.
     package var cpuLimit: VCPUCount? {
         switch limits.cpu {
         case .asSpecified: specification.resources.cpuLimit
@@ -222,14 +219,16 @@ extension JobRecord {
     /// Complete checkpoints that a restore can take, oldest first.
     package var goodCheckpoints: [CatalogEntry] { catalog.filter { $0.state == .complete } }
 
-    /// Whether a checkpoint must stay whatever the room: the newest good one, the newest that outlives its node, the
-    /// one that the job waits to go on from, and one whose copies are under way.
+    /// Whether a checkpoint must be kept even if disk space is short.
+    ///
+    /// That holds for the newest complete one, the newest replicated one, the one that the job is about to restore, and
+    /// any that is being copied.
     package func isNeeded(_ entry: CatalogEntry) -> Bool {
         entry.generation == newestGoodCheckpoint?.generation || entry.generation == newestSafeCheckpoint?.generation
             || entry.generation == resumption?.generation || !entry.wantedCopies.isEmpty
     }
 
-    /// The newest complete checkpoint that outlives its node.
+    /// The newest complete checkpoint that would survive the loss of its node.
     package var newestSafeCheckpoint: CatalogEntry? {
         let replicas = specification.checkpoint.replicas
         return catalog.last { $0.state == .complete && $0.isSafe(replicas: replicas) }
@@ -243,13 +242,11 @@ extension JobRecord {
         catalog.first { $0.generation == generation }
     }
 
-    /// When the next automatic checkpoint is due; nil when there is none to take.
+    /// When the next periodic checkpoint is due; nil if the job takes none now.
     ///
-    /// Each failure doubles the pause, up to an hour or one interval: what made it fail is often still there, and each
-    /// try may cost a freeze. A moment that has passed means now. What happened later than `now` happened before the
-    /// clock was set back: nobody knows how long ago, so it does not count.
-    ///
-    /// `fallback` is the interval where the job gives none.
+    /// Each failure doubles the delay, up to an hour or one interval, because the cause often persists and each attempt
+    /// may freeze the job. A time in the past means now. Recorded times after `now` are ignored, since the clock was
+    /// set back. `fallback` is the interval for a job that specifies none.
     package func nextCheckpointDue(now: Timestamp, defaultInterval fallback: Duration? = nil) -> Timestamp? {
         guard let interval = specification.checkpoint.interval ?? fallback, state == .running, !isPaused,
             let started = incarnationStarted
@@ -265,8 +262,9 @@ extension JobRecord {
         return Backoff(first: interval, maximum: bound).delay(attempt: (failedCheckpoints ?? 0) + 1)
     }
 
-    /// Whether the job may be asked now to leave its node with a last checkpoint: it runs, its rule allows to go on
-    /// from one, and it is time to try again if that failed before.
+    /// Whether the job can be evicted from its node with a final checkpoint now.
+    ///
+    /// It must be running with `recovery: restore`, and not be backing off after a failed checkpoint.
     package func canEvictWithCheckpoint(at now: Timestamp) -> Bool {
         // The checkpoint would cut the requests of an instance, so its service replaces it instead.
         guard !isReplaceable, instance?.retirement == nil else { return false }
@@ -304,17 +302,17 @@ extension JobRecord {
     }
 }
 
-/// What an agent has to do about a job, whatever happened before.
+/// The agent's next step for a job, which depends only on the job's record.
 package enum JobTask: Sendable, Equatable {
     /// No container may exist.
     case none
-    /// No container may exist; the job may begin once there is room and `until` has passed.
+    /// No container may exist; the job may begin once capacity is free and `until` has passed.
     case wait(until: Timestamp?)
     /// Make the container of this incarnation from the image, unless it exists.
     case start(Incarnation)
     /// Make the container of this incarnation from a checkpoint, unless it exists.
     case restore(Incarnation, from: CheckpointGeneration)
-    /// Make the container of this incarnation from what another node has of it; see `JobRecord.migrationTask(on:)`.
+    /// Make the container of this incarnation from a migration; see `JobRecord.migrationTask(on:)`.
     case receive(Incarnation)
     /// The container of this incarnation should run.
     case run(Incarnation)
@@ -324,17 +322,18 @@ package enum JobTask: Sendable, Equatable {
     case stop(Incarnation, grace: Duration)
 }
 
-/// What a user asked for and the agent has still to do.
+/// A request that the job's agent has still to carry out.
 package enum PendingRequest: Sendable, Codable, Equatable {
-    /// Take a checkpoint; `stops` ends the container with it, and with `moves` the job goes on from it on another node,
-    /// or, when it yields its place to another job, as soon as there is room; nil is false. One that yields to a
-    /// reservation names itself.
+    /// Take a checkpoint.
+    ///
+    /// `stops` also ends the container. With `moves` the job is then requeued instead of suspended. `yieldsTo` is the
+    /// job that preempts it, or the job itself if a reservation does.
     case checkpoint(stops: Bool, requested: Timestamp, moves: Bool? = nil, yieldsTo: JobID? = nil)
-    /// Stop what runs, then continue from a generation, or from the newest good one when nil.
+    /// Stop the container, then restore a generation, or the newest complete one for nil.
     case restore(generation: CheckpointGeneration?, requested: Timestamp)
     /// End the job.
     case cancel(grace: Duration, requested: Timestamp, by: UserID)
-    /// Stop what runs, then begin anew on another node.
+    /// Stop the container without a checkpoint, then requeue the job.
     case move(grace: Duration, requested: Timestamp, by: UserID)
 
     var grace: Duration? {
@@ -343,7 +342,7 @@ package enum PendingRequest: Sendable, Codable, Equatable {
         case .checkpoint, .restore: nil
         }
     }
-    /// Whether it takes the job from its node with a last checkpoint.
+    /// Whether the request evicts the job from its node with a final checkpoint.
     package var isEviction: Bool { if case .checkpoint(_, _, true, _) = self { true } else { false } }
     var isCancel: Bool { if case .cancel = self { true } else { false } }
 }
@@ -358,17 +357,17 @@ package struct LimitOverride: Sendable, Codable, Equatable {
     }
 
     package var cpu: CPU = .asSpecified
-    /// nil means as specified.
+    /// The memory limit; nil means that of the specification.
     package var memory: ByteCount?
 
-    /// Overrides nothing.
     package init() {}
 }
 
-/// What admission control answered, kept with the job: the policy's own type stays with the policy, so that a change
-/// there cannot change how an old log is read.
+/// The result of admission control, as it is stored with the job.
+///
+/// It is separate from the policy's own type, so that a change there cannot change how an old log is read.
 package struct AdmissionSummary: Sendable, Codable, Equatable {
-    /// The answer.
+    /// Whether the deadline can be met.
     package enum Verdict: String, Sendable, Codable, CaseIterable {
         case feasible, feasibleAfterScaling, infeasible, bestEffort
 
@@ -377,14 +376,13 @@ package struct AdmissionSummary: Sendable, Codable, Equatable {
     }
 
     package var verdict: Verdict
-    /// One plain sentence with its numbers.
+    /// A message that explains the verdict.
     package var reason: String
     package var predictedEnd: Timestamp?
     package var deadline: Timestamp?
     package var required: VCPUCount
     package var available: VCPUCount
 
-    /// Takes the values as they are.
     package init(
         verdict: Verdict,
         reason: String,
@@ -402,18 +400,17 @@ package struct AdmissionSummary: Sendable, Codable, Equatable {
     }
 }
 
-/// How long one iteration took and what it ran with: what the speed-up model learns from.
+/// The measurements of one iteration, from which the speed-up model learns.
 package struct IterationMeasurement: Sendable, Codable, Equatable {
-    /// From 1.
+    /// The iteration's number, from 1.
     package var index: Int
-    /// From the container running to its end.
+    /// The time from the container's start to its exit.
     package var duration: Duration
     /// CPU time that it consumed.
     package var consumed: Duration
-    /// Mean vCPUs that it could run on: `consumed / duration` when the agent did not say otherwise.
+    /// The mean vCPUs that it could use; `consumed / duration` if the agent did not measure them.
     package var vcpus: VCPUCount
 
-    /// Takes the values as they are.
     package init(index: Int, duration: Duration, consumed: Duration, vcpus: VCPUCount) {
         self.index = index
         self.duration = duration
@@ -422,12 +419,12 @@ package struct IterationMeasurement: Sendable, Codable, Equatable {
     }
 }
 
-/// The node that a queued job is to be begun on, or that it was begun on.
+/// The scheduler's choice of a node for a job.
 package struct JobAssignment: Sendable, Codable, Equatable {
     package var node: NodeID
     package var time: Timestamp
-    /// A sentence: why this node.
+    /// A message that says why this node was chosen.
     package var reason: String
-    /// Nil without GPUs, and where the node chooses them itself.
+    /// The assigned GPUs; nil if the job needs none, or the node chooses them itself.
     @Rare package var gpus: GPUAllocation?
 }

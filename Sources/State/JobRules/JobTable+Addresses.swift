@@ -1,15 +1,15 @@
 package import JobModel
 import StateCore
 
-// Addresses that jobs have for themselves: who has which, and which comes next.
+// Allocating IP addresses to jobs. A job gets the lowest free address of its node's range at its first start, unless it
+// requests one, and keeps it to its end. No two live jobs have or request the same address.
 extension JobTable {
-    /// Every address that a job has or has asked for, and that nobody else may have.
+    /// The addresses that live jobs have or have requested.
     package var usedAddresses: Set<IPv4Address> {
         Set(jobs(in: .addressed).compactMap { $0.address?.address ?? $0.specification.network?.address })
     }
 
-    /// Why a job that has an address of its own cannot begin on a node that offers this; nil when it can, and for all
-    /// other jobs.
+    /// Why a job cannot get its address on a node with this network; nil if it can, or needs no address.
     package func addressObstacle(to record: JobRecord, on network: NodeNetwork?) -> String? {
         guard let wanted = record.specification.network else { return nil }
         guard let network else {

@@ -1,22 +1,22 @@
 package import JobModel
 import StateCore
 
-// How ended jobs leave the state: for the agents' archives, or for good.
+// Archiving and deleting ended jobs.
 extension JobTable {
-    /// Jobs that one command archives, so that it holds up no other for long.
+    /// The maximum number of jobs that one command archives, so that it does not delay other commands.
     package static let archiveLimit = 100
 
-    /// How many more ended jobs the state has than it is to keep.
+    /// The number of ended jobs that are due to be archived.
     package var surplusJobCount: Int { max(0, count(of: .archivable) - limits.endedJobs) + count(of: .archivableTasks) }
 
-    /// Stores and removes records as they are, in a table that follows another one instead of applying commands.
+    /// Stores and removes records directly, in a table that mirrors another one instead of applying commands.
     package mutating func follow(_ changed: [JobRecord], removing removed: [JobID], limits: StateLimits) {
         for id in removed { records[id] = nil }
         for record in changed { records[record.id] = record }
         self.limits = limits
     }
 
-    /// Puts these records in the place of all others.
+    /// Replaces all records.
     package mutating func replaceJobs(by jobs: [JobRecord]) { records = JobTable(jobs).records }
 
     mutating func archiveSurplus() -> Acceptance {
@@ -33,7 +33,7 @@ extension JobTable {
     mutating func archive(_ id: JobID, into acceptance: inout Acceptance) {
         guard var record = records[id], record.mayLeaveState else { return }
         records[id] = nil
-        // A change of keys does not reach the archives, so no secret goes there, not even a sealed one.
+        // Key rotation does not reach the archives, so they get no secrets, not even encrypted ones.
         record.specification = record.specification.withoutValues(JobRecord.lostValue, andParts: record.hasSealedParts)
         record.sealedEnvironment = nil
         lastArchived += 1
@@ -58,9 +58,9 @@ extension JobRecord {
     /// What an archived record has in the place of each value of its environment.
     static let lostValue = "(not kept)"
 
-    /// Whether it is from the archive and had an environment, so that it cannot be run again.
+    /// Whether archiving has removed the job's environment values, so that it cannot be run again.
     package var hasLostEnvironment: Bool { specification.environment.first?.value == Self.lostValue }
 
-    /// The same of its private parts.
+    /// Whether archiving has removed the job's private parts.
     package var hasLostParts: Bool { specification.privateParts.first == Self.lostValue }
 }

@@ -30,8 +30,10 @@ extension JobTable {
         return matches.first.flatMap { records[$0.mark.id] }
     }
 
-    /// Finds a job by the name of one that has not ended, by its identity, by the name of the newest ended one, by its
-    /// number, or by an identity's unambiguous beginning, in this order.
+    /// Finds the job that a user refers to.
+    ///
+    /// The order of precedence is: the name of a live job, an ID, the name of the newest ended job, a number, and an
+    /// unambiguous prefix of an ID.
     package func resolve(_ reference: String, for viewer: Visibility) throws(Refusal) -> JobRecord {
         func visible(_ record: JobRecord?) -> JobRecord? { record.flatMap { viewer.includes($0) ? $0 : nil } }
         let identified = visible(records[JobID(rawValue: reference)])
@@ -54,7 +56,7 @@ extension JobTable {
             // The number of a forgotten job must not match the ID of another.
             if number.value <= lastNumber || number.isUnambiguous { throw number.notFound }
         }
-        // The identities of tasks begin with that of their array.
+        // Children are left out, because their IDs begin with that of their parent.
         let matches = records.ids(beginningWith: reference).filter {
             $0.lineage == nil && (!viewer.isRestricted || visible(records[$0]) != nil)
         }
@@ -64,7 +66,7 @@ extension JobTable {
             let some = first.map { "\($0.id) (\($0.specification.name))" }.joined(separator: ", ")
             throw Refusal(.conflict, "'\(reference)' matches \(matches.count) jobs: \(some). Give more characters.")
         }
-        // Among very many names a guess takes long, and one is always near.
+        // With very many names, a suggestion is slow to find and says little.
         let names = jobCount <= 2000 ? jobs(in: .all).filter(viewer.includes).map(\.specification.name) : []
         let hint = closestText(to: reference, among: names).map { " Did you mean '\($0)'?" } ?? ""
         throw Refusal(.notFound, "There is no job '\(reference)'.\(hint) `godwit job list --all` shows every job.")
@@ -73,7 +75,7 @@ extension JobTable {
 
 /// A job's name as a user writes it: `NAME`, or `USER/NAME`.
 package struct QualifiedName: Sendable, CustomStringConvertible {
-    /// Nil when none is written.
+    /// The user before the slash, if there is one.
     package let owner: UserID?
     /// The part after the owner.
     package let name: String

@@ -2,9 +2,9 @@ package import JobModel
 package import NodeRules
 package import StateCore
 
-// What follows for jobs when a node comes, goes or is drained.
+// The effects on jobs when a node is drained, is lost, returns or leaves.
 extension JobTable {
-    /// Jobs with a container on a node, or about to have one, by rising submission time: what a drain waits for.
+    /// The jobs that a drain waits for: those that have or are about to have a container on the node, oldest first.
     package func jobsLeft(on node: NodeID) -> [JobRecord] {
         jobs(in: .on(node)).filter { job in
             (job.state.mayHaveContainer && job.node == node) || job.assignedNode == node
@@ -34,15 +34,14 @@ extension JobTable {
 
     /// Refuses a second job on a node if either is exclusive; a submission and the scheduler may choose it at once.
     func requireSharing(_ node: NodeID, with job: JobRecord) throws(Refusal) {
-        // An exclusive job is alone, so the first one tells.
+        // An exclusive job is alone on its node, so it is enough to check the first other job.
         guard let other = jobs(in: .on(node)).first(where: { $0.id != job.id && $0.occupiedNodes.contains(node) }),
             other.specification.isExclusive || job.specification.isExclusive
         else { return }
         throw Refusal(.conflict, "Node \(node) is in use, and one of the jobs is exclusive. Choose another node.")
     }
 
-    /// The nodes that alone have the checkpoint with which a queued job waits; empty when one of them is there, or it
-    /// waits with none.
+    /// The unavailable nodes that have the checkpoint which a queued job waits for; empty if a live node has it.
     package func absentHolders(for job: JobRecord, in cluster: JobContext) -> [NodeID] {
         guard job.state == .queued, let resumption = job.resumption, let entry = job.checkpoint(resumption.generation),
             !cluster.nodes.holds(entry)
@@ -50,7 +49,7 @@ extension JobTable {
         return entry.holders
     }
 
-    /// Lets jobs go on from what a lost node brings back.
+    /// Lets waiting jobs restore the checkpoints on a node that has returned.
     package mutating func nodeReturned(
         _ node: NodeID,
         at time: Timestamp,
@@ -85,7 +84,7 @@ extension JobTable {
         }
     }
 
-    /// Refuses a departure that would take containers, or work that is nowhere else, with it.
+    /// Refuses to remove a node that still has containers, or a job's only checkpoints.
     package func requireSafeDeparture(_ departure: NodeDeparture, in cluster: JobContext) throws(Refusal) {
         let node = departure.node
         // Mirrored jobs stay on a lost node, and must not keep it from being removed.
@@ -113,7 +112,7 @@ extension JobTable {
         }
     }
 
-    /// Goes on without a node that has left, and forgets its files.
+    /// Recovers the jobs of a node that has left, and forgets its checkpoint copies.
     package mutating func nodeLeft(
         _ node: NodeID,
         at time: Timestamp,
@@ -129,7 +128,7 @@ extension JobTable {
         acceptance.changed = Set(acceptance.changed).sorted()
     }
 
-    /// Goes on without a node that is lost; `cause` is a sentence that says so.
+    /// Recovers the jobs of a lost node; `cause` is the message for their history.
     package mutating func nodeLost(
         _ node: NodeID,
         cause: String,
@@ -148,7 +147,7 @@ extension JobTable {
         acceptance.changed = Set(acceptance.changed).sorted()
     }
 
-    /// Takes back what has not begun on a node, and with `restartsJobs` stops what has.
+    /// Unassigns the jobs that have not started on a node and, with `restartsJobs`, evicts the others.
     package mutating func drain(
         _ node: NodeID,
         restartsJobs: Bool,
@@ -169,7 +168,9 @@ extension JobTable {
         }
     }
 
-    /// Judges the deadline of a job that has become ready; with an `end` it counts on machines that keep it.
+    /// Records the admission verdict for a job whose dependencies are met.
+    ///
+    /// With a predicted `end` the deadline is admitted, relying on autoscaling. Otherwise the job is best effort.
     package mutating func admitDeadline(
         of id: JobID,
         _ sentence: String,
@@ -189,7 +190,7 @@ extension JobTable {
                 predictedEnd: end,
                 deadline: job.deadline ?? job.deadlineOfTasks
             )
-            // Every array is judged, a single job only when it is in danger.
+            // The leader evaluates every array, but a single job only when its deadline is at risk.
             if record.id == id {
                 change.decide(.reported(end != nil ? .admitted : job.role.isRunnable ? .warned : .queued, sentence))
             }
@@ -198,9 +199,9 @@ extension JobTable {
         return acceptance
     }
 
-    /// Makes an admitted deadline one that is only aimed at, of an array with those of its tasks.
+    /// Withdraws the guarantee of an admitted deadline, for an array also from its tasks.
     ///
-    /// A job that waits for a machine then begins wherever it can, late.
+    /// A job that was waiting for a new machine then starts wherever it can, even if it ends late.
     package mutating func withdrawAdmission(
         of id: JobID,
         _ sentence: String,
@@ -225,7 +226,7 @@ extension JobTable {
         return acceptance
     }
 
-    /// Lets the jobs stay that were to leave a node.
+    /// Cancels the pending evictions from a node that is no longer draining.
     package mutating func undrain(
         _ node: NodeID,
         at time: Timestamp,
@@ -240,7 +241,7 @@ extension JobTable {
         }
     }
 
-    /// Lets every job that needs a node that is gone go on without it, in the order of submission.
+    /// Recovers every job that depends on a node that is gone, in the order of submission.
     private mutating func goOn(
         without node: NodeID,
         cause: String,
@@ -270,12 +271,12 @@ extension JobRecord {
         ([node, assignedNode, lease?.node].compactMap(\.self) + catalog.flatMap(\.holders)).contains { $0 != other }
     }
 
-    /// Whether it has not begun, and has a deadline of its own that nobody has judged.
+    /// Whether the job has not started, and has a deadline that admission control has not evaluated.
     package var awaitsAdmission: Bool {
         guard admission?.verdict == .bestEffort, admission?.deadline == nil, awaitsFirstPlacement, role.hasOwnAdmission,
             !specification.hasFixedCPUs
         else { return false }
-        // Any other array was judged when it was submitted.
+        // Any other array was evaluated at its submission.
         let isLate = parent != nil || flow?.awaited != nil
         return deadline != nil || deadlineOfTasks != nil && isLate && mayQueueChildren && firstStarted == nil
     }

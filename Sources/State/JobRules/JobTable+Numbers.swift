@@ -23,7 +23,7 @@ extension JobRecord {
     /// The number by which the state and the archive find it; nil where they find it through its parent.
     package var indexedNumber: Int? { role.hasOwnNumber ? number : nil }
 
-    /// What a number means, if that is this job or one of its tasks.
+    /// This job or its task with the given number; nil if the number refers to neither.
     package func itselfOrTask(_ wanted: JobNumber) -> JobRecord? {
         guard let number, number <= wanted.value else { return nil }
         guard let index = wanted.index else {
@@ -37,7 +37,7 @@ extension JobRecord {
         (flow?.variables ?? []) + (number.map { [.init(name: "GODWIT_JOB_NUMBER", value: "\($0)")] } ?? [])
     }
 
-    /// Of a task: the number of its array.
+    /// The job number of a task's array.
     package var arrayNumber: Int? { flow?.variables?.first { $0.name == Self.arrayVariable }.flatMap { Int($0.value) } }
 
     /// Where the program writes its own output, with its numbers filled in.
@@ -58,7 +58,7 @@ extension JobRecord {
 }
 
 extension JobNumber {
-    /// The answer when no visible job has it.
+    /// The refusal when no visible job has this number.
     package var notFound: Refusal {
         Refusal(.notFound, "There is no job \(self). `godwit job list --all` shows every job.")
     }

@@ -43,7 +43,7 @@ extension JobRecord {
     /// Whether it is held because an agent crashed on it.
     package var isQuarantined: Bool { hold?.crashedNode != nil }
 
-    /// False if it has a container that this node cannot end.
+    /// Whether the job is live, and has no container that another node would have to stop.
     package func mayBeQuarantined(by node: NodeID) -> Bool {
         !state.isFinal && (!state.mayHaveContainer || self.node == node && role.runsOnNode)
     }

@@ -11,7 +11,7 @@ extension JobRecord {
 }
 
 extension JobTable {
-    /// Takes their tokens from live jobs, which keep running; appends them to the changed jobs.
+    /// Revokes the selected tokens of live jobs, which keep running.
     package mutating func endTokens(into acceptance: inout Acceptance, where isEnded: (UserKey) -> Bool) {
         for var job in jobs(in: .live) where job.token.map(isEnded) == true {
             job.token = nil

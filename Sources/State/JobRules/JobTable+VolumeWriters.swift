@@ -3,13 +3,14 @@ import StateCore
 
 // An exclusive volume has one writer: no other job that writes it gets a node until its holder has ended.
 extension JobTable {
-    /// Refuses a job whose volume another has; this also covers a task that has no record to be gated yet.
+    /// Refuses a job that must wait for another writer of a volume; this also covers implicit tasks, which have no
+    /// gate.
     func requireVolumes(of job: JobRecord) throws(Refusal) {
         guard let event = volumeConflict(of: job) else { return }
         throw Refusal(.stale, "Job \(job.id) cannot start yet. \(event.sentence)")
     }
 
-    /// Updates ``JobRecord/awaitedWriter`` of all that want an exclusive volume which a changed job writes.
+    /// Updates ``JobRecord/awaitedWriter`` of all jobs that wait for an exclusive volume of a changed job.
     mutating func gateVolumeWriters(at time: Timestamp, in cluster: JobContext, into acceptance: inout Acceptance) {
         var keys = Set<String>()
         for id in acceptance.changed {
@@ -60,7 +61,7 @@ extension JobRecord {
     /// A volume that a job's container can write.
     fileprivate struct VolumeUse {
         var name: String
-        /// Equal for all jobs that can be in each other's way.
+        /// A key that is equal for all uses that can conflict.
         var key: String
         var isExclusive: Bool
     }
@@ -72,7 +73,8 @@ extension JobRecord {
         specification.volumes.compactMap { mount in
             guard !mount.isReadOnly, role.isRunnable else { return nil }
             var key = "\(submitter)/\(mount.name)"
-            // All of a user's work writes the home, so there only the instances of one service exclude each other.
+            // All of a user's jobs write to the home volume, so there only the instances of one service exclude each
+            // other.
             if mount.name == VolumeMount.home {
                 guard instance != nil, let parent else { return nil }
                 key += "/\(parent)"

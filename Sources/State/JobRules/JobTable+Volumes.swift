@@ -13,7 +13,7 @@ extension JobTable {
         guard job.specification.volumes != mounts else { return }
         var change = JobChange(job, at: time, in: cluster)
         change.record.specification.volumes = mounts
-        // It refuses only a job that has no node to give up.
+        // A refusal means that the job is not queued with an assignment, so there is nothing to undo.
         if !job.specification.type.isCoscheduled { try? change.unassign(because: "Its volumes are on other nodes now.") }
         take(change, into: &acceptance)
     }

@@ -4,14 +4,14 @@ package import NodeRules
 package import ShareRules
 import StateCore
 
-/// What the rules of jobs need to know of the rest of the state.
+/// The parts of the cluster state that the job rules read.
 package struct JobContext: Sendable {
     let nodes: NodeTable
-    /// For the prices in usage records.
+    /// The machine classes, for the prices in usage records.
     let machines: MachineTable
     /// Whether every node counts run times and the usage of accounts.
     let countsUsage: Bool
-    /// Whether every node knows jobs that wait for what is in the way of their restore.
+    /// Whether every node lets a job wait and retry when an external problem blocks its restore.
     package let keepsWaitingRestores: Bool
     /// Whether every node has an archive.
     let archivesJobs: Bool
@@ -22,7 +22,7 @@ package struct JobContext: Sendable {
     /// When the cluster was last recovered or restored; nil before version 11.
     let recovered: Timestamp?
 
-    /// Of a cluster with these nodes, all of which know this version of the state.
+    /// The context of a cluster whose nodes all support this state version.
     package init(nodes: NodeTable, machines: MachineTable, version: Int, isPrivate: Bool, recovered: Timestamp? = nil) {
         self.recovered = StateFeature.checkpointAdoption.exists(in: version) ? recovered : nil
         self.nodes = nodes
@@ -38,14 +38,14 @@ package struct JobContext: Sendable {
     func has(_ feature: StateFeature) -> Bool { feature.exists(in: stateVersion) }
 }
 
-/// All jobs, and the count of the decisions about them.
+/// All jobs of the replicated state, with their usage and counters.
 package struct JobTable: Sendable, Equatable {
     package internal(set) var limits: StateLimits
-    /// What the jobs of each account hold, and have held.
+    /// The current and past resource usage of each account.
     package var usage = UsageLedger()
     /// The run numbers that output destinations have had.
     package var runNumbers = RunNumbers()
-    /// What the trigger of each function has made calls for.
+    /// The objects that each function's trigger has made calls for.
     package var handled: [JobID: HandledObjects] = [:]
     /// The greatest number that a job or task has had.
     package var lastNumber = 0
@@ -53,10 +53,10 @@ package struct JobTable: Sendable, Equatable {
     /// The number of the newest decision.
     package private(set) var lastDecision: UInt64
 
-    /// The number of the newest job that left for the archive.
+    /// The sequence number of the most recently archived job.
     package internal(set) var lastArchived: UInt64
 
-    /// Takes the jobs as they were stored.
+    /// Builds the table and its indexes from stored records.
     package init(
         _ jobs: [JobRecord] = [],
         limits: StateLimits = StateLimits(),
@@ -77,15 +77,15 @@ extension JobTable {
     /// Jobs that have not ended, by rising submission time; copies them all.
     package var liveJobs: [JobRecord] { Array(jobs(in: .live)) }
 
-    /// Live jobs without those that only wait, by rising submission time.
+    /// Live jobs that have been placed at least once, oldest first.
     package var activeJobs: [JobRecord] { Array(jobs(in: .active)) }
 
-    /// The jobs of a group by rising submission time, all or those after a mark.
+    /// The jobs of a group, oldest first, optionally starting after a sort key.
     package func jobs(in group: JobGroup, after mark: JobSortKey? = nil) -> JobSequence {
         records.jobs(in: group, after: mark)
     }
 
-    /// Shows the jobs of a group in the order of their submission, without the cost of copying their records.
+    /// Iterates over the jobs of a group in the order of submission, without copying their records.
     package func visit(_ group: JobGroup, beyond mark: JobSortKey?, newestFirst: Bool, while goesOn: (JobRecord) -> Bool) {
         records.visit(group, beyond: mark, newestFirst: newestFirst, while: goesOn)
     }
@@ -120,7 +120,7 @@ extension JobTable {
         }
     }
 
-    /// The numbers of the keys that some checkpoint or environment is sealed under.
+    /// The numbers of the keys with which a checkpoint or an environment is encrypted.
     package func neededKeys() -> Set<UInt64> {
         Set(
             jobs(in: .checkpointed).flatMap(\.catalog).compactMap(\.seal?.key)
@@ -133,10 +133,10 @@ extension JobTable {
     /// Bytes that commands, environments and inline files of all records may take together.
     static var textLimit: Int { 256 << 20 }
 
-    /// Whether no further record should be made.
+    /// Whether the table has reached its limit of live jobs or bytes.
     var isFull: Bool { liveJobCount >= limits.liveJobs || records.textByteCount >= Self.textLimit }
 
-    /// Runs a change on a copy of a record and takes it over when it was not refused.
+    /// Runs a transition on a copy of a record, and stores the result unless the transition is refused.
     mutating func change(
         _ id: JobID,
         at time: Timestamp,
@@ -230,7 +230,7 @@ extension JobTable {
         if let network = submission.specification.network {
             try requireFree(network, for: submission.submitter, in: cluster)
         }
-        // Half of the largest snapshot that a member takes.
+        // The limit is half the size of the largest snapshot that a replica accepts.
         let byteCount = records.textByteCount + (cluster.has(.listsInStateSize) ? records.listByteCount : 0)
         guard !cluster.archivesJobs || byteCount < Self.textLimit else {
             throw Refusal(
@@ -263,7 +263,7 @@ extension JobTable {
     mutating func record(_ readings: [LedgerReading], at time: Timestamp, in cluster: JobContext) -> Acceptance {
         var acceptance = Acceptance()
         for reading in readings {
-            // A reading of a container that has ended in the meantime is no error: its last one came with its exit.
+            // A reading of a container that has ended is ignored, since its exit carried the final reading.
             guard let record = records[reading.job], record.incarnation == reading.incarnation,
                 record.incarnationStarted != nil
             else { continue }

@@ -3,12 +3,12 @@ import StateCore
 
 // What users must know about a job whatever its state: files in doubt, incomplete output, failing checkpoints.
 extension JobRecord {
-    /// The newest warnings about files that a record keeps; the history has all.
+    /// The number of recent file warnings that a record keeps; the history has all.
     package static let fileWarningLimit = 8
-    /// Unicode scalars in one warning.
+    /// The maximum length of a warning, in Unicode scalars.
     package static let warningLengthLimit = 1000
 
-    /// Every warning that holds now.
+    /// All current warnings.
     package var warnings: [String] { (fileWarnings ?? []) + [outputWarning, checkpointWarning].compactMap { $0 } }
 
     /// Says that the job relies on checkpoints and that they keep failing; nil again after one succeeds.

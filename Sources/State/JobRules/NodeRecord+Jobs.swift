@@ -14,21 +14,22 @@ extension NodeOwner {
 }
 
 extension NodeRecord {
-    /// Whether it may have anything of a job, as far as its owner and its site decide that.
+    /// Whether the node's owner and site allow it to have any data of a job.
     package func admits(_ job: JobRecord) -> Bool {
         isInside(job.specification.allowedSites) && owner?.admits(job.specification, of: job.submitter) != false
     }
 
-    /// Whether it may write, read or keep the memory of a job.
+    /// Whether the node may write, read or store a job's checkpoints.
     ///
-    /// A member restores other checkpoints than portable ones as root, so an owner who forged one would be root there.
+    /// Cluster members restore checkpoints as root, except portable ones. A node owner who forged a checkpoint would
+    /// become root there.
     package func admitsMemory(of job: JobRecord) -> Bool {
         admits(job) && (owner == nil || job.specification.isPortable)
     }
 }
 
 extension JobRecord {
-    /// The record as the nodes of a user get it: the cluster's rules for paths and isolation do not protect those.
+    /// The record as a user's own nodes get it, without the path and isolation rules that protect the cluster's nodes.
     package func onNodes(of owner: UserID) -> JobRecord {
         var record = self
         guard submitter == owner else { return record }

@@ -1,13 +1,13 @@
 package import JobModel
 import StateCore
 
-/// That one end of a job is told in one way.
+/// One notification about a job, on one channel.
 package struct JobNotification: Sendable, Codable, Hashable {
     package var job: JobID
     package var channel: JobSpecification.Notify.Channel
-    /// A job that is restored after its end has another one.
+    /// When the job ended; a job that is restored after its end gets new notifications.
     package var end: Timestamp
-    /// Set when it is about no end, but a warning that was given at that time; version 10.
+    /// Set if the notification is a warning, which was given at the time `end`; version 10.
     package var warning: String?
 
     // A field that is missing here is not stored.
@@ -18,9 +18,9 @@ package struct JobNotification: Sendable, Codable, Hashable {
 }
 
 extension JobRecord {
-    /// The notifications of its end that are neither sent nor given up; its record stays in the state for them.
+    /// The notifications that are neither sent nor given up; the job is not archived while it has any.
     ///
-    /// An array is told of as a whole, a schedule by its turns, and a function by its calls.
+    /// An array notifies once, a schedule for each run, and a function for each call.
     package var pendingNotifications: [JobNotification] {
         if ended == nil, let owedWarning { return [owedWarning] }
         guard let notify = specification.notify, let ended, role.notifiesOfEnd,
@@ -33,9 +33,9 @@ extension JobRecord {
 }
 
 extension JobChange {
-    /// Has the warning about an idle GPU mailed.
+    /// Queues a mail if the decision warns about an idle GPU.
     ///
-    /// No webhook is called, since receivers take a call for the job's end.
+    /// No webhook is called, since receivers would take it for the job's end.
     mutating func oweMail(about decision: Decision) {
         guard decision.reason?.code == .gpuIdle, record.specification.notify?.channels.contains(.mail) == true,
             !record.role.isSummarizedByParent
@@ -44,7 +44,7 @@ extension JobChange {
         record.owedWarning = JobNotification(job: record.id, channel: .mail, end: time, warning: text)
     }
 
-    /// Takes note that a notification was sent or given up; the sentence says which.
+    /// Records that a notification was sent or given up.
     mutating func settle(_ notification: JobNotification, isSent: Bool, _ sentence: String) throws(Refusal) {
         guard record.pendingNotifications.contains(notification) else {
             throw Refusal(.stale, "Job \(record.id) owes no such notification.")

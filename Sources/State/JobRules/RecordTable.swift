@@ -1,11 +1,14 @@
 import JobModel
 
-/// The records with their indexes, which storing a record keeps true; cheap to copy.
+/// The job records and their indexes, cheap to copy.
+///
+/// Every write goes through the subscript, which derives all index entries from the record alone. So the indexes always
+/// agree with the records, and need not be stored.
 struct RecordTable: Sendable, Equatable {
-    /// A record is large; the indexes share it, and one that has not changed is known by its reference.
+    /// A reference to a record, which the indexes share; identical references mean that the record has not changed.
     fileprivate final class Box: Sendable {
         let record: JobRecord
-        // Kept, since they are needed again when the record is replaced.
+        // These are cached, since they are needed again when the record is replaced.
         let places: [(group: JobGroup, mark: JobSortKey)]
         let textByteCount: Int
         let listByteCount: Int
@@ -18,7 +21,7 @@ struct RecordTable: Sendable, Equatable {
         }
     }
 
-    /// Of the jobs of one name the live one comes first, then the newest.
+    /// Sorts jobs by name, then live before ended, then newest first.
     struct NameKey: Comparable {
         let name: String
         let rank: Int
@@ -148,7 +151,7 @@ struct RecordTable: Sendable, Equatable {
     }
 }
 
-/// The jobs of a group as they were when it was asked for; a record is copied only when its turn comes.
+/// A snapshot of a group's jobs, which copies each record only when the iteration reaches it.
 package struct JobSequence: Sequence, IteratorProtocol, Sendable {
     fileprivate var entries: SortedMap<JobSortKey, RecordTable.Box>.Iterator
 
@@ -156,7 +159,7 @@ package struct JobSequence: Sequence, IteratorProtocol, Sendable {
 }
 
 extension JobRecord {
-    /// Bytes of what makes some records a thousand times as large as others.
+    /// The bytes of the job's command, environment and labels, which can make a record a thousand times larger.
     var textByteCount: Int {
         var count = sealedEnvironment?.box.utf8.count ?? 0
         for word in specification.command + specification.arguments { count += word.utf8.count + 3 }
@@ -185,7 +188,7 @@ extension JobRecord {
         return count
     }
 
-    /// A user's name has no space.
+    /// The owner and the idempotency key; this is unambiguous because a user's name has no space.
     fileprivate var submissionKey: String? { idempotencyKey.map { "\(submitter) \($0)" } }
 
     fileprivate var places: [(group: JobGroup, mark: JobSortKey)] {

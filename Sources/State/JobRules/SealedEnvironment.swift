@@ -1,18 +1,17 @@
 package import JobModel
 package import StateCore
 
-/// The values of a job's environment variables, sealed; their names stay in its specification.
+/// The encrypted values of a job's environment variables; their names stay in its specification.
 package struct SealedEnvironment: Sendable, Codable, Equatable {
-    /// The number of the checkpoint key that its key is derived from.
+    /// The number of the checkpoint key from which the encryption key is derived.
     package var key: UInt64
-    /// In base64.
+    /// The ciphertext, in base64.
     package var box: String
-    /// The job that it was sealed for, where a task or turn has it from its parent.
+    /// The job for which the values were encrypted, if a child has inherited them.
     package internal(set) var job: JobID?
     /// Set when the specification's private parts follow the values in the box; version 10.
     private var withParts: Bool?
 
-    /// Takes the values as they are.
     package init(key: UInt64, box: String, hasParts: Bool = false) {
         self.key = key
         self.box = box
@@ -24,7 +23,7 @@ package struct SealedEnvironment: Sendable, Codable, Equatable {
 }
 
 extension JobSpecification {
-    /// The same with one text in place of the value of every environment variable, and of every private part.
+    /// A copy in which `text` replaces every environment value and, with `andParts`, every private part.
     package func withoutValues(_ text: String = "", andParts: Bool = true) -> JobSpecification {
         var result = self
         for index in environment.indices { result.environment[index].value = text }
@@ -37,9 +36,9 @@ extension JobRecord {
     /// Whether its specification lacks the private parts, which are encrypted with the environment.
     package var hasSealedParts: Bool { sealedEnvironment?.hasParts == true }
 
-    /// Whether a submission asks for this job; sealed values are left to the leader, which can open them.
+    /// Whether a submission has this job's specification; the leader compares the encrypted values itself.
     func isRepeated(by submission: Submission) -> Bool {
-        // The leader settles the terms, and users update them.
+        // Scheduling options and sites are not compared, because admission and later updates change them.
         var specification = specification
         specification.scheduling = submission.specification.scheduling
         specification.allowedSites = submission.specification.allowedSites
@@ -51,7 +50,7 @@ extension JobRecord {
 }
 
 extension JobTable {
-    /// Replaces the values of a job's environment; says whether they stood there as they are.
+    /// Replaces a job's environment values by encrypted ones, and returns whether any were in plain text before.
     package mutating func seal(_ environment: SealedEnvironment, of job: JobID) throws(Refusal) -> Bool {
         guard var record = records[job] else { throw Refusal(.stale, "Job \(job) is forgotten.") }
         guard environment.hasParts || !record.hasSealedParts else {
@@ -64,7 +63,7 @@ extension JobTable {
         return wasPlain
     }
 
-    /// Up to a thousand jobs for each other key whose environment is not sealed under this one, by identity.
+    /// The jobs whose environment is not encrypted with this key, by ID; at most a thousand for each other key.
     package func jobs(notSealedUnder key: UInt64) -> [JobRecord] {
         records.environmentKeys.filter { $0 != key }.flatMap { jobs(in: .environment(key: $0)).prefix(1000) }
             .sorted { $0.id < $1.id }

@@ -1,25 +1,24 @@
 import JobModel
 
-/// Values in the order of their keys, cheap to change after a copy.
+/// An ordered map that is cheap to change after it was copied.
 ///
-/// Every reader of the state holds a copy of it while the next command is applied, and a dictionary would then be
-/// copied whole. Here a change copies one chunk and the list of chunks.
+/// Every reader of the state holds a copy while the next command is applied, so a dictionary would be copied whole on
+/// each write. This map keeps its entries in sorted chunks, and a write copies only one chunk and the list of chunks.
 package struct SortedMap<Key: Comparable & Sendable, Value: Sendable>: Sendable {
     /// A key with its value.
     package typealias Entry = (key: Key, value: Value)
 
-    /// None is empty.
+    /// The entries in ascending order; no chunk is empty.
     private var chunks: [[Entry]] = []
     /// How many keys have a value.
     package private(set) var count = 0
 
-    /// About the root of the largest count.
+    /// The maximum size of a chunk, near the square root of the largest expected count.
     private static var chunkLimit: Int { 384 }
 
-    /// Holds nothing.
     package init() {}
 
-    /// Whether it holds nothing.
+    /// Whether the map has no entries.
     package var isEmpty: Bool { count == 0 }
 
     /// The value of a key; nil removes it.
@@ -31,7 +30,7 @@ package struct SortedMap<Key: Comparable & Sendable, Value: Sendable>: Sendable 
         set { update(key) { $0 = newValue } }
     }
 
-    /// Changes, adds or removes a value without a copy of it.
+    /// Changes, adds or removes a value in place.
     package mutating func update(_ key: Key, _ change: (inout Value?) -> Void) {
         var (chunk, index) = place { $0 >= key }
         if chunks.isEmpty { chunks = [[]] }
@@ -63,13 +62,13 @@ package struct SortedMap<Key: Comparable & Sendable, Value: Sendable>: Sendable 
         return (chunk, chunk < chunks.count ? chunks[chunk].firstSortedIndex { belongs($0.key) } : 0)
     }
 
-    /// The entries from the first key on that `belongs`; all later keys must belong too.
+    /// The entries from the first key that satisfies `belongs`; all later keys must satisfy it too.
     package func entries(from belongs: (Key) -> Bool) -> Iterator {
         let (chunk, index) = place(where: belongs)
         return Iterator(chunks: chunks, chunk: chunk, index: index)
     }
 
-    /// The entries before the first key that `belongs`, from the last to the first.
+    /// The entries before the first key that satisfies `belongs`, in descending order.
     func reversed(before belongs: (Key) -> Bool) -> some Sequence<Entry> {
         let (chunk, index) = place(where: belongs)
         let parts = chunks[..<chunk].map { $0[...] } + chunks[chunk...].prefix(1).map { $0[..<index] }
@@ -108,7 +107,7 @@ package struct SortedMap<Key: Comparable & Sendable, Value: Sendable>: Sendable 
 }
 
 extension SortedMap: Sequence {
-    /// Walks the map as it was when the walk began.
+    /// Iterates over a snapshot of the map.
     package struct Iterator: IteratorProtocol, Sequence, Sendable {
         fileprivate let chunks: [[Entry]]
         fileprivate var chunk = 0

@@ -12,12 +12,12 @@ struct UsageMeter: Sendable, Codable, Equatable {
 }
 
 extension JobRecord {
-    /// Includes work that was lost.
+    /// All CPU time that the job has used, including lost work.
     fileprivate var consumedCPUTime: Duration { ledger.total + lost }
 
-    /// Nil unless a container runs.
+    /// The start of the current usage record; nil unless a container runs.
     ///
-    /// It is stored only after a cut, so usage is also known below state version 10.
+    /// A meter is stored only after a record was split, so usage is also known below state version 10.
     fileprivate var openMeter: UsageMeter? {
         guard state.mayHaveContainer, state != .migrating, role.runsOnNode, let started = incarnationStarted else { return nil }
         return meter ?? UsageMeter(since: max(started, assignment?.time ?? started), cpuTime: ledger.settled + lost)
@@ -57,10 +57,10 @@ extension JobRecord {
 }
 
 extension JobChange {
-    /// The usage that this transition completes, if any.
+    /// The usage record that this transition completes, if any.
     ///
-    /// A record ends with its container. From version 10 it is also cut by a resize, and by the first change of each
-    /// day, so that consumed CPU time is counted on the right day.
+    /// A record ends with its container. From version 10 it is also split at a resize, and at the first change of each
+    /// day, so that CPU time is counted on the right day.
     mutating func takeUsage(after old: JobRecord?) -> UsageRecord? {
         guard time != .epoch, record.role.isRunnable else { return nil }
         let now = UsageMeter(since: time, cpuTime: record.consumedCPUTime)

@@ -4,37 +4,38 @@ package import JobModel
 package struct OpenCheckpoint: Sendable, Codable, Equatable {
     package var generation: CheckpointGeneration
     package var began: Timestamp
-    /// Whether the container ends with it.
+    /// Whether the checkpoint also stops the container.
     package var stops: Bool
-    /// Whether a user asked for it, rather than the interval.
+    /// True if a user requested the checkpoint, and false for a periodic one.
     package var isRequested: Bool
-    /// The container's end, when it was seen before the images were complete: with `stops` that is the dump's own
-    /// doing.
+    /// The container's exit, if it was reported before the checkpoint was stored.
+    ///
+    /// With `stops`, the dump itself causes this exit.
     package var exit: ContainerExit?
 }
 
-/// Something outside of a job that is in the way of its restore or its next iteration: it waits until that is gone.
+/// An external problem, such as a port in use, that blocks a job's restore or its next start until it is resolved.
 package struct RestoreObstacle: Sendable, Codable, Equatable {
-    /// What it is and what to do about it, in plain sentences.
+    /// A message with the problem and its remedy.
     package var reason: String
-    /// Restores that it made fail, one after the other; at least 1.
+    /// The number of consecutive attempts that it has made fail; at least 1.
     package var tries: Int
     /// The kind of obstacle; nil before state version 10.
     package var code: Reason.Code?
 
-    /// The wait before the next try: 2 s after the first, doubled with each, at most a minute.
+    /// The backoff before the next attempt, which doubles from 2 s to at most a minute.
     package var pause: Duration { Backoff(first: .seconds(2), maximum: .seconds(60)).delay(attempt: tries) }
 }
 
-/// Where the next start continues.
+/// The checkpoint from which a job's next start is restored.
 package struct Resumption: Sendable, Codable, Equatable {
-    /// Who wants it so, which decides what happens when the restore fails.
+    /// Who chose the checkpoint, which decides what happens if the restore fails.
     package enum Origin: String, Sendable, Codable {
-        /// The job's recovery rule: an older generation, or the beginning, will do.
+        /// Automatic recovery, which may fall back to an older generation or restart the job.
         case recovery
-        /// A user who asked for the newest: an older one will do, the beginning will not.
+        /// A user asked for the newest checkpoint; an older one may be used, but the job is not restarted.
         case newest
-        /// A user who named the generation: nothing else will do.
+        /// A user named the generation, so there is no fallback.
         case named
     }
 
@@ -44,13 +45,13 @@ package struct Resumption: Sendable, Codable, Equatable {
 
 /// One generation of a job's checkpoints.
 package struct CatalogEntry: Sendable, Codable, Equatable {
-    /// What a generation is good for.
+    /// Whether a generation can be restored.
     package enum State: String, Sendable, Codable, CaseIterable {
         /// Index and images were complete and durable.
         case complete
         /// A restore or a scrub found it damaged; kept until it is retired.
         case damaged
-        /// No longer wanted: its files are to be deleted, then `checkpointRetired` removes the entry.
+        /// Marked for deletion; `checkpointRetired` removes the entry once the files are gone.
         case retiring
         /// One member's part of a gang's checkpoint, which counts when all members have stored theirs; version 10.
         case partial
@@ -61,36 +62,34 @@ package struct CatalogEntry: Sendable, Codable, Equatable {
     package var node: NodeID
     /// The incarnation that was frozen.
     package var incarnation: Incarnation
-    /// Time in which the container did not run.
+    /// How long the container was frozen.
     package var frozen: Duration
-    /// From the freeze to the index on disk.
+    /// The time from the freeze until the index was on disk.
     package var total: Duration
     /// Bytes of images and writable layer before compression.
     package var raw: ByteCount
     /// Bytes on disk.
     package var stored: ByteCount
-    /// The ledger at that moment: a restore falls back to it.
+    /// The job's CPU time at the checkpoint, to which a restore rolls the ledger back.
     package var consumed: Duration
-    /// How long the job had run then; nil before version 9.
+    /// The job's run time at the checkpoint; nil before version 9.
     var runTime: Duration?
     /// The models of the GPUs whose state it includes; version 10.
     package var gpuModels: [String]?
-    /// Iterations that were complete at that moment.
+    /// The iterations that were complete at the checkpoint.
     package var completedIterations: Int
     package internal(set) var state: State = .complete
-    /// What is damaged, for people; nil when nothing is.
+    /// A message that describes the damage; nil for an intact checkpoint.
     package internal(set) var damage: String?
-    /// How its files are sealed; nil when they are not, and so never leave their node.
+    /// How the files are encrypted; nil for unencrypted files, which never leave their node.
     package internal(set) var seal: ImageSeal?
-    /// Bytes of earlier generations' data that it shares, and that stay as long as it does; nil: none.
+    /// The bytes that this generation shares with earlier ones, and so keeps on disk; nil means none.
     package internal(set) var shared: ByteCount?
-    /// Of the node whose memory it is, as it was then; nil when it is not known, as in states of older versions and of
-    /// what was imported.
+    /// The platform of the node at the time of the dump; nil for imported checkpoints and in older states.
     package internal(set) var platform: NodePlatform?
-    /// Where its files are; nil while that is its own node alone, as in states of older versions.
+    /// The nodes with copies of the files; nil while only `node` has them.
     package internal(set) var copies: CheckpointCopies?
 
-    /// Describes a complete generation.
     package init(
         generation: CheckpointGeneration,
         taken: Timestamp,
@@ -121,10 +120,10 @@ package struct CatalogEntry: Sendable, Codable, Equatable {
 }
 
 extension CatalogEntry {
-    /// What generations of one job take together on a node that has them all, given by rising generation.
+    /// The disk space that a job's generations, in ascending order, take on a node that has them all.
     ///
-    /// Each shares data only with the one before it and with what that shares, so what is older than all of them is
-    /// what the first one shares.
+    /// A generation shares data only with its predecessor and with the data that the predecessor shares. So only the
+    /// shared bytes of the first entry are not counted as another entry's stored bytes.
     package static func occupied(by entries: [CatalogEntry]) -> ByteCount {
         entries.reduce(entries.first?.shared ?? .zero) { $0 + $1.stored }
     }

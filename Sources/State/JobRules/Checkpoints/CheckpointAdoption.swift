@@ -5,9 +5,9 @@ import StateCore
 /// Checkpoints that are on nodes and in no catalog, because the state was restored from an earlier time.
 package struct CheckpointAdoption: Sendable, Codable, Equatable {
     package var job: JobID
-    /// One for each copy, with the node that has it.
+    /// One entry for each copy, with the node that has it.
     package var entries: [CatalogEntry]
-    /// Makes the job again, if the state has forgotten that too.
+    /// Recreates the job if the restored state lacks that too.
     package var submission: Submission?
     package var by: UserID
     package var time: Timestamp
@@ -71,7 +71,7 @@ extension JobChange {
         guard record.canAdoptCheckpoints else {
             throw refuse("checkpoints of gangs, services and jobs with iterations cannot be adopted", discard)
         }
-        // A copy that the state did not know of replaces those that it has found missing.
+        // A newly found copy replaces an entry that was marked as damaged because its known copies are missing.
         record.catalog.removeAll { own in
             own.state == .damaged && copies.contains { $0.generation == own.generation && $0.seal == own.seal }
         }
@@ -82,7 +82,7 @@ extension JobChange {
         if let own = record.goodCheckpoints.last, own.consumed > newest.consumed, own.taken > newest.taken {
             throw refuse("its checkpoint \(own.generation) is further than the unknown ones", discard)
         }
-        // After a crash it must not go back to a run that it began meanwhile.
+        // Checkpoints of a run that began after the cluster's restore must not win in the next recovery.
         for index in record.catalog.indices where record.catalog[index].taken > newest.taken { retire(index) }
         record.catalog = (record.catalog + entries).sorted { $0.generation < $1.generation }
         record.lastGeneration = max(record.lastGeneration, newest.generation)
@@ -100,11 +100,11 @@ extension JobChange {
         try requestRestore(newest.generation, by: user)
     }
 
-    /// One entry for each generation that the catalog lacks, by rising generation.
+    /// Merges the copies into one entry for each generation that the catalog lacks, in ascending order.
     private func merge(_ copies: [CatalogEntry]) -> [CatalogEntry] {
         var entries: [CatalogEntry] = []
         for var copy in copies where record.checkpoint(copy.generation) == nil {
-            // The counters must be able to rise further.
+            // The numbers come from a node's disk, and must leave the counters far from overflowing.
             guard copy.generation > .beginning, max(copy.generation.rawValue, copy.incarnation.rawValue) < 1 << 31,
                 let holder = nodes[copy.node], holder.state.isLive, holder.admitsMemory(of: record)
             else { continue }

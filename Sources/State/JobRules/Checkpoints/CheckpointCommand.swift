@@ -1,23 +1,25 @@
 package import JobModel
 package import StateCore
 
-/// Takes, restores and lets go the checkpoints of a job.
+/// The commands that take, restore and delete a job's checkpoints.
 package enum CheckpointCommand: SubsystemCommand {
     case requestCheckpoint(job: JobID, stops: Bool, by: UserID, time: Timestamp)
-    /// `generation` nil takes the newest good one; ``CheckpointGeneration/beginning`` begins the job anew, version 7.
+    /// Restores a generation, or the newest complete one for nil.
+    ///
+    /// ``CheckpointGeneration/beginning`` restarts the job; version 7.
     case requestRestore(job: JobID, generation: CheckpointGeneration?, by: UserID, time: Timestamp)
-    /// Takes in a checkpoint out of a tar, and makes a job of it or adds it to one. Version 6.
+    /// Records a checkpoint from a tar archive, in a new job or an existing one; version 6.
     indirect case importCheckpoint(CheckpointImport)
-    /// Lets a checkpoint go on all nodes. Version 6.
+    /// Deletes a checkpoint on all nodes; version 6.
     case removeCheckpoint(CheckpointRemoval)
-    /// Lets a checkpoint go that nobody needs, for want of room. Version 6.
+    /// Deletes an unneeded checkpoint because a node is short of disk space; version 6.
     case releaseCheckpoint(CheckpointRelease)
     /// A restore did not succeed; `isDamaged` says that the images are at fault.
     case restoreFailed(RestoreFailure)
     case beginCheckpoint(job: JobID, incarnation: Incarnation, time: Timestamp)
     /// The generation is complete and durable.
     indirect case checkpointRecorded(job: JobID, entry: CatalogEntry, time: Timestamp)
-    /// The generation is not to be had. `isInterrupted` keeps a user's request, to be tried again.
+    /// Taking the checkpoint failed; with `isInterrupted`, a user's request is kept and tried again.
     case checkpointFailed(
         job: JobID,
         generation: CheckpointGeneration,
@@ -28,8 +30,9 @@ package enum CheckpointCommand: SubsystemCommand {
     case checkpointDamaged(job: JobID, generation: CheckpointGeneration, reason: String, time: Timestamp)
     /// The files of a retiring generation are deleted.
     case checkpointRetired(job: JobID, generation: CheckpointGeneration)
-    /// Gives a checkpoint up that a queued job waits to go on from, because no node can take it: an older one follows,
-    /// or the beginning. Version 6, whose leaders proposed it; now such a job waits.
+    /// Skips a checkpoint that no node can restore, in favour of an older one or a restart.
+    ///
+    /// Only leaders of version 6 proposed this. It is kept to replay their logs.
     case passOver(job: JobID, generation: CheckpointGeneration, reason: String, time: Timestamp)
     /// A member of a gang is ready to dump or restore this generation; see ``GangBarrier``. Version 10.
     case barrierReached(job: JobID, incarnation: Incarnation, generation: CheckpointGeneration, time: Timestamp)
@@ -40,7 +43,7 @@ package enum CheckpointCommand: SubsystemCommand {
     /// Resumes a job from checkpoints that nodes have found on their disks. Version 11.
     indirect case adoptCheckpoints(CheckpointAdoption)
 
-    /// The names in the stored form.
+    /// The commands' names in the replicated log, which must never change.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case requestCheckpoint, requestRestore, importCheckpoint, removeCheckpoint, releaseCheckpoint, restoreFailed
         case beginCheckpoint, checkpointRecorded, checkpointFailed, checkpointDamaged, checkpointRetired, passOver
@@ -90,7 +93,7 @@ package enum CheckpointCommand: SubsystemCommand {
 }
 
 extension JobTable {
-    /// Carries a command out, or refuses it and changes nothing.
+    /// Applies a command, or refuses it and changes nothing.
     package mutating func apply(_ command: CheckpointCommand, in cluster: JobContext) throws(Refusal) -> Acceptance {
         if let acceptance = try applyToGang(command, in: cluster) { return acceptance }
         return switch command {
@@ -154,11 +157,11 @@ package struct RestoreFailure: Sendable, Codable, Equatable {
     package var job: JobID
     package var incarnation: Incarnation
     package var generation: CheckpointGeneration
-    /// A sentence for the job's story.
+    /// A message for the job's history.
     package var reason: String
-    /// Whether the images are at fault: the catalog marks them and no restore takes them again.
+    /// Whether the images are damaged, so that the generation is never restored again.
     package var isDamaged: Bool
-    /// Whether the cause is outside of the checkpoint and can pass: the job waits and tries it again.
+    /// Whether the cause is external and may be temporary, so that the job waits and retries.
     ///
     /// Version 7; nil is false.
     package var isOutside: Bool?
@@ -168,7 +171,6 @@ package struct RestoreFailure: Sendable, Codable, Equatable {
     package var code: Reason.Code?
     package var time: Timestamp
 
-    /// Takes the values as they are.
     package init(
         job: JobID,
         incarnation: Incarnation,

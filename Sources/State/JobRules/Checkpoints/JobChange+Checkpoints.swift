@@ -2,7 +2,10 @@ import JobModel
 import NodeRules
 import StateCore
 
-// Taking, keeping and losing checkpoints.
+// Taking, restoring and retaining a job's checkpoints.
+//
+// A checkpoint gets a new generation number when it begins, and enters the catalog once it is durable. An entry leaves
+// the catalog only after its files are deleted, so no files are forgotten on a disk.
 extension JobChange {
     mutating func beginCheckpoint(_ incarnation: Incarnation) throws(Refusal) {
         try require(incarnation)
@@ -37,11 +40,11 @@ extension JobChange {
         entry.runTime = record.clock?.reading(at: entry.taken)
         entry.gpuModels = record.specification.resources.checkpointsGPUs ? record.assignment?.gpus?.models : nil
         entry.platform = nodes[entry.node]?.platform
-        // Of a past iteration, or of a job that has ended: nobody can use it.
+        // A checkpoint of an earlier iteration, or of a job that has ended, can never be restored.
         if record.state.isFinal || entry.completedIterations != record.completedIterations { entry.state = .retiring }
         record.catalog.append(entry)
         record.catalog.sort { $0.generation < $1.generation }
-        // Its gang records the generation when it is whole.
+        // The gang records the generation when all its members have stored their parts.
         guard record.role.hasOwnLifecycle else { return }
         let open = record.openCheckpoint?.generation == entry.generation ? record.openCheckpoint : nil
         retireSurplus()
@@ -51,7 +54,8 @@ extension JobChange {
         if let open, record.state == .checkpointing { closeCheckpoint(open, with: entry) }
     }
 
-    /// Lets the job run on after a recorded checkpoint, or suspends or requeues it if that has stopped it.
+    /// Finishes a recorded checkpoint: the job keeps running or, if the checkpoint stopped it, is suspended or
+    /// requeued.
     mutating func closeCheckpoint(_ open: OpenCheckpoint, with entry: CatalogEntry) {
         record.openCheckpoint = nil
         var moves = false
@@ -96,7 +100,8 @@ extension JobChange {
         decide(.checkpointFailed(generation, reason))
         if open.stops, record.specification.isWorkspace { record.flow?.instance?.lastFailure = reason }
         if let exit = open.exit {
-            // The dump ended the container without leaving usable images: its work since the last good one is lost.
+            // The dump killed the container without leaving usable images, so the work since the last checkpoint is
+            // lost.
             if case .signalled(9, false) = exit { ended(.lost) } else { ended(exit) }
         } else {
             enter(.running, record.runningMessage)
@@ -139,20 +144,20 @@ extension JobChange {
             record.catalog[index].damage = failure.reason
         }
         if record.role == .member { return memberRestoreFailed(failure) }
-        // What is wrong with it is told already.
+        // The job's history already describes the damage.
         let isKnown = record.checkpoint(failure.generation)?.damage != nil && !failure.isDamaged
         let event = JobEvent.restoreFailed(failure.generation, isKnown ? nil : failure.reason)
         if record.request?.isCancel == true {
             decide(event)
             return ended(.notStarted(reason: failure.reason))
         }
-        // Broken off for a drain, which says nothing against the checkpoint; earlier versions gave it up.
+        // A drain interrupted the restore, so the checkpoint is not at fault. Earlier versions gave it up.
         if keepsWaitingRestores, case .move = record.request { return ended(.notStarted(reason: failure.reason)) }
         if failure.code == .checkpointOutdated { return dropOutdatedCheckpoints(because: failure.reason) }
         guard failure.isOutside == true, !record.isReplaceable else {
             return next(after: resumption, because: event.sentence)
         }
-        // On the node where its files are.
+        // The job stays assigned to the node that has the checkpoint's files.
         let assignment = nodes.isDraining(record.node) ? nil : record.assignment
         waitOut(failure.reason, .restorePostponed(record, resumption, failure.code ?? .restoreBlocked, failure.reason))
         if record.state == .queued { record.assignment = assignment }
@@ -166,9 +171,9 @@ extension JobChange {
         beginAnew { .restartsForChangedFiles(because: why, $0) }
     }
 
-    /// Requeues the job, with growing pauses, until an outside cause is gone.
+    /// Requeues the job with exponential backoff, because of an external problem.
     ///
-    /// The event is recorded once for each kind of obstacle; the job's message always has the latest.
+    /// The event is recorded once for each kind of obstacle. The job's message always has the latest.
     mutating func waitOut(_ reason: String, _ event: JobEvent) {
         let known = record.restoreObstacle
         let code = event.reason?.code
@@ -188,7 +193,7 @@ extension JobChange {
         if isNews { decide(event) }
     }
 
-    /// Gives up a checkpoint that no node can take.
+    /// Skips a checkpoint that no node can restore.
     mutating func passOver(_ generation: CheckpointGeneration, because reason: String) throws(Refusal) {
         guard record.state == .queued, let resumption = record.resumption, resumption.generation == generation else {
             throw Refusal(.stale, "Job \(record.id) does not wait to resume from checkpoint \(generation).")
@@ -197,21 +202,27 @@ extension JobChange {
         next(after: resumption, because: reason)
     }
 
-    /// Chooses what follows a checkpoint that cannot be used.
+    /// Decides how the job continues after a checkpoint has turned out to be unusable.
+    ///
+    /// Older generations are tried from the newest to the oldest, unless a user named the generation. When none is
+    /// left, automatic recovery waits for a lost node that has one, or retries all undamaged ones with backoff. It
+    /// restarts the job only if neither exists. A restore that a user requested never restarts the job, but suspends
+    /// it.
     mutating func next(after failed: Resumption, because why: String) {
         if record.instance != nil { return startCold(because: why) }
-        // Its gang chooses for all members.
+        // The gang chooses one generation for all its members.
         guard record.role.hasOwnLifecycle else { return }
         record.failedRestores.append(failed.generation)
         let goesRound = keepsWaitingRestores && failed.origin == .recovery
-        // Kept where all of them are tried again and again: the pauses grow with it.
+        // While all checkpoints are being retried, the obstacle is kept, because it counts the attempts for the
+        // backoff.
         if !goesRound { record.restoreObstacle = nil }
         record.incarnationStarted = nil
         if failed.origin != .named, let entry = restorable(before: failed.generation) {
             fallBack(to: entry)
             record.resumption = Resumption(generation: entry.generation, origin: failed.origin)
             let event = JobEvent.olderCheckpointNext(entry.generation, because: why)
-            // Told in the first round only.
+            // Only the first round of attempts is recorded in the history.
             if record.restoreObstacle == nil { decide(event) }
             return requeue(event.sentence)
         }
@@ -225,7 +236,7 @@ extension JobChange {
             return enter(.suspended, .restoreAbandoned(record, because: why))
         }
         if goesRound {
-            // Nothing says that what is whole can never be restored, so it is not given up.
+            // An undamaged checkpoint may become restorable later, so the next round starts with the newest.
             record.failedRestores = []
             if let entry = restorable(before: nil) {
                 fallBack(to: entry)
@@ -245,8 +256,7 @@ extension JobChange {
         }
     }
 
-    /// The newest complete generation on a node that is there and that was not tried in vain, older than `bound` if
-    /// there is one.
+    /// The newest complete generation before `bound` that is on a live node and has not failed to restore.
     func restorable(before bound: CheckpointGeneration?) -> CatalogEntry? {
         record.catalog.last { entry in
             entry.state == .complete && nodes.holds(entry) && !record.failedRestores.contains(entry.generation)
@@ -255,11 +265,11 @@ extension JobChange {
         }
     }
 
-    /// Retires what is over the number of generations kept: the oldest complete ones and every damaged one before them.
+    /// Marks the oldest generations for deletion, to stay within `checkpoint.generations` and `checkpoint.spaceLimit`.
     ///
-    /// Kept besides: the newest one that outlives its node, and a newer one whose copies are under way. So a node's end
-    /// costs no more work than copies take, and checkpoints that come faster than they can be copied do not keep each
-    /// other from being copied.
+    /// The newest generation that would survive the loss of its node is always kept, and so is a newer one that is
+    /// being copied. Otherwise checkpoints that come faster than they are copied would keep retiring each other, and
+    /// none would ever be replicated.
     mutating func retireSurplus() {
         let rules = record.specification.checkpoint
         let complete = record.catalog.filter { $0.state == .complete }
@@ -269,7 +279,7 @@ extension JobChange {
         let underWay = complete.first { entry in
             !entry.wantedCopies.isEmpty && newestSafe.map { $0 < entry.generation } ?? true
         }?.generation
-        // The one that a waiting job goes on from is kept whatever its age.
+        // The generation that a queued job is about to restore is kept too, whatever its age.
         let kept = [record.resumption?.generation, newestSafe, underWay].compactMap { $0 }
         if surplus > 0 {
             let oldestKept = complete[surplus].generation
@@ -288,7 +298,7 @@ extension JobChange {
         }
     }
 
-    /// Lets a generation go that nobody needs, because a node that holds it has no room.
+    /// Retires an unneeded generation, because a node that holds it is short of disk space.
     mutating func release(_ generation: CheckpointGeneration, from node: NodeID, because why: String) throws(Refusal) {
         guard let index = record.catalog.firstIndex(where: { $0.generation == generation }),
             record.catalog[index].state == .complete, record.catalog[index].holders.contains(node)
@@ -300,7 +310,7 @@ extension JobChange {
         decide(.checkpointEvicted(generation, from: node, because: why))
     }
 
-    /// Lets a generation go: its holders delete it, and nobody fetches it any more.
+    /// Marks a generation for deletion by its holders, and cancels its pending copies.
     mutating func retire(_ index: Int) {
         record.catalog[index].state = .retiring
         if record.catalog[index].copies != nil { record.catalog[index].changeCopies { $0.wanted = [] } }

@@ -1,17 +1,16 @@
 package import JobModel
 import StateCore
 
-/// A checkpoint that came out of a tar and lies on a node, complete and durable.
+/// A checkpoint that was unpacked from a tar archive and is durable on a node.
 package struct CheckpointImport: Sendable, Codable, Equatable {
-    /// The job that it makes; nil when it is added to one that exists.
+    /// The job to create for the checkpoint; nil when it is added to an existing job.
     package var submission: Submission?
     package var job: JobID
-    /// Its generation is the next one of the job.
+    /// The checkpoint, which must have the job's next generation number.
     package var entry: CatalogEntry
     package var by: UserID
     package var time: Timestamp
 
-    /// Takes the values as they are; `apply(_:)` checks them.
     package init(submission: Submission?, job: JobID, entry: CatalogEntry, by: UserID, time: Timestamp) {
         self.submission = submission
         self.job = job
@@ -25,12 +24,11 @@ package struct CheckpointImport: Sendable, Codable, Equatable {
 package struct CheckpointRemoval: Sendable, Codable, Equatable {
     package var job: JobID
     package var generation: CheckpointGeneration
-    /// Also the one that the job waits to go on from, and the last good one of a job that stands still.
+    /// Whether to remove even the checkpoint that a queued job waits to restore, or the last one of a suspended job.
     package var isForced: Bool
     package var by: UserID
     package var time: Timestamp
 
-    /// Takes the values as they are.
     package init(job: JobID, generation: CheckpointGeneration, isForced: Bool, by: UserID, time: Timestamp) {
         self.job = job
         self.generation = generation
@@ -40,17 +38,16 @@ package struct CheckpointRemoval: Sendable, Codable, Equatable {
     }
 }
 
-/// A node without room asks for the end of a checkpoint that nobody needs.
+/// A node's request to delete an unneeded checkpoint, because it is short of disk space.
 package struct CheckpointRelease: Sendable, Codable, Equatable {
     package var job: JobID
     package var generation: CheckpointGeneration
-    /// It holds the checkpoint.
+    /// The requesting node, which holds the checkpoint.
     package var node: NodeID
-    /// One sentence.
+    /// A message for the job's history.
     package var reason: String
     package var time: Timestamp
 
-    /// Takes the values as they are.
     package init(job: JobID, generation: CheckpointGeneration, node: NodeID, reason: String, time: Timestamp) {
         self.job = job
         self.generation = generation
@@ -60,9 +57,9 @@ package struct CheckpointRelease: Sendable, Codable, Equatable {
     }
 }
 
-// Checkpoints that users bring and take away.
+// Checkpoints that users import and remove.
 extension JobChange {
-    /// The job was made for an imported checkpoint: it stands still with it, as if it had been stopped there.
+    /// Suspends a new job with its imported checkpoint, as if that checkpoint had stopped it.
     mutating func begun(with entry: CatalogEntry, by user: UserID) throws(Refusal) {
         try record.requireNoParent()
         try record.requireSingleContainer()
@@ -79,7 +76,7 @@ extension JobChange {
         enter(.suspended, .imported(record, with: entry, by: user))
     }
 
-    /// An imported checkpoint becomes the newest generation of the job.
+    /// Adds an imported checkpoint as the job's newest generation.
     mutating func importCheckpoint(_ entry: CatalogEntry, by user: UserID) throws(Refusal) {
         try record.requireNoParent()
         try record.requireSingleContainer()
@@ -113,7 +110,7 @@ extension JobChange {
         record.lastGeneration = entry.generation
     }
 
-    /// Lets a generation go because a user wants it to.
+    /// Retires a generation at a user's request.
     mutating func removeCheckpoint(_ generation: CheckpointGeneration, isForced: Bool, by user: UserID) throws(Refusal)
     {
         try record.requireNoMember("stripped of a checkpoint")
@@ -149,7 +146,7 @@ extension JobChange {
 }
 
 extension JobTable {
-    /// Takes in an imported checkpoint, and the job that it makes.
+    /// Records an imported checkpoint, and creates its job if the import has a submission.
     mutating func importCheckpoint(
         _ imported: CheckpointImport,
         in cluster: JobContext

@@ -1,20 +1,20 @@
 package import JobModel
 import NodeRules
 
-/// Which nodes have the files of a generation, and which are to get them.
+/// The nodes that have a copy of a checkpoint, and those that are asked to fetch one.
 package struct CheckpointCopies: Sendable, Codable, Equatable {
-    /// Nodes on which they are complete and durable, in the order in which they got them; never empty in a catalog.
+    /// The nodes with a durable copy, in the order in which they got it; never empty in a catalog.
     package internal(set) var holders: [NodeID]
-    /// Nodes that are to fetch them from a holder, sorted.
+    /// The nodes that are asked to fetch a copy from a holder, sorted.
     package internal(set) var wanted: [NodeID] = []
-    /// Nodes that could not take them, sorted.
+    /// The nodes that could not store a copy, sorted.
     package internal(set) var declined: [NodeID] = []
-    /// When each of them said so, in the same order; nil in what was stored before that was kept.
+    /// When and how often each of ``declined`` did so; nil in older states.
     package internal(set) var declines: [CopyDecline]?
 
     init(holders: [NodeID]) { self.holders = holders }
 
-    /// How a node declined them last; nil when it did not, or nobody knows when.
+    /// A node's latest refusal of a copy; nil if none is recorded.
     package func decline(of node: NodeID) -> CopyDecline? { declines?.first { $0.node == node } }
 
     mutating func noteDecline(of node: NodeID, at time: Timestamp) {
@@ -32,31 +32,30 @@ package struct CheckpointCopies: Sendable, Codable, Equatable {
     }
 }
 
-/// That a node could not take a copy of a generation.
+/// A node's refusals to store a copy of one checkpoint.
 package struct CopyDecline: Sendable, Codable, Equatable {
     package var node: NodeID
-    /// When it said so last.
+    /// The time of the latest refusal.
     package var last: Timestamp
-    /// How often it did.
+    /// The number of refusals.
     package var count: Int
 }
 
 extension CatalogEntry {
-    /// Nodes on which its files are complete and durable.
+    /// The nodes with a durable copy of the files.
     package var holders: [NodeID] { copies?.holders ?? [node] }
 
-    /// Nodes that are to fetch its files from a holder.
+    /// The nodes that are asked to fetch a copy from a holder.
     package var wantedCopies: [NodeID] { copies?.wanted ?? [] }
 
-    /// Whether so many nodes beside the first have it that it outlives its node: a majority of all copies that the job
-    /// asks for.
+    /// Whether a quorum of the requested copies is durable, so that the checkpoint survives the loss of its node.
     ///
-    /// One that is not sealed never leaves its node, so nothing more is to be waited for.
+    /// An unencrypted checkpoint is never copied, so it counts as safe at once.
     package func isSafe(replicas: Int) -> Bool {
         seal == nil || holders.count >= Self.quorum(replicas: replicas)
     }
 
-    /// A majority of `replicas` copies and the first one.
+    /// The majority of all copies, which are the original and its `replicas`.
     package static func quorum(replicas: Int) -> Int { (replicas + 1) / 2 + 1 }
 
     mutating func changeCopies(_ change: (inout CheckpointCopies) -> Void) {
@@ -67,17 +66,17 @@ extension CatalogEntry {
 }
 
 extension NodeTable {
-    /// Whether files on this node can be had: of an agent that never registered, always.
+    /// Whether a live node has the checkpoint; always true for a single agent without a node record.
     func holds(_ entry: CatalogEntry) -> Bool {
         all.isEmpty || entry.holders.contains { self[$0]?.state.isLive == true }
     }
 
-    /// The nodes that are there and have the files.
+    /// The live nodes that have the checkpoint.
     func liveHolders(of entry: CatalogEntry) -> [NodeID] {
         all.isEmpty ? entry.holders : entry.holders.filter { self[$0]?.state.isLive == true }
     }
 
-    /// Whether a node can restore from a generation: it has the files, or can get them from a node that is there.
+    /// Whether a node has the checkpoint, or can fetch it from a live node.
     func canRestore(_ entry: CatalogEntry, on node: NodeID) -> Bool {
         entry.holders.contains(node) || (entry.seal != nil && holds(entry))
     }

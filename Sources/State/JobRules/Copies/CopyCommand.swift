@@ -1,20 +1,20 @@
 package import JobModel
 package import StateCore
 
-/// Says which nodes have the files of a checkpoint, and which are to get them.
+/// The commands that replicate a checkpoint to other nodes.
 package enum CopyCommand: SubsystemCommand {
-    /// Says which nodes are to fetch the files of a generation, instead of those that were to before.
+    /// Replaces the list of nodes that are asked to fetch a copy.
     case placeCopies(job: JobID, generation: CheckpointGeneration, nodes: [NodeID], time: Timestamp)
-    /// A node has the files of a generation, complete and durable.
+    /// A node has a durable copy.
     case copyHeld(job: JobID, generation: CheckpointGeneration, node: NodeID, time: Timestamp)
-    /// A node that was to fetch the files cannot take them.
+    /// A node cannot store the copy that it was asked to fetch.
     case copyDeclined(job: JobID, generation: CheckpointGeneration, node: NodeID, reason: String, time: Timestamp)
-    /// The files on one node are not what was written.
+    /// A node's copy is corrupt.
     case copyDamaged(job: JobID, generation: CheckpointGeneration, node: NodeID, reason: String, time: Timestamp)
-    /// The files on one node are deleted, or are not counted any more.
+    /// A node's copy is deleted, or no longer counts.
     case copyGone(job: JobID, generation: CheckpointGeneration, node: NodeID, time: Timestamp)
 
-    /// The names in the stored form.
+    /// The commands' names in the replicated log, which must never change.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case placeCopies, copyHeld, copyDeclined, copyDamaged, copyGone
     }
@@ -35,7 +35,7 @@ package enum CopyCommand: SubsystemCommand {
 }
 
 extension JobTable {
-    /// Carries a command out, or refuses it and changes nothing.
+    /// Applies a command, or refuses it and changes nothing.
     package mutating func apply(_ command: CopyCommand, in cluster: JobContext) throws(Refusal) -> Acceptance {
         switch command {
         case .placeCopies(let job, let generation, let nodes, let time):

@@ -2,9 +2,10 @@ import JobModel
 import NodeRules
 import StateCore
 
-// Copies of checkpoints on other nodes: who is to have one, who has one, and what follows when one is gone.
+// Replication of checkpoints. The leader asks nodes to fetch copies, and the nodes report the outcome. Every catalog
+// entry keeps at least one holder; it is removed together with its last copy.
 extension JobChange {
-    /// Says which nodes are to fetch the files, instead of those that were to before.
+    /// Replaces the list of nodes that are asked to fetch a copy.
     mutating func placeCopies(of generation: CheckpointGeneration, on wanted: [NodeID]) throws(Refusal) {
         let index = try entry(generation)
         let entry = record.catalog[index]
@@ -21,7 +22,7 @@ extension JobChange {
         record.catalog[index].changeCopies { $0.wanted = new }
     }
 
-    /// A node has the files, complete and durable.
+    /// Records that a node has a durable copy.
     mutating func copyHeld(of generation: CheckpointGeneration, by node: NodeID) throws(Refusal) {
         let index = try entry(generation)
         let entry = record.catalog[index]
@@ -29,7 +30,7 @@ extension JobChange {
             throw Refusal(.stale, "Node \(node) is known to have checkpoint \(generation).")
         }
         guard nodes[node]?.state.isLive == true else { throw Refusal(.stale, "Node \(node) is no longer available.") }
-        // One that nobody asked for is told as well: of a restore that fetched the files for itself.
+        // The copy need not have been requested: a node also reports the files that it fetched for a restore.
         record.catalog[index].changeCopies { copies in
             copies.holders.append(node)
             copies.wanted.removeAll { $0 == node }
@@ -38,7 +39,7 @@ extension JobChange {
         if entry.state == .complete { retireSurplus() }
     }
 
-    /// A node that was to fetch the files cannot take them.
+    /// Records that a node cannot store the copy that it was asked to fetch.
     mutating func copyDeclined(of generation: CheckpointGeneration, by node: NodeID, reason: String) throws(Refusal) {
         let index = try entry(generation)
         guard record.catalog[index].wantedCopies.contains(node) else {
@@ -49,11 +50,11 @@ extension JobChange {
             copies.wanted.removeAll { $0 == node }
             copies.noteDecline(of: node, at: time)
         }
-        // It is asked again and again: the job's story need not tell each time.
+        // The leader asks again later, so only the first refusal goes into the history.
         if !hasSaidSo { decide(.copyDeclined(generation, by: node, reason)) }
     }
 
-    /// The files on a node are not what was written; the others' are.
+    /// Drops a node's corrupt copy, or marks the checkpoint as damaged if that copy was the only one.
     mutating func copyDamaged(of generation: CheckpointGeneration, on node: NodeID, reason: String) throws(Refusal) {
         let index = try entry(generation)
         let entry = record.catalog[index]
@@ -67,7 +68,7 @@ extension JobChange {
         goOnWithout(record.catalog[index], because: "The copy of checkpoint \(generation) on node \(node) is damaged.")
     }
 
-    /// The files on a node are deleted, or count no more; whoever finds them there deletes them.
+    /// Removes a node's copy from the catalog; a node deletes all files that the catalog does not list for it.
     mutating func copyGone(of generation: CheckpointGeneration, from node: NodeID) throws(Refusal) {
         let index = try entry(generation)
         let entry = record.catalog[index]
@@ -85,7 +86,7 @@ extension JobChange {
         forgetCopy(of: index, on: node)
     }
 
-    /// Forgets the files of a node that is gone for good, and with them generations that were only there.
+    /// Forgets the copies on a node that has left the cluster, and the generations that were only there.
     mutating func forgetFiles(of node: NodeID) {
         for index in record.catalog.indices.reversed() {
             let entry = record.catalog[index]
@@ -93,7 +94,7 @@ extension JobChange {
         }
     }
 
-    /// Forgets what a lost node was to delete: it does so when it comes back and finds that nobody wants it.
+    /// Stops waiting for a lost node to delete its retiring copies, which it does unasked if it returns.
     mutating func forgetRetiringFiles(of node: NodeID) {
         for index in record.catalog.indices.reversed() where record.catalog[index].state == .retiring {
             let entry = record.catalog[index]
@@ -117,7 +118,7 @@ extension JobChange {
         return index
     }
 
-    /// Takes an older checkpoint when a waiting job was to go on from one that no node has any more.
+    /// Falls back to an older checkpoint if no live node has the one that the queued job is about to restore.
     private mutating func goOnWithout(_ entry: CatalogEntry, because why: String) {
         guard record.state == .queued, let resumption = record.resumption, resumption.generation == entry.generation,
             !nodes.holds(entry)
@@ -125,7 +126,7 @@ extension JobChange {
         next(after: resumption, because: why)
     }
 
-    /// Nodes in words: "node n1", "nodes n1 and n2".
+    /// Lists nodes for a message: "node n1", "nodes n1 and n2".
     static func names(_ nodes: [NodeID]) -> String {
         guard let last = nodes.last else { return "no node" }
         guard nodes.count > 1 else { return "node \(last)" }

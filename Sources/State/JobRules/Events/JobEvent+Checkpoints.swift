@@ -5,7 +5,7 @@ struct LostWork {
     var cpuTime: Duration
     /// How long its container ran after that point, which matters for a job that uses little CPU.
     var runTime: Duration?
-    /// Whether the message mentions it.
+    /// Whether the event's message mentions the loss.
     var isReported: Bool
 
     /// A sentence with a leading space; empty for less than a second.
@@ -121,7 +121,7 @@ extension JobEvent {
         )
     }
 
-    /// `problem` is nil where the job's history tells of the damage already.
+    /// A restore failed; `problem` is nil if the job's history already describes the damage.
     static func restoreFailed(_ generation: CheckpointGeneration, _ problem: String?) -> Self {
         let what = problem.map { "could not be restored: \(JobChange.clause($0))" } ?? "is damaged"
         return Self(.warned, reason: Reason(.restoreFailed), "Checkpoint \(generation) \(what).")
@@ -160,7 +160,8 @@ extension JobEvent {
         return Self(.warned, code: "checkpointUnusable", "\(why) \(remedy)")
     }
 
-    /// `holders` is nil for an agent that never registered.
+    /// The job is requeued to restore a checkpoint; `holders` is nil for a gang, and for an agent without a node
+    /// record.
     static func resumes(from entry: CatalogEntry, on holders: [NodeID]?, because why: String, _ lost: LostWork) -> Self
     {
         let place = holders.map { ", which is on \(JobChange.names($0))" } ?? ""
@@ -192,7 +193,7 @@ extension JobEvent {
 
     // MARK: Restarts from the beginning
 
-    /// `unreachable` is a checkpoint that would do if its node were there.
+    /// The job restarts after a loss; `unreachable` is a checkpoint that only unavailable nodes have.
     static func restarts(_ job: JobRecord, unreachable: CatalogEntry?, because why: String, _ lost: LostWork) -> Self {
         let ground =
             job.specification.checkpoint.recovery != .restore

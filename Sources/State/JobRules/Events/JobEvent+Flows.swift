@@ -2,7 +2,7 @@ import JobModel
 
 // Dependencies, arrays and schedules.
 extension JobEvent {
-    /// How a job's dependencies stand.
+    /// The status of a job's dependencies.
     ///
     /// The state machine compares this sentence with the job's message, so every release must word it alike.
     static func dependencies(_ awaited: [DependencyStatus]) -> Self {
@@ -63,7 +63,7 @@ extension JobEvent {
     /// Why a schedule starts a run.
     enum RunCause {
         case request(by: UserID)
-        /// `late` is set for a missed run, and `coversAll` if that stands for all missed since.
+        /// The run is due; `late` is set for a missed run, and `coversAll` if it replaces all runs missed since.
         case due(Timestamp, late: Duration?, coversAll: Bool = false)
     }
 

@@ -22,7 +22,7 @@ extension JobEvent {
         )
     }
 
-    /// `queued` is the time since the submission; nil for a later start.
+    /// A container has started; `queued` is the time since the submission, and nil for a restart.
     static func started(_ job: JobRecord, in duration: Duration, queued: Duration?) -> Self {
         let when = queued.map { job.totalIterations > 1 ? "after \($0.text)" : "\($0.text) after its submission" }
         return Self(
@@ -68,7 +68,7 @@ extension JobEvent {
         )
     }
 
-    /// `timeout` is nil where the job is tried for ever.
+    /// A start failed and is retried; `timeout` is nil if the retries never end.
     static func startFailed(_ job: JobRecord, _ diagnosis: String, timeout: Duration?) -> Self {
         let next =
             job.specification.kind == .iterative
@@ -82,7 +82,7 @@ extension JobEvent {
         )
     }
 
-    /// `cpuTime` is the amount that was due by the deadline; nil where the job's end was.
+    /// The deadline was met or missed; `cpuTime` is the CPU time that was due, or nil if the job's end was due.
     static func deadlineSettled(slack: Duration, cpuTime: Duration?) -> Self {
         let what = cpuTime.map { "It got all its \($0.text) of CPU time" } ?? "The job was done"
         let when = slack >= .zero ? "\(slack.text) before" : "\((.zero - slack).text) after"
@@ -102,7 +102,7 @@ extension JobEvent {
         return Self(.completed, "Completed \(what) \(use).")
     }
 
-    /// `children` sums up the children of a parent.
+    /// A user cancelled the job; `children` summarises the children of a parent.
     static func cancelled(by user: UserID, children: String? = nil) -> Self {
         Self(.cancelled, "Cancelled by \(user).\(children.map { " \($0)" } ?? "")")
     }
@@ -144,7 +144,7 @@ extension JobEvent {
         )
     }
 
-    /// `warning` is the signal after which it ended, with the time that was left; nil if it was killed.
+    /// The job reached its time limit; `warning` is the signal after which it exited, or nil if it was killed.
     static func timeLimit(_ limit: Duration, warning: (signal: String, left: Duration)?) -> Self {
         let how = warning.map { "ended after SIG\($0.signal), \($0.left.text) before" } ?? "was killed at"
         return Self(

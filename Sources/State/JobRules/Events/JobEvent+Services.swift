@@ -182,7 +182,7 @@ extension JobEvent {
 }
 
 extension UpdateFailure {
-    /// What happened, in plain sentences.
+    /// A message that describes the failure.
     package var message: String {
         switch self {
         case .noProgress(let duration, let cause): "No further instance became ready in \(duration.text). \(cause)"

@@ -1,45 +1,45 @@
 package import JobModel
 package import StateCore
 
-/// What ties a job to others.
+/// A job's relations to other jobs: its parent, its dependencies, and the status that its role needs.
 ///
-/// An array, a schedule and a workflow are parents: jobs without a container, which stay queued until their children
-/// have ended.
+/// Arrays, schedules, workflows, services and functions are *parents*. A parent has no container, and stays queued
+/// until its children have ended.
 package struct Flow: Sendable, Codable, Equatable {
     package var parent: JobID?
-    /// Of a task or a turn.
+    /// The job's number within its parent, such as a task's index or a run's number.
     package var index: Int?
-    /// Set while its parent lets no more children run.
+    /// Set while the parent keeps this child out of the queue, as at its limit of concurrent children.
     var isThrottled: Bool?
-    /// What tells its container which task or turn it is.
+    /// The environment variables that tell the container which task or run it is.
     package var variables: [JobSpecification.EnvironmentVariable]?
-    /// One for each of the specification's `after`.
+    /// The status of each dependency in the specification's `after`.
     package var awaited: [DependencyStatus]?
-    /// Of an array.
+    /// The status of an array's tasks.
     @Rare package var tasks: TaskTable?
-    /// Of a task that is or was in a block; version 10.
+    /// The block that a task is or was in; version 10.
     @Rare package var block: TaskBlock?
-    /// Of a schedule.
+    /// Set for a schedule.
     @Rare package var schedule: ScheduleStatus?
-    /// Of a workflow, each behind those that it waits for.
+    /// The jobs of a workflow, in topological order.
     package var steps: [WorkflowStep]?
-    /// Of a scheduled workflow: the jobs that each run gets copies of, each behind those that it waits for.
+    /// The jobs of a scheduled workflow, in topological order; each run gets copies of them.
     package var templates: [JobID]?
-    /// Set for one of those, which never runs: its record keeps its files and secrets like those of any job.
+    /// Set for a record that is only copied and never runs; it retains its files and secrets like any job.
     package var isTemplate: Bool?
-    /// Set when it did not run because the condition of a dependency did not hold.
+    /// Set if the job did not run because the condition of a dependency did not hold.
     var isSkipped: Bool?
-    /// Of a service.
+    /// Set for a service.
     @Rare package var service: ServiceStatus?
-    /// Of an instance of a service.
+    /// Set for an instance of a service.
     @Rare package var instance: InstanceStatus?
-    /// Of a function.
+    /// Set for a function.
     @Rare package var function: FunctionStatus?
-    /// Of a call of a function.
+    /// Set for a call of a function.
     @Rare package var call: CallStatus?
-    /// Of a member of a gang.
+    /// Set for a member of a gang.
     @Rare package var member: MemberStatus?
-    /// Of a gang: where its members run or last ran, sorted.
+    /// The nodes on which a gang's members run or last ran, sorted.
     package var memberNodes: [NodeID]?
 
     // A field that is missing here is not stored.
@@ -49,29 +49,27 @@ package struct Flow: Sendable, Codable, Equatable {
         case schedule = "turns"
     }
 
-    /// Ties to nothing.
     package init() {}
 }
 
-/// A dependency, bound to the job that its name meant.
+/// One dependency of a job, resolved to the job that it waits for, its *target*.
 package struct DependencyStatus: Sendable, Codable, Equatable {
-    /// The array, where a task is meant.
+    /// The target or, if that is a task, its array.
     package var job: JobID
-    /// Of that job, without the index.
+    /// The target's name, without a task index.
     package var name: String
     package var index: Int?
     package var on: JobSpecification.Dependency.Condition
-    /// How it has ended; kept here, because its record leaves the state.
+    /// The target's final state, which is copied here because its record is archived later.
     package var end: JobState?
 
-    /// Whose it is.
+    /// The target's owner.
     package internal(set) var owner: UserID?
-    /// Set when it was skipped.
+    /// Set if the target was skipped.
     var isSkipped: Bool?
     /// Set once the service has been ready, or the job has started.
     var wasReady: Bool?
 
-    /// Waits for a job that has not ended.
     package init(job: JobID, name: String, index: Int? = nil, on: JobSpecification.Dependency.Condition) {
         self.job = job
         self.name = name
@@ -79,14 +77,14 @@ package struct DependencyStatus: Sendable, Codable, Equatable {
         self.on = on
     }
 
-    /// Whether it has ended as it should, or has been ready.
+    /// Whether the target has met the condition.
     package var isMet: Bool { wasReady ?? end.map { on.holds(for: $0, isSkipped: isSkipped == true) } ?? false }
-    /// Whether it has ended otherwise.
+    /// Whether the target has ended without meeting the condition.
     package var isBroken: Bool { end != nil && !isMet }
-    /// What users call it.
+    /// The target as users write it, such as `sweep[17]`.
     package var reference: String { index.map { "\(name)[\($0)]" } ?? name }
 
-    /// Takes note of how the job stands, or refuses an index that it does not have.
+    /// Copies the target's current status, or refuses a condition or task index that does not fit the target.
     package mutating func update(from record: JobRecord) throws(Refusal) {
         guard record.service == nil ? on != .ready : on == .ready || on == .end else {
             let remedy = on == .ready ? "is not a service. Leave `on: ready` out" : "is a service. Write `on: ready`"
@@ -116,30 +114,29 @@ extension JobSpecification.Dependency.Condition {
 /// A job of a workflow.
 package struct WorkflowStep: Sendable, Codable, Equatable {
     package var job: JobID
-    /// `WORKFLOW.JOB`; a restart keeps it.
+    /// The name `WORKFLOW.JOB`, which a restarted job keeps.
     package var name: String
     package var end: JobState?
     /// Whether it was cancelled because its condition did not hold, which is no failure of the workflow.
     package var isSkipped = false
-    /// The job for whose failure it was skipped.
+    /// The name of the job whose failure caused the skip.
     var cause: String?
 
-    /// One that has not ended.
     package init(job: JobID, name: String) {
         self.job = job
         self.name = name
     }
 }
 
-/// How far the children of a parent have come.
+/// The number of a parent's children by outcome.
 package struct FlowCounts: Sendable, Codable, Equatable, CustomStringConvertible {
-    /// Those that completed.
+    /// Children that completed.
     package var done = 0
-    /// Also those that were cancelled.
+    /// Children that failed or were cancelled.
     package var failed = 0
-    /// Turns that were left out, and jobs whose condition did not hold.
+    /// Skipped runs, and jobs whose condition did not hold.
     package var skipped = 0
-    /// Those that run or wait.
+    /// Children that run or wait.
     package var left = 0
 
     package var description: String {
@@ -156,14 +153,14 @@ package struct FlowCounts: Sendable, Codable, Equatable, CustomStringConvertible
 }
 
 extension JobRecord {
-    /// The array, schedule or workflow that it belongs to.
+    /// The job that this one belongs to, such as its array, schedule or workflow.
     package var parent: JobID? { flow?.parent }
-    /// Which task or turn it is.
+    /// The job's number within its parent.
     package var index: Int? { flow?.index }
     /// The tasks of an array.
     package var tasks: TaskTable? { flow?.tasks }
     var isSkipped: Bool { flow?.isSkipped == true }
-    /// Whether no node may begin it whatever the room.
+    /// Whether the job may not be scheduled even if capacity is free, like a pod with a scheduling gate.
     package var isGated: Bool {
         if awaitedWriter != nil { return true }
         guard flow != nil else { return false }
@@ -174,10 +171,10 @@ extension JobRecord {
     static let indexVariable = "GODWIT_TASK_INDEX"
     var isThrottled: Bool { flow?.isThrottled == true }
     var awaitsOthers: Bool { flow?.awaited?.contains { !$0.isMet } ?? false }
-    /// Whether children of it may join the queue.
+    /// Whether this parent may put further children into the queue.
     package var mayQueueChildren: Bool { state == .queued && request == nil && !awaitsOthers && !isThrottled && !isOnHold }
 
-    /// How far its children have come; nil unless it is a parent.
+    /// The number of children by outcome; nil unless this is an array, a schedule or a workflow.
     package var counts: FlowCounts? {
         tasks?.counts ?? flow?.schedule?.counts
             ?? flow?.steps?.reduce(into: FlowCounts()) {
@@ -185,7 +182,7 @@ extension JobRecord {
             }
     }
 
-    /// Refuses what needs a container.
+    /// Refuses an operation that needs a container if this job is a parent.
     package func requireNoParent() throws(Refusal) {
         if role.isRunnable { return }
         if role == .stepTemplate { throw templateRefusal }
@@ -196,7 +193,7 @@ extension JobRecord {
         throw Refusal(.conflict, "'\(name)' has no container of its own. Name one of its jobs, such as '\(example)'.")
     }
 
-    /// The groups that a live job is in for its ties.
+    /// The groups that a live job is in because of its relations to other jobs.
     var flowGroups: [JobGroup] {
         guard let flow else { return [] }
         var groups: [JobGroup] = flow.schedule?.due == nil ? [] : [.scheduled]
@@ -215,7 +212,7 @@ extension JobRecord {
         return groups
     }
 
-    /// A copy of a parent, so that it has the same owner, account, terms and sealed environment.
+    /// Makes a child as a copy of this parent, with the same owner, scheduling options and encrypted environment.
     func child(_ index: Int, id childID: JobID, variables: [(String, String)]) -> JobRecord {
         var child = self
         var ties = Flow()
@@ -239,13 +236,13 @@ extension JobRecord {
 }
 
 extension JobID {
-    /// Of a task or turn; padded, so that identities sort as indices do.
+    /// The ID of a child of this job; the index is padded, so that IDs sort as indices do.
     package func child(_ index: Int, round: Int = 0) -> JobID {
         let zeros = String(repeating: "0", count: max(0, 6 - String(index).utf8.count))
         return JobID(rawValue: "\(self)-\(zeros)\(index)\(round > 0 ? "r\(round)" : "")")
     }
 
-    /// What ``child(_:round:)`` was made of.
+    /// The parent and index in an ID that ``child(_:round:)`` made.
     package var lineage: (parent: JobID, index: Int)? {
         guard rawValue.utf8.count <= 64, let dash = rawValue.lastIndex(of: "-"),
             let index = Int(rawValue[dash...].dropFirst().prefix { $0 != "r" })

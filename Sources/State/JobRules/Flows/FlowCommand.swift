@@ -1,13 +1,13 @@
 package import JobModel
 package import StateCore
 
-/// What workflows, restarts, schedules, notifications and outputs need beyond the commands of single jobs.
+/// The commands for workflows, arrays, schedules, notifications and stored output.
 package enum FlowCommand: SubsystemCommand {
-    /// Submits all or none; `first` is the workflow, where there is a new one, and has the idempotency key.
+    /// Submits jobs atomically; `first` has the idempotency key, and is the workflow if a new one is created.
     indirect case submitTogether(first: Submission, others: [Submission])
-    /// Lets ended tasks of a live array wait again, or the one with an index, or those in a range.
+    /// Requeues ended tasks of a live array: all of them, the one with `index`, or those in `range`.
     case restartTasks(job: JobID, index: Int?, onlyFailed: Bool, by: UserID, time: Timestamp, range: TaskIndices? = nil)
-    /// Cancels some tasks of an array or runs of a schedule; without a grace each has its own.
+    /// Cancels some tasks of an array or runs of a schedule; with a nil `grace`, each uses its own grace period.
     case cancelRange(job: JobID, range: TaskIndices, grace: Duration?, by: UserID, time: Timestamp)
     /// Fails a waiting job that can no longer end by its `notAfter`.
     case expire(job: JobID, time: Timestamp)
@@ -17,24 +17,26 @@ package enum FlowCommand: SubsystemCommand {
     case raiseVersion
     /// Does the same for version 11.
     case raiseToVersion11
-    /// Takes the turn that is `due`, unless another leader has; only the leader reads calendars, so it says the `next`.
+    /// Starts or skips the run that is `due`, unless another leader has.
+    ///
+    /// Only the leader evaluates calendars, so the command carries the time of the `next` run.
     case processDueRun(job: JobID, due: Timestamp, next: Timestamp?, time: Timestamp)
-    /// The end of a job was told, or that is given up.
+    /// A notification was sent, or has failed for good.
     case settleNotification(JobNotification, isSent: Bool, sentence: String, time: Timestamp)
     /// The output of a container that has ended could not be stored or lacks a required path, so the job fails.
     case keepOutput(job: JobID, incarnation: Incarnation, sentence: String, time: Timestamp)
     /// The output of a container that has ended is incomplete; the job's end carries the warning.
     case warnOfOutput(job: JobID, incarnation: Incarnation, sentence: String, time: Timestamp)
-    /// What the batch system says about a mirrored job.
+    /// Records the batch system's status of a mirrored job.
     case mirror(job: JobID, incarnation: Incarnation, status: MirrorStatus, time: Timestamp)
-    /// Leases to a node up to `count` tasks that are to follow one which it has just begun.
+    /// Leases up to `count` further tasks to a node that has just begun the task `after`.
     case leaseTasks(after: JobID, count: Int, node: NodeID, time: Timestamp)
-    /// What a node has done with tasks of its blocks, in that order.
+    /// Records the starts and exits of tasks in a node's blocks, in their order.
     case reportTasks([TaskRun], node: NodeID, time: Timestamp)
-    /// Gives back tasks that the node has not started, and will not start; `block` is the first task of theirs.
+    /// Returns leased tasks that the node has not started and will not start; `block` is the block's first task.
     case returnTasks([JobID], block: JobID, node: NodeID, time: Timestamp)
 
-    /// The names in the stored form.
+    /// The commands' names in the replicated log, which must never change.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case submitTogether, restartTasks, settleNotification, keepOutput
         case processDueRun = "takeTurn"
@@ -84,13 +86,13 @@ extension Submission {
 }
 
 extension JobTable {
-    /// Carries a command out, or refuses it and changes nothing.
+    /// Applies a command, or refuses it and changes nothing.
     package mutating func apply(_ command: FlowCommand, in cluster: JobContext) throws(Refusal) -> Acceptance {
         switch command {
         case .submitTogether(let first, let others):
             var table = self
             var acceptance = try table.submit(first, in: cluster)
-            // A repetition has found what it made before.
+            // A repeated submission has found the jobs that it created the first time.
             guard !acceptance.changed.isEmpty else { return acceptance }
             for submission in others {
                 let more = try table.submit(submission, in: cluster)

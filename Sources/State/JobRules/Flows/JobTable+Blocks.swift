@@ -3,10 +3,13 @@ import NodeRules
 import ShareRules
 import StateCore
 
-// Blocks of tasks. One task of a block has begun and holds the capacity; the others are throttled, so that the
-// scheduler, quotas and `atOnce` count one. Only the node, or its loss, takes a waiting task out of a block.
+// Blocks of short array tasks, which a node runs one after another without asking the scheduler.
+//
+// At most one task of a block has begun, and it holds the capacity. The others are throttled and leased to the node, so
+// the scheduler, quotas and `atOnce` count the block as one task. The node may have run a leased task without reporting
+// it yet, so the scheduler gets a task back only if the node returns it or is lost.
 extension JobTable {
-    /// Leases up to `count` tasks that are to follow one which has just begun.
+    /// Forms a block from a task that has just begun and up to `count` waiting ones.
     mutating func leaseTasks(
         after id: JobID,
         count: Int,
@@ -41,7 +44,7 @@ extension JobTable {
         return acceptance
     }
 
-    /// Tells an array of many tasks in one change, which ``settle(_:at:in:)`` would do for each.
+    /// Updates the status of many tasks in one change of their array, instead of one change for each.
     private mutating func mark(
         _ tasks: [JobRecord],
         in id: JobID,
@@ -53,11 +56,11 @@ extension JobTable {
         var change = JobChange(array, at: time, in: cluster)
         for task in tasks { change.record.follow(task) }
         take(change, into: &acceptance)
-        // Also when no mark has changed: further tasks may now join the queue.
+        // The array is reconciled even if no status has changed, because further tasks may now join the queue.
         acceptance.changed.append(id)
     }
 
-    /// The first waiting tasks of an array that no node has, by index.
+    /// The first waiting tasks of an array that are neither placed nor leased, by index.
     private func leasableTasks(of array: JobRecord, limit: Int) -> [JobRecord] {
         var found: [JobRecord] = []
         visit(.children(of: array.id), beyond: nil, newestFirst: false) { task in
@@ -72,7 +75,7 @@ extension JobTable {
         return Array(found.sorted { $0.index ?? 0 < $1.index ?? 0 }.prefix(limit))
     }
 
-    /// Records what a node has done with tasks of its blocks; what is known already, or out of date, is left out.
+    /// Records the starts and exits of tasks in a node's blocks, and ignores duplicate or stale reports.
     mutating func record(_ runs: [TaskRun], on node: NodeID, at time: Timestamp, in cluster: JobContext) -> Acceptance {
         var acceptance = Acceptance()
         var blocks: [TaskBlock] = []
@@ -102,13 +105,13 @@ extension JobTable {
         for (array, tasks) in ended.sorted(by: { $0.key < $1.key }) {
             mark(tasks, in: array, at: time, in: cluster, into: &acceptance)
         }
-        // All of them before their arrays give the slots of `atOnce` to other tasks.
+        // All blocks advance before their arrays give the free slots of `atOnce` to other tasks.
         for block in blocks { advance(block, at: time, in: cluster, into: &acceptance) }
         acceptance.changed = Set(acceptance.changed).sorted()
         return acceptance
     }
 
-    /// Begins the next task of a block unless one holds its capacity, or the array lets none start.
+    /// Begins the next task of a block, unless a task still holds the block's capacity or the array has no free slot.
     mutating func advance(
         _ block: TaskBlock,
         at time: Timestamp,
@@ -151,7 +154,7 @@ extension JobTable {
     ) {
         for task in jobs(in: .leased(to: node)) {
             var change = JobChange(task, at: time, in: cluster)
-            // The node may have used that number.
+            // The node may have started the task under its next incarnation, so that number is skipped.
             _ = change.record.takeIncarnation()
             change.record.leaveBlock()
             take(change, into: &acceptance)
@@ -160,9 +163,9 @@ extension JobTable {
 }
 
 extension JobRecord {
-    /// False for a task that was updated or resized by itself.
+    /// Whether both jobs have the same scheduling options and resources; a task can be updated or resized alone.
     fileprivate func isScheduled(like other: JobRecord) -> Bool {
-        // Only the task that is placed knows what fraction of a GPU its share is.
+        // GPUs are not compared, because only a placed task knows what fraction of a device its share is.
         specification.scheduling == other.specification.scheduling && demand.vcpus == other.demand.vcpus
             && memoryLimit == other.memoryLimit
     }

@@ -1,9 +1,12 @@
 import JobModel
 import StateCore
 
-// Jobs that wait for the end of others.
+// Dependencies between jobs (`after`).
+//
+// Each dependency is bound to a job ID at submission, and keeps a copy of that job's outcome. A broken dependency is
+// bound again when its owner submits or restarts a job of the same name. The graph never has a cycle.
 extension JobTable {
-    /// Ties a job that is being submitted to those that it waits for, or refuses it.
+    /// Binds a new job to the jobs that it depends on, or refuses it.
     func link(_ change: inout JobChange) throws(Refusal) {
         let id = change.record.id
         let specification = change.record.specification
@@ -37,7 +40,9 @@ extension JobTable {
         if !change.record.role.isTemplate { change.judgeDependencies() }
     }
 
-    /// A job can name only older ones, so a cycle needs one that takes the place of another which is waited for.
+    /// Refuses a job that would close a cycle of dependencies.
+    ///
+    /// A job can name only older jobs, so a cycle arises only when it replaces a job that others wait for.
     private func requireNoCycle(through job: JobRecord) throws(Refusal) {
         let name = job.specification.name
         guard count(of: .after(name)) > 0 || job.parent.flatMap({ records[$0] })?.firstStarted != nil else { return }
@@ -57,7 +62,7 @@ extension JobTable {
         }
     }
 
-    /// Lets a new or restarted job take the place of its name: in its workflow, and for those that wait in vain.
+    /// Lets a new or restarted job replace the earlier job of its name, in its workflow and in broken dependencies.
     mutating func succeed(
         with job: JobRecord,
         at time: Timestamp,
@@ -70,7 +75,7 @@ extension JobTable {
         {
             var change = JobChange(workflow, at: time, in: cluster)
             steps[position] = WorkflowStep(job: job.id, name: name)
-            // Or the workflow would complete although these have never run.
+            // Otherwise the workflow could complete although the jobs that were skipped for this one have never run.
             for position in steps.indices where steps[position].cause == name { steps[position].isSkipped = false }
             change.record.flow?.steps = steps
             take(change, into: &acceptance)
@@ -81,7 +86,7 @@ extension JobTable {
         tellDependents(of: job, at: time, in: cluster, into: &acceptance)
     }
 
-    /// Lets the jobs of a workflow that have not begun wait for a restarted job again, although it had ended before.
+    /// Makes a workflow's unstarted jobs wait for a restarted job again, although their dependency was met before.
     private mutating func rearmSiblings(
         of job: JobRecord,
         in workflow: JobID,
@@ -102,7 +107,7 @@ extension JobTable {
         }
     }
 
-    /// Lets those that wait for a job, or for the task of a name, look at it again.
+    /// Updates the jobs that depend on this job, or on its task with the name `task`.
     mutating func tellDependents(
         of job: JobRecord,
         task: String? = nil,
@@ -116,7 +121,7 @@ extension JobTable {
             var change = JobChange(dependent, at: time, in: cluster)
             for (position, awaited) in (dependent.flow?.awaited ?? []).enumerated()
             where !awaited.isMet && dependent.means(job, by: awaited) {
-                // A successor without that task leaves it as it is.
+                // If a replacement lacks the awaited task, the dependency stays as it is.
                 try? change.record.flow?.awaited?[position].update(from: job)
             }
             guard change.record.flow?.awaited != dependent.flow?.awaited else { continue }
@@ -127,13 +132,17 @@ extension JobTable {
 }
 
 extension JobRecord {
-    /// Whether it needed the success of a job that failed outside its workflow; one inside counts where it happened.
+    /// Whether this job needed the success of a job that failed outside its workflow.
+    ///
+    /// A failure inside the workflow is counted at the job that failed.
     fileprivate func inheritsFailure(from awaited: DependencyStatus) -> Bool {
         let isSibling = parent != nil && awaited.name.hasPrefix(specification.name.prefix { $0 != "." } + ".")
         return awaited.isBroken && awaited.on == .success && awaited.isSkipped != true && !isSibling
     }
 
-    /// Names are free for all, so only a job of the same owner takes another's place.
+    /// Whether a dependency refers to `other`, or is broken and `other` replaces its target.
+    ///
+    /// Any user can reuse a name, so only a job of the same owner is a replacement.
     fileprivate func means(_ other: JobRecord, by awaited: DependencyStatus) -> Bool {
         awaited.job == other.id
             || awaited.isBroken && awaited.name == other.specification.name && other.submitter == awaited.owner

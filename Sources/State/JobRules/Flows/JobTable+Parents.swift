@@ -1,11 +1,13 @@
 package import JobModel
 package import StateCore
 
-// What follows for parents, children and dependents when a job has changed.
+// Propagating a job's change to its parent, children and dependents.
 extension JobTable {
-    /// Draws all consequences of a command within that command, so that no change of leader can come between.
+    /// Propagates a command's changes to all related jobs, until nothing changes any more.
     ///
-    /// Each step compares records, and does nothing a second time.
+    /// `acceptance.changed` is the work list: each changed job updates its parent, gang, children and dependents, which
+    /// are appended in turn. Every step is idempotent, so the loop ends. All of this happens within the command, so no
+    /// replica or new leader ever sees a parent that disagrees with its children.
     package mutating func settle(
         _ acceptance: inout Acceptance,
         at time: Timestamp,
@@ -16,9 +18,9 @@ extension JobTable {
         var position = 0
         var isTied = false
         var pending = PendingDependents()
-        // How many changes each gang has seen, so that it is not tended once for each member.
+        // How much of the work list each gang has seen, so that it is not reconciled once for each member.
         var tended: [JobID: Int] = [:]
-        // The list grows meanwhile: a chain of any length needs no stack.
+        // The list grows during the loop, so a long chain of dependencies needs no recursion.
         while position < acceptance.changed.count || updateNext(of: &pending, at: time, in: cluster, into: &acceptance)
         {
             guard position < acceptance.changed.count else { continue }
@@ -45,7 +47,7 @@ extension JobTable {
         if isTied || acceptance.changed.count > count { acceptance.changed = Set(acceptance.changed).sorted() }
     }
 
-    /// Tells a parent how its child stands.
+    /// Updates a parent from the state of its child.
     private mutating func report(
         _ child: JobRecord,
         _ pending: inout PendingDependents,
@@ -53,7 +55,7 @@ extension JobTable {
         in cluster: JobContext,
         into acceptance: inout Acceptance
     ) {
-        // Its array knows of a leased task since the lease.
+        // The array recorded a leased task when the lease began.
         guard child.lease == nil, let parent = child.parent.flatMap({ records[$0] }) else { return }
         if child.flow?.block != nil, child.state.isFinal, parent.hasMarkedEnd(of: child) {
             let task = child.specification.name
@@ -61,13 +63,13 @@ extension JobTable {
         }
         guard !parent.state.isFinal else { return }
         if parent.hold != nil, child.hold == nil, child.state == .queued, child.stateSince == time, !child.awaitsFirstPlacement {
-            // It ran when its parent was held, and would now begin again.
+            // The child was running when its parent was held, and has now returned to the queue.
             var change = JobChange(child, at: time, in: cluster)
             change.record.hold = parent.hold
             take(change, into: &acceptance)
         }
         if child.role.isTask, child.isOnHold, child.awaitsFirstPlacement, !child.isThrottled {
-            // It would keep the place of one that can run.
+            // A held task must not occupy the queue slot of one that can run.
             var change = JobChange(child, at: time, in: cluster)
             change.record.throttle()
             take(change, into: &acceptance)
@@ -82,7 +84,7 @@ extension JobTable {
         tend(parent.id, at: time, in: cluster, into: &acceptance)
     }
 
-    /// Lets the next children of a parent stand in the queue, and ends it after the last.
+    /// Puts a parent's next children into the queue, and ends the parent after the last.
     private mutating func tend(
         _ id: JobID,
         at time: Timestamp,
@@ -93,7 +95,7 @@ extension JobTable {
         guard !parent.state.isFinal else {
             endTemplates(of: parent, at: time, in: cluster, into: &acceptance)
             guard parent.tasks != nil else { return }
-            // Its dependency broke, and somebody had named a task before.
+            // The array ended because its dependency broke, but a command had already given some tasks records.
             return cancelChildren(of: id, grace: .zero, by: parent.submitter, at: time, in: cluster, into: &acceptance)
         }
         if parent.service != nil { return tendService(parent, at: time, in: cluster, into: &acceptance) }
@@ -108,7 +110,7 @@ extension JobTable {
         take(change, into: &acceptance)
     }
 
-    /// Cancels the children of a parent, and theirs; without a grace each has its own.
+    /// Cancels all descendants of a parent; with a nil `grace`, each uses its own grace period.
     mutating func cancelChildren(
         of parent: JobID,
         grace: Duration?,
@@ -119,11 +121,11 @@ extension JobTable {
     ) {
         for child in Array(jobs(in: .children(of: parent))) {
             var change = JobChange(child, at: time, in: cluster)
-            // Only one that has ended refuses.
+            // A refusal means that the child has ended, or is a member that stops with its gang.
             if child.instance == nil {
                 try? change.requestCancel(grace: grace, by: user)
             } else {
-                // The leader stops it when its requests have finished.
+                // The leader stops the instance when its requests have finished.
                 try? change.retireInstance(to: .stop)
             }
             take(change, into: &acceptance)
@@ -198,7 +200,8 @@ extension JobRecord {
             outputWarning = child.role.isRunnable ? "\(child.specification.name): \(warning)" : warning
         }
         if tasks != nil, let position = child.index.flatMap({ try? self.position(ofTask: $0) }) {
-            // The record of an earlier round still changes when its checkpoints go.
+            // The record of a task from before a restart still changes when its checkpoints are deleted, and is
+            // ignored.
             if identity(ofTaskAt: position)?.id == child.id { flow?.tasks?[position].follow(child) }
         } else if child.state.isFinal, let position = flow?.schedule?.live.firstIndex(where: { $0 == child.index }) {
             flow?.schedule?.live.remove(at: position)
@@ -208,7 +211,7 @@ extension JobRecord {
             guard flow?.steps?[position].end == nil else { return }
             flow?.steps?[position].cause = child.flow?.awaited?.first { $0.isBroken && $0.on == .success }?.name
             flow?.steps?[position].end = child.state
-            // A failure within the workflow is counted where it happened, one outside here.
+            // A failure inside the workflow is counted at the job that failed. One outside is counted at this step.
             let broken = child.flow?.awaited?.filter(\.isBroken) ?? []
             let own = flow?.steps?.map(\.name) ?? []
             flow?.steps?[position].isSkipped =
@@ -218,7 +221,7 @@ extension JobRecord {
 }
 
 extension JobChange {
-    /// Begets no more; the parent ends when its children have.
+    /// Stops creating children; the parent ends when its existing children have.
     mutating func cancelParent(grace: Duration, by user: UserID) {
         if record.service != nil, record.request == nil { enter(.queued, .serviceRemoving(by: user)) }
         record.request = .cancel(grace: grace, requested: time, by: user)

@@ -2,9 +2,12 @@ import ShareRules
 package import JobModel
 package import StateCore
 
-// The tasks of arrays: which have a record, and what stands for the others.
+// The tasks of arrays.
+//
+// An array may have 100,000 tasks, so most of them are *implicit*: they have only an entry in the array's task table. A
+// task gets a record when it is among the next few to start, or when a command names it.
 extension JobRecord {
-    /// Where a task stands in ``tasks``.
+    /// The position of a task index in ``tasks``.
     package func position(ofTask index: Int) throws(Refusal) -> Int {
         let indices = tasks == nil ? nil : specification.array?.indices
         if let position = indices?.position(of: index) { return position }
@@ -12,7 +15,7 @@ extension JobRecord {
         throw Refusal(.notFound, "'\(specification.name)' has no task \(index): \(has).")
     }
 
-    /// Where those of these indices stand that the array has; refuses when it has none of them.
+    /// The positions of those indices that the array has; refuses if it has none of them.
     package func positions(ofTasks wanted: TaskIndices) throws(Refusal) -> [Int] {
         let own = tasks == nil ? nil : specification.array?.indices
         let found = own?.positions(of: wanted) ?? []
@@ -21,7 +24,7 @@ extension JobRecord {
         throw Refusal(.notFound, "'\(specification.name)' has no task \(wanted.description.prefix(200)): \(has).")
     }
 
-    /// A task as far as its array knows it.
+    /// Builds a task's record from its array and its entry in the task table.
     package func task(at position: Int) -> JobRecord? {
         guard let tasks, let (id, index) = identity(ofTaskAt: position) else { return nil }
         let variables = [("GODWIT_TASK_COUNT", "\(tasks.count)"), (Self.indexVariable, "\(index)")]
@@ -46,13 +49,13 @@ extension JobRecord {
 }
 
 extension JobTable {
-    /// So many waiting tasks of an array have a record; they stand in the queue for the rest.
+    /// How many waiting tasks of an array have a record; they represent the others in the queue.
     static let lookahead = 4
 
-    /// The live tasks, turns or jobs of a parent that have a record.
+    /// The live children of a parent that have a record.
     package func children(of parent: JobID) -> [JobID] { jobs(in: .children(of: parent)).map(\.id) }
 
-    /// The tasks without a record that may start now, in their order; a command that names one gives it its record.
+    /// The implicit tasks that may start now, in their order; a command that names one creates its record.
     package func upcomingTasks(of id: JobID, limit: Int) -> [JobID] {
         guard let array = records[id], let tasks = array.tasks else { return [] }
         let count = min(limit, room(of: array), tasks.implicitCount)
@@ -65,7 +68,7 @@ extension JobTable {
         return found
     }
 
-    /// The record that a task will get; nil for any other identity.
+    /// The record that an implicit task will get; nil for any other ID.
     package func implicitTask(_ id: JobID) -> JobRecord? {
         guard let (parent, index) = id.lineage, let array = records[parent],
             let position = try? array.position(ofTask: index), array.tasks?[position].kind == .implicit,
@@ -75,7 +78,7 @@ extension JobTable {
         return task
     }
 
-    /// The task that `NAME[17]` means; nil when the state has no such array.
+    /// The task, run or member that `NAME[17]` refers to; nil if the state has no such parent.
     func task(named reference: String, for viewer: Visibility) throws(Refusal) -> JobRecord? {
         guard let (name, index) = splitIndex(reference), let array = try? resolve(name, for: viewer) else { return nil }
         if array.role.isGang { return records[try array.id(ofMember: index)] }
@@ -91,7 +94,7 @@ extension JobTable {
         return max(0, limit - count(of: .children(of: parent.id)) + count(of: .throttled(by: parent.id)))
     }
 
-    /// The child that is to stand in the queue next, if another one may.
+    /// The next child to put into the queue; nil if none is waiting or the parent has no free slot.
     func nextChild(of parent: JobRecord) -> JobRecord? {
         guard room(of: parent) > 0, parent.tasks == nil || count(of: .queuedChildren(of: parent.id)) < Self.lookahead else {
             return nil
@@ -103,7 +106,7 @@ extension JobTable {
             return false
         }
         let implicit = parent.tasks.flatMap { parent.task(at: $0.firstImplicit) }
-        // The same command may have named it.
+        // The current command may have given the task a record already.
         if let named = implicit.flatMap({ records[$0.id] }) { return named }
         var next = (throttled?.index ?? .max) < (implicit?.index ?? .max) ? throttled : implicit
         next?.flow?.isThrottled = nil

@@ -3,7 +3,7 @@ package import StateCore
 
 // A workflow with a schedule: its run `etl[3]` is a workflow of the jobs `etl.fetch[3]` and so on.
 extension JobTable {
-    /// The records that a run of a schedule is copied from, each behind those that it waits for.
+    /// The records that a run of a schedule is copied from, in topological order.
     package func templates(of schedule: JobRecord) -> [JobRecord] {
         schedule.flow?.templates?.compactMap { records[$0] } ?? [schedule]
     }
@@ -51,7 +51,7 @@ extension JobTable {
 }
 
 extension JobRecord {
-    /// The answer to what cannot be done to a template.
+    /// The refusal of an operation that does not apply to a template.
     package var templateRefusal: Refusal {
         let name = specification.name
         return Refusal(

@@ -1,27 +1,26 @@
 package import JobModel
 package import StateCore
 
-/// Where a schedule stands.
+/// The progress of a schedule.
 package struct ScheduleStatus: Sendable, Codable, Equatable {
-    /// When the next turn is; nil after the last.
+    /// The time of the next run; nil after the last.
     package internal(set) var due: Timestamp?
-    /// The zone as it was at the submission, for a leader that has no file of it.
+    /// The time zone's rules at submission, for a leader that lacks the zone's file.
     package var zone: ZoneRules?
-    /// The number of the newest run; a schedule that succeeds another of its name begins with that one's.
+    /// The number of the newest run; a schedule continues the numbers of an earlier one with its name.
     package var last = 0
-    /// The numbers of those that have not ended.
+    /// The numbers of the runs that have not ended.
     var live: [Int] = []
     var counts = FlowCounts()
-    /// The times of missed runs that wait to be made up for, one after the other; they count as left.
+    /// The due times of missed runs that will be started one after the other; they count in `counts.left`.
     var backlog: [Timestamp]?
-    /// When the leader last began to catch up: runs that were due by then do not push each other aside.
+    /// When the leader last began to catch up; runs that were due by then neither skip nor replace each other.
     var caughtUp: Timestamp?
 
-    /// The most turns that overlap.
+    /// The maximum number of concurrent runs with `overlap: allow`.
     static let atOnceLimit = 100
     static let backlogLimit = 1000
 
-    /// Before the first turn.
     package init(due: Timestamp, zone: ZoneRules?) {
         self.due = due
         self.zone = zone
@@ -36,7 +35,7 @@ package struct ScheduleStatus: Sendable, Codable, Equatable {
 }
 
 extension JobTable {
-    /// What a leader proposes for the schedules that are due; `zone` reads its own files.
+    /// The commands that the leader proposes for due schedules; `zone` reads the leader's time zone files.
     package func dueRuns(at now: Timestamp, in cluster: JobContext, zone: (String) -> ZoneRules?) -> [FlowCommand] {
         jobs(in: .scheduled).compactMap { job in
             guard let turns = job.flow?.schedule, let due = turns.due, due <= now, takesTurns(job, in: cluster),
@@ -52,7 +51,10 @@ extension JobTable {
         }
     }
 
-    /// At most one run waits for another; later ones stay due meanwhile, as do all while the cluster is full.
+    /// Whether a due run can be processed now.
+    ///
+    /// At most one run waits for another. Later runs stay due meanwhile, as do all while the cluster is at its job
+    /// limit.
     private func takesTurns(_ job: JobRecord, in cluster: JobContext) -> Bool {
         let replacesWaiting = job.hasBacklog(in: cluster) && job.specification.schedule?.overlap == .replace
         return job.mayQueueChildren && !isFull && (replacesWaiting || count(of: .throttled(by: job.id)) == 0)
@@ -72,7 +74,7 @@ extension JobTable {
         var change = JobChange(job, at: time, in: cluster)
         let isMissed = time - due > schedule.missedAfter
         let hasBacklog = job.hasBacklog(in: cluster)
-        // Runs that are made up for come all at once, and would push each other aside.
+        // Missed runs become due all at once, and must not skip or replace each other.
         let isBehind =
             hasBacklog
             ? due <= turns.caughtUp ?? .epoch || isMissed && schedule.overlap == .skip
@@ -107,7 +109,7 @@ extension JobTable {
         return acceptance
     }
 
-    /// Starts a run at a user's request; `overlap` holds for it as for any other.
+    /// Starts a run at a user's request; `overlap` applies as it does to a due run.
     mutating func trigger(
         _ id: JobID,
         by user: UserID,
@@ -159,7 +161,7 @@ extension JobTable {
         addRun(to: &change, due: due, because: .due(due, late: late), replaces: false, in: cluster, into: &acceptance)
     }
 
-    /// Gives a schedule its next run.
+    /// Creates a schedule's next run and, for a workflow, the jobs of that run.
     private mutating func addRun(
         to change: inout JobChange,
         due: Timestamp,
@@ -182,7 +184,7 @@ extension JobTable {
         turns.live.append(turns.last)
         turns.counts.left += 1
         var run = JobChange(job.turn(turns.last, due: due, at: time), at: time, in: cluster)
-        // An agent of version 9 that was alone took the schedule itself for a job with a deadline.
+        // A single agent of version 9 recorded a deadline outcome in the schedule itself, which runs must not inherit.
         if cluster.has(.extendedSchedules) { run.record.metDeadline = nil }
         let steps = job.flow?.templates == nil ? [] : steps(of: run.record, from: templates, at: time)
         if !steps.isEmpty {
@@ -220,7 +222,7 @@ extension JobRecord {
         return schedule.overlap == .skip || schedule.overlap == .replace
     }
 
-    /// Nil unless it is a schedule or a template; refuses a run that a schedule has not had.
+    /// The name of a run of this schedule or template; nil for other jobs, and a refusal for an unknown run.
     package func name(ofRun number: Int) throws(Refusal) -> String? {
         guard role.isTemplate || flow?.schedule != nil else { return nil }
         if let last = flow?.schedule?.last, number < 1 || number > last {

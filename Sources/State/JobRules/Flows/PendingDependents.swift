@@ -1,10 +1,11 @@
 import JobModel
 import StateCore
 
-/// The dependents that have yet to learn of the jobs that a command has ended.
+/// The dependents that have yet to be updated for the jobs that a command has ended.
 ///
 /// Updating a dependent takes time for each of its dependencies, and one command may end them all. So ends are
-/// collected, and the job with the fewest dependencies is updated first: a wide one then sees a whole cascade at once.
+/// collected, and the job with the fewest dependencies is updated first. A job with many is then updated once for a
+/// whole cascade.
 struct PendingDependents {
     private struct Key: Comparable {
         let width: Int

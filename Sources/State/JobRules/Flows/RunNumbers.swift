@@ -10,13 +10,12 @@ package struct RunNumbers: Sendable, Codable, Equatable {
         var used: Timestamp
     }
 
-    /// By a hash of the destination, which bounds their size; a collision only leaves numbers out.
+    /// Keyed by a hash of the destination, which bounds the size; a collision only skips some numbers.
     private var entries: [String: Entry] = [:]
 
-    /// Beyond this, the destination that has been unused for longest is forgotten.
+    /// The maximum number of entries, beyond which the least recently used are evicted.
     private static let limit = 10_000
 
-    /// Knows no destination.
     package init() {}
 
     /// Takes the first number after `last` that none of the jobs' destinations has had.
@@ -25,7 +24,7 @@ package struct RunNumbers: Sendable, Codable, Equatable {
         let number = max(last, keys.compactMap { entries[$0]?.number }.max() ?? 0) + 1
         for key in keys { entries[key] = Entry(number: number, used: time) }
         if entries.count > Self.limit {
-            // A tenth at once, so that few runs pay for the sorting.
+            // A tenth is evicted at once, so that few runs pay for the sorting.
             let oldest = entries.sorted { ($0.value.used, $0.key) < ($1.value.used, $1.key) }
             for entry in oldest.prefix(Self.limit / 10) { entries[entry.key] = nil }
         }

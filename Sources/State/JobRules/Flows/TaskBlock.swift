@@ -2,17 +2,17 @@ package import JobModel
 
 /// A task's place in a block: tasks of one array that a node runs one after another, in the capacity of one task.
 package struct TaskBlock: Sendable, Codable, Equatable {
-    /// The most tasks that follow the first.
+    /// The maximum number of tasks after the first.
     package static let followerLimit = 128
 
     /// The task that the scheduler placed, which names the block.
     package var first: JobID
     package var node: NodeID
-    /// By the node's clock.
+    /// When the lease began, by the node's clock.
     package var leased: Timestamp
     /// The incarnation that this task has within the block; a retry is placed anew.
     package var incarnation: Incarnation
-    /// The devices that its tasks hand on.
+    /// The GPUs that the block's tasks use one after another.
     @Rare var gpus: GPUAllocation?
 }
 
@@ -34,9 +34,9 @@ package struct TaskRun: Sendable, Codable, Equatable {
 
     package var job: JobID
     package var incarnation: Incarnation
-    /// Nil when it has not started, or could not.
+    /// When the task started; nil if it has not, or could not.
     package var started: Timestamp?
-    /// Nil while it goes on.
+    /// Nil while the task runs.
     package var end: End?
 
     package init(job: JobID, incarnation: Incarnation, started: Timestamp? = nil, end: End? = nil) {
@@ -48,18 +48,18 @@ package struct TaskRun: Sendable, Codable, Equatable {
 }
 
 extension JobRecord {
-    /// The block in which it waits; its node may have run it already, and not reported that yet.
+    /// The block in which this task waits; its node may have run it already without reporting that yet.
     package var lease: TaskBlock? { state == .queued && isThrottled ? flow?.block : nil }
 
-    /// The block whose capacity it holds.
+    /// The block whose capacity this task holds.
     package var heldBlock: TaskBlock? {
         state.mayHaveContainer && flow?.block?.incarnation == incarnation ? flow?.block : nil
     }
 
-    /// Whether it is a task that a node may start before the log says so.
+    /// Whether this is a task that a node may start before the start is committed to the log.
     ///
-    /// A deadline needs the scheduler for each task, and an address the log. A task that must never run twice needs its
-    /// start on record.
+    /// A task with a deadline needs the scheduler, and an address is assigned through the log. A task that must never
+    /// run twice needs its start on record.
     package var fitsBlock: Bool {
         role == .task && flow?.block == nil && specification.hasContainer && specification.objective == nil
             && specification.network == nil && specification.checkpoint.recovery != .fail && !isOnHold

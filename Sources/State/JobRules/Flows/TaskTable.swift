@@ -1,18 +1,18 @@
 package import JobModel
 package import StateCore
 
-/// What an array keeps of one task.
+/// The few bytes that an array stores about each of its tasks.
 package struct TaskStatus: Sendable, Equatable {
-    /// The letters are those of the stored form.
+    /// The task's state; the raw values are the stored form.
     enum Kind: Character {
-        /// It has no record yet.
+        /// The task waits, and has no record yet.
         case implicit = "u"
         case recorded = "b"
         case completed = "d"
         case exited = "e"
         case signalled = "s"
         case outOfMemory = "m"
-        /// Without an exit of its own.
+        /// The task failed without an exit code or signal.
         case failed = "f"
         case cancelled = "c"
     }
@@ -20,10 +20,10 @@ package struct TaskStatus: Sendable, Equatable {
     var kind = Kind.implicit
     /// The exit code or the signal.
     var code: UInt8 = 0
-    /// The restart of the array that it last ran in.
+    /// The number of the array's restart in which the task last ran.
     var round: UInt16 = 0
 
-    /// Nil while it waits or runs.
+    /// The task's final state; nil while it waits or runs.
     package var end: JobState? {
         switch kind {
         case .implicit, .recorded: nil
@@ -58,18 +58,18 @@ package struct TaskStatus: Sendable, Equatable {
     }
 }
 
-/// The marks of an array's tasks, by position.
+/// The status of each task of an array, by position.
 package struct TaskTable: Sendable, Equatable {
-    /// The state is copied with every write, and a change then copies one page.
+    /// The entries are paged because the state is copied on write, so that a change copies only one page.
     private var pages: [[TaskStatus]] = []
-    /// The array that began each round: one that had ended is restarted as a new job.
+    /// The array's job ID in each restart round, since an ended array is restarted as a new job.
     package private(set) var rounds: [JobID]
     /// How many tasks there are.
     package private(set) var count = 0
     package private(set) var counts = FlowCounts()
-    /// How many wait without a record.
+    /// The number of tasks that wait without a record.
     package private(set) var implicitCount = 0
-    /// ``count`` when there is none.
+    /// The position of the first implicit task, or ``count`` if there is none.
     private(set) var firstImplicit = 0
 
     private static let pageSize = 256
@@ -80,7 +80,7 @@ package struct TaskTable: Sendable, Equatable {
         append(TaskStatus(), times: count)
     }
 
-    /// The mark at a position below ``count``.
+    /// The status at a position below ``count``.
     package internal(set) subscript(position: Int) -> TaskStatus {
         get { pages[position / Self.pageSize][position % Self.pageSize] }
         set {
@@ -93,7 +93,7 @@ package struct TaskTable: Sendable, Equatable {
         }
     }
 
-    /// Equal marks that follow each other.
+    /// The run-length encoding of the table.
     package var runs: [(positions: Range<Int>, mark: TaskStatus)] {
         var runs: [(positions: Range<Int>, mark: TaskStatus)] = []
         var start = 0
@@ -106,7 +106,7 @@ package struct TaskTable: Sendable, Equatable {
         return runs
     }
 
-    /// Lets the ended tasks wait again, or those at some positions, and says how many these are.
+    /// Requeues the ended tasks, or only those at `positions`, and returns their number.
     package mutating func restart(onlyFailed: Bool, positions: [Int]?, as array: JobID) throws(Refusal) -> Int {
         guard rounds.count < Self.roundLimit else {
             throw Refusal(.exhausted, "The array was restarted \(Self.roundLimit) times. Submit it again.")
@@ -147,7 +147,8 @@ package struct TaskTable: Sendable, Equatable {
     }
 }
 
-// Stored as runs, `17d e3 82u.1`: how many unless one, the kind, the code and the round unless 0.
+// The table is stored run-length encoded, as in `17d e3 82u.1`. Each word has the count (unless 1), the kind, the code
+// (unless 0), and the round after a dot (unless 0).
 extension TaskTable: Codable {
     private enum CodingKeys: String, CodingKey { case rounds, marks }
 

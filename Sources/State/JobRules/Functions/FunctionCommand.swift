@@ -1,13 +1,13 @@
 package import JobModel
 import StateCore
 
-/// What users and the leader do to functions; a function is paused by a hold, and removed by a cancellation.
+/// The commands for functions; a function is paused by a hold, and removed by a cancellation.
 package enum FunctionCommand: SubsystemCommand {
     /// Why the leader makes a call.
     package enum Origin: Sendable, Codable, Equatable {
         /// The trigger has found these objects; see ``CallStatus/names`` and ``FunctionStatus/backlog``.
         case trigger(objects: [HandledObjects.Key], names: [UInt64], backlog: Int)
-        /// It replaces this call, which is due for a retry.
+        /// The new call replaces this one, which is due for a retry.
         case retry(of: JobID)
     }
 
@@ -25,7 +25,7 @@ package enum FunctionCommand: SubsystemCommand {
     /// It is stale if one of its objects has been handled, so a repeated or late proposal makes no second job.
     indirect case addCall(function: JobID, version: Int, call: Submission, origin: Origin, time: Timestamp)
 
-    /// The names in the stored form.
+    /// The commands' names in the replicated log, which must never change.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case applyFunction, callFunction, settleCalls, addCall
     }

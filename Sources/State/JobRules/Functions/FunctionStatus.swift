@@ -1,29 +1,29 @@
 package import JobModel
 
-/// How a function stands; the specification of its record is the template of its calls.
+/// The status of a function; the specification of its record is the template of its calls.
 package struct FunctionStatus: Sendable, Codable, Equatable {
     /// The most functions in a cluster.
     package static let countLimit = 1000
-    /// With so many failed calls of its trigger, a function takes no further files.
+    /// The number of failed triggered calls at which a function takes no further files.
     package static let failureLimit = 1000
     /// The most direct calls of one user that may wait or run in one function.
     package static let callerLimit = 200
 
-    /// Rises with each file that is applied.
+    /// Increases with each `function apply`.
     package var version = 1
     /// The number of the newest call.
     package var lastCall = 0
     /// How many calls have completed.
     package var completed = 0
-    /// How many calls were still to be made when the trigger made its newest; machines are started for them too.
+    /// The calls that were still to be made after the trigger's newest one; autoscaling counts them as demand.
     package var backlog = 0
     /// When the trigger got its present source; no deadline counts from an earlier time.
     package var triggerSince: Timestamp
 }
 
-/// What the state knows of a call beyond its job.
+/// The status that a function call has in addition to its job's state.
 package struct CallStatus: Sendable, Codable, Equatable {
-    /// What is left to do about it.
+    /// Whether the call can or will be retried.
     package enum Phase: String, Sendable, Codable {
         case live
         /// It failed or was cancelled, and `function retry` would run it again.

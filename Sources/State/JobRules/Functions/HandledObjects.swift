@@ -1,15 +1,16 @@
 package import JobModel
 
-/// The versions of objects that a function's trigger has made calls for, in bounded space.
+/// The object versions for which a function's trigger has made calls, in bounded space.
 ///
-/// It holds a fingerprint of each of the newest, and a watermark that stands for all older ones. The leader makes calls
-/// in the order of ``Key``, but an object can appear late, so listings report those that only the watermark covers.
+/// The set holds a fingerprint of each recent version, and a watermark that covers all older ones, so no version gets a
+/// second call. The leader makes calls in the order of ``Key``. An object can still appear late, so listings report the
+/// objects that only the watermark covers.
 package struct HandledObjects: Sendable, Equatable {
     /// One version of one object, without its name.
     package struct Key: Sendable, Codable, Hashable, Comparable {
         /// Milliseconds since the epoch, by the clock of the source.
         let arrived: Int64
-        /// Of the name and the version.
+        /// A hash of the name and the version.
         package let fingerprint: UInt64
 
         package static func < (left: Self, right: Self) -> Bool {
@@ -26,7 +27,6 @@ package struct HandledObjects: Sendable, Equatable {
     private var arrivals = SortedMap<UInt64, Int64>()
     private var watermark: Key?
 
-    /// Nothing has been handled.
     package init() {}
 
     /// How many fingerprints it holds.
@@ -92,7 +92,8 @@ extension HandledObjects.Key {
     }
 }
 
-// One text for all fingerprints: a JSON value for each would make snapshots several times larger and slower.
+// All fingerprints are stored in one string: a JSON value for each would make snapshots several times larger and
+// slower.
 extension HandledObjects: Codable {
     private enum CodingKeys: String, CodingKey {
         case arrivals, watermark

@@ -88,7 +88,7 @@ extension JobTable {
         }
     }
 
-    /// Stores the next call as throttled; `settle` then lets it join the queue if the function has room.
+    /// Stores a new call as throttled; `settle` puts it into the queue when the function has a free slot.
     private mutating func insertCall(
         _ call: Submission,
         names: [UInt64],
@@ -106,7 +106,7 @@ extension JobTable {
         record.idempotencyKey = call.idempotencyKey
         record.admission = nil
         record.sealedEnvironment?.job = call.id
-        // The result of a warm call is made of its service's data.
+        // The result of a warm call derives from its service's data, so it is restricted to the same sites.
         if let called = record.specification.function?.service.flatMap({
             holder(ofName: $0, for: function.submitter, in: cluster)
         }) {
@@ -128,7 +128,7 @@ extension JobTable {
         acceptance.submitted = record.id
     }
 
-    /// Counts a call that has ended, or lists it as failed; it does nothing a second time.
+    /// Counts a call that has ended, or lists it as failed; idempotent.
     mutating func noteEnd(
         ofCall call: JobRecord,
         at time: Timestamp,

@@ -1,9 +1,9 @@
 package import JobModel
 package import StateCore
 
-// Creating and changing functions, and what follows for one when a call has changed.
+// Creating, updating and reconciling functions.
 extension JobTable {
-    /// Carries a command out, or refuses it and changes nothing.
+    /// Applies a command, or refuses it and changes nothing.
     package mutating func apply(_ command: FunctionCommand, in cluster: JobContext) throws(Refusal) -> Acceptance {
         switch command {
         case .applyFunction(let submission, let skipped, let version):

@@ -5,13 +5,13 @@ package import NodeRules
 package struct GPUAllocation: Sendable, Codable, Equatable {
     /// The IDs of the devices.
     package let ids: [String]
-    /// Their numbers on the node.
+    /// The devices' indexes on the node.
     package let indexes: [Int]
-    /// Their product names.
+    /// The devices' product names.
     package let models: [String]
     /// The share, or the memory of all the devices.
     package let memory: ByteCount
-    /// How many GPUs it counts as.
+    /// How many GPUs the allocation counts as in quotas and usage.
     package let fraction: Double
     /// The failure of a device for which the job is being stopped, as a sentence.
     var failure: String?
@@ -35,7 +35,7 @@ package struct GPUAllocation: Sendable, Codable, Equatable {
 }
 
 extension JobRecord {
-    /// Its devices on a node that runs it, is to begin it, or takes part in its migration.
+    /// The job's GPUs on a node that runs it, is assigned it, or takes part in its migration.
     package func gpus(on node: NodeID) -> GPUAllocation? {
         if let assignment, assignment.node == node { return assignment.gpus }
         if let lease, lease.node == node { return lease.gpus }
@@ -44,7 +44,7 @@ extension JobRecord {
             ? migration.sourceGPUs : node == migration.destination ? migration.destinationGPUs : nil
     }
 
-    /// What it needs to start or, while it runs, to continue elsewhere.
+    /// The GPUs that the job needs to start or, while it runs, to continue on another node.
     package var gpuRequest: GPURequest? {
         guard var request = specification.resources.gpuRequest else { return nil }
         guard request.needsCheckpoints else { return request }
@@ -53,7 +53,7 @@ extension JobRecord {
         return request
     }
 
-    /// What it holds of the devices of a node.
+    /// The job's claims on the GPUs of a node.
     package func gpuClaims(on node: NodeID) -> [GPUClaim] {
         guard specification.resources.gpus > 0, occupiedNodes.contains(node) else { return [] }
         guard let ids = gpus(on: node)?.ids else { return [GPUClaim(device: nil, share: nil, account: shareAccount)] }

@@ -3,9 +3,9 @@ import NodeRules
 import StateCore
 
 extension JobChange {
-    /// Stops a job whose device has failed.
+    /// Stops a job whose GPU has failed.
     ///
-    /// It follows every transition, so it also finds a job that arrives later.
+    /// This runs after every transition, so it also catches a job that reaches the device after the failure.
     mutating func stopIfGPUFailed() {
         guard let gpus = record.assignment?.gpus, let node = record.node, time != .epoch,
             [.starting, .restoring, .running, .checkpointing].contains(record.state),
@@ -30,7 +30,7 @@ extension JobChange {
         record.assignment?.gpus?.failure = nil
         guard case .move(_, let requested, _) = record.request else { return nil }
         record.request = nil
-        // It had completed before, and only its report came later.
+        // The job completed before the GPU failed, and only its report came later.
         if exit.isSuccess, time < requested { return nil }
         trigger = trigger ?? Reason(.gpuFault, node: record.node)
         return failure

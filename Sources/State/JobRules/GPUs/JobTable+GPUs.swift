@@ -4,7 +4,7 @@ package import StateCore
 
 // Which job has which GPU. These rules refuse to overcommit a device, whoever proposes it.
 extension JobTable {
-    /// What the jobs of a node hold of its devices.
+    /// The claims of all jobs on the GPUs of a node.
     package func gpuClaims(on node: NodeID, except job: JobID? = nil) -> [GPUClaim] {
         jobs(in: .on(node)).filter { $0.id != job }.flatMap { $0.gpuClaims(on: node) }
     }

@@ -1,6 +1,9 @@
 import JobModel
 
-// How an attempt ends: all members stop, and then one cause decides what follows.
+// The end of a gang's attempt.
+//
+// When one member fails or loses its node, all are stopped. The cause is chosen only after the last container is gone,
+// because the nodes' reports arrive in any order. That cause decides between completion, failure and another attempt.
 extension GangChange {
     /// Whether the commands that end the job have succeeded.
     var hasSucceeded: Bool {
@@ -25,7 +28,7 @@ extension GangChange {
         members.first { !$0.record.isPlaced && $0.record.member?.end?.isSuccess != true }?.record
     }
 
-    /// Stops all members if the attempt cannot go on.
+    /// Stops all members if the attempt has succeeded or cannot continue.
     mutating func stopIfOver() {
         let grace = gang.record.specification.stopGrace
         if gang.record.state == .stopping {

@@ -2,7 +2,10 @@ package import JobModel
 import NodeRules
 package import StateCore
 
-// A gang's catalog has an entry for each whole generation. The files belong to the members' entries, its parts.
+// A gang's checkpoint catalog.
+//
+// Each member's catalog has that member's *part* of a generation, with its files. The gang has an entry without files
+// for each generation of which all parts exist. Retention applies to the gang's entries, and the parts follow.
 extension GangChange {
     /// Each member's part of a generation; nil if one is missing.
     func parts(of generation: CheckpointGeneration) -> [CatalogEntry]? {

@@ -1,9 +1,12 @@
 import JobModel
 import StateCore
 
-// Taking a checkpoint of all members. The gang follows the rules of any job, and each member stores a part.
+// Taking a checkpoint of all members of a gang.
+//
+// The gang follows the rules of a single job, and each member stores a part. No member is stopped before all parts are
+// stored, so a failed checkpoint loses no work.
 extension GangChange {
-    /// Begins a requested checkpoint, opens the barrier, and records a checkpoint that is whole.
+    /// Begins a requested checkpoint, opens the barrier, and records the checkpoint once all parts are stored.
     mutating func tendCheckpoint() {
         if gang.record.state == .running, !isMigrating {
             takeRequestOfMember()
@@ -59,7 +62,7 @@ extension GangChange {
         }
         // A gang that is stopping keeps its open checkpoint, which `concludeAttempt` closes.
         if open.stops { stop(grace: .zero, "Is being stopped with checkpoint \(open.generation).") }
-        // It refuses only a generation that is not the open one.
+        // This refuses only a generation that was never begun or is recorded already, and the open one is neither.
         try? gang.recordCheckpoint(CatalogEntry(whole: parts, attempt: gang.record.incarnation))
         closeMembers(dropsRequests: false)
     }

@@ -12,7 +12,7 @@ extension GangChange {
         sumUp()
     }
 
-    /// Requeues a gang of which a member could not be restored; false if that did not end the attempt.
+    /// Requeues the gang if a member's failed restore ended the attempt; returns false otherwise.
     mutating func concludeFailedRestore() -> Bool {
         guard let resumption = gang.record.resumption,
             let member = members.first(where: { $0.record.restoreObstacle != nil })?.record,

@@ -4,14 +4,14 @@ import StateCore
 /// One transition of a gang and its members, which are stored together.
 struct GangChange {
     var gang: JobChange
-    /// By number.
+    /// The members, ordered by number.
     var members: [JobChange]
 
     var time: Timestamp { gang.time }
     var settings: GangSettings { gang.record.specification.gang ?? GangSettings(count: members.count) }
     private var isStarting: Bool { gang.record.state == .starting || gang.record.state == .restoring }
 
-    /// Brings the gang and its members in line with each other; a second call changes nothing.
+    /// Makes the gang and its members consistent with each other; idempotent.
     mutating func tend() {
         if !gang.record.state.isFinal { sumUp() }
         tendCatalog()
@@ -64,7 +64,7 @@ struct GangChange {
         guard members.allSatisfy({ $0.record.incarnationStarted != nil || $0.record.member?.end != nil }) else {
             return
         }
-        // It refuses only another incarnation or state.
+        // This cannot be refused, since the gang is starting under this incarnation.
         try? gang.started(gang.record.incarnation)
     }
 

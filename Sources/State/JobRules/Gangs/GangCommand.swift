@@ -3,14 +3,14 @@ package import StateCore
 
 /// Starts jobs that run on several nodes.
 package enum GangCommand: SubsystemCommand {
-    /// Begins an attempt: gives every member its node, by number, or none.
+    /// Begins an attempt by assigning all members atomically; `nodes` is ordered by member number.
     case assignGang(job: JobID, nodes: [NodeID], reason: String, time: Timestamp, gpus: [[String]]? = nil)
     /// A member's node has all that the program needs; a restored member is ready without this.
     case memberReady(job: JobID, incarnation: Incarnation, listener: MemberListener?, time: Timestamp)
     /// Fails an attempt whose members were not all ready within the start timeout.
     case expireStart(job: JobID, attempt: Incarnation, time: Timestamp)
 
-    /// The names in the stored form.
+    /// The commands' names in the replicated log, which must never change.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case assignGang, memberReady, expireStart
     }
@@ -25,7 +25,7 @@ package enum GangCommand: SubsystemCommand {
 }
 
 extension JobTable {
-    /// Carries a command out, or refuses it and changes nothing.
+    /// Applies a command, or refuses it and changes nothing.
     package mutating func apply(_ command: GangCommand, in cluster: JobContext) throws(Refusal) -> Acceptance {
         var acceptance = Acceptance()
         switch command {
@@ -65,7 +65,7 @@ extension JobTable {
 
     /// Whether a member has only taken a step of a start or stop that another has still to take.
     ///
-    /// Nothing follows for the gang then. Tending all members at each such step would take quadratic time.
+    /// The gang need not be reconciled then. Doing so at each such step would take quadratic time.
     func awaitsOtherMembers(_ job: JobRecord) -> Bool {
         guard let member = job.member, let gang = job.parent.flatMap(self.job) else { return false }
         if job.catalog.contains(where: { $0.state == .damaged }) { return false }
@@ -83,7 +83,7 @@ extension JobTable {
         }
     }
 
-    /// Draws the consequences of a change of a gang, or of one of its members, for all of them.
+    /// Reconciles a gang and all its members after a change of any of them.
     mutating func tendGang(_ id: JobID, at time: Timestamp, in cluster: JobContext, into acceptance: inout Acceptance) {
         guard var change = try? gangChange(id, at: time, in: cluster), !change.members.isEmpty else { return }
         change.tend()

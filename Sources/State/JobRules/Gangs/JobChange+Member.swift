@@ -22,7 +22,7 @@ extension JobChange {
         record.request = nil
         record.openCheckpoint = nil
         record.incarnationStarted = nil
-        // The merged output says so where a lost node has a part of it.
+        // The gang's merged log uses this event to show that a part of the output is on a lost node.
         if let cause { decide(.reported(.restarted, cause)) }
         let plain = end.wasStopped ? "Stopped with the other members." : "Its command has completed."
         enter(.suspended, end.isFailure ? end.cause ?? ExitDiagnosis(end.exit, of: record).sentence : plain)
@@ -38,7 +38,7 @@ extension JobChange {
         return time >= record.stateSince + delay
     }
 
-    /// Takes the member's node or stops its container; a second call can only shorten the grace.
+    /// Unassigns the member or stops its container; a second call can only shorten the grace period.
     mutating func stopMember(grace: Duration) {
         guard record.state.mayHaveContainer else {
             if record.assignment != nil { enter(.suspended, "Stopped with the other members.") }
@@ -52,7 +52,7 @@ extension JobChange {
         if let exit = open?.exit { ended(exit) }
     }
 
-    /// Takes over what users have done to the gang, and ends with it.
+    /// Copies the gang's scheduling options, pause and lock to the member, and ends the member with the gang.
     mutating func follow(gang: JobRecord) {
         guard !record.state.isFinal else { return }
         record.specification.scheduling = gang.specification.scheduling

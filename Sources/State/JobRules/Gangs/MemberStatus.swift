@@ -1,15 +1,15 @@
 package import JobModel
 package import StateCore
 
-/// What a member of a gang has beyond the record of any job.
+/// The status that a member of a gang has in addition to its job's state.
 package struct MemberStatus: Sendable, Codable, Equatable {
-    /// From 0; the same in every attempt.
+    /// The member's number, from 0; the same in every attempt.
     package let number: Int
     /// The incarnation of its gang in which it was last placed.
     package let attempt: Incarnation
     /// Whether its node has all that the program needs.
     package internal(set) var isReady = false
-    /// Where it takes requests to start processes, if it has no address of its own.
+    /// Where the member accepts requests to start processes, if it has no address of its own.
     package internal(set) var listener: MemberListener?
     /// Whether all members are ready, so that its program may start.
     package internal(set) var isReleased = false
@@ -53,7 +53,7 @@ extension JobRecord {
         role.isGang && incarnation.rawValue > 0 ? (0..<specification.memberCount).map { id.child($0) } : []
     }
 
-    /// Refuses a number that the gang does not have, or not yet.
+    /// The ID of a member; refuses a number that the gang does not have, or not yet.
     package func id(ofMember number: Int) throws(Refusal) -> JobID {
         let name = specification.name
         let count = specification.memberCount
@@ -69,13 +69,13 @@ extension JobRecord {
         specification.declaredRunTime.map { max(.zero, $0 - runTime(at: time)) }
     }
 
-    /// The CPU time that counts towards its objective; with a declared run time, what its vCPUs give while it runs.
+    /// The CPU time that counts towards the objective; for a gang or a declared run time, run time times vCPUs.
     package func progress(at time: Timestamp) -> Duration {
         role.isGang || specification.declaredRunTime != nil
             ? runTime(at: time) * (heldAllocation?.rawValue ?? 0) : ledger.total
     }
 
-    /// Whether it has a container, or a node that is to make one.
+    /// Whether the job has a container, or is assigned to a node.
     var isPlaced: Bool { state.mayHaveContainer || assignment != nil }
 
     /// Refuses for a member what can only be done to its gang.
@@ -116,7 +116,7 @@ extension JobRecord {
         member.admission = nil
         member.specification.gang?.runTime = nil
         member.metDeadline = nil
-        // Each URL takes one file.
+        // Each destination takes only one file, so only member 0 writes to it.
         if number > 0 { member.specification.files.stageOut = nil }
         if number > 0, specification.outputDataset != nil { member.specification.files.output = nil }
         return member

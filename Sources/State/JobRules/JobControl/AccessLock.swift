@@ -15,9 +15,9 @@ package enum AccessLock: String, Sendable, Codable {
 }
 
 extension JobRecord {
-    /// Whether its lock also freezes its container.
+    /// Whether the lock also freezes the job's container.
     ///
-    /// A former member's running job may finish, which an instance of a service never would.
+    /// A running job of an account's former member may finish. A service instance never would, so it is frozen.
     var isPausedByLock: Bool {
         guard let lock, state.mayHaveContainer, !specification.execution.isExternallyManaged else { return false }
         return lock == .ownerDisabled || lock == .ownerRevoked || role.runsUntilStopped
@@ -60,7 +60,7 @@ extension JobTable {
         guard let record = records[id], record.lock != lock else { return }
         var change = JobChange(record, at: time, in: cluster)
         change.record.lock = lock
-        // An update of a service must not time out for having stood still.
+        // The time in which a service was locked must not count towards its update's progress timeout.
         change.record.flow?.service?.update?.progressed = time
         if let sentence = change.record.lockMessage {
             change.tell(JobEvent(.suspended, reason: Reason(.held), sentence))

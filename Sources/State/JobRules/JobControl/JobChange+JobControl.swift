@@ -2,7 +2,8 @@ import JobModel
 import ShareRules
 import StateCore
 
-// What is so already is no error: a selection by label meets such jobs.
+// Holding, releasing, pausing, resuming and updating a job. These operations are idempotent, because a selection by
+// label includes jobs that are in the requested state already.
 extension JobChange {
     mutating func steer(_ steering: JobControl, shares: ShareTable) throws(Refusal) {
         try requireUnended(else: "nothing is left to \(steering.verb).")
@@ -20,7 +21,7 @@ extension JobChange {
             halt(\.hold, steering)
         case .pause:
             try record.requireUnmirrored("paused")
-            // An array stands still as a whole, with the tasks that wait.
+            // An array is paused as a whole, including its waiting tasks.
             guard record.state.mayHaveContainer || record.isPaused || !record.role.isRunnable || record.parent != nil else {
                 throw refuse("only a job that runs is paused", "Keep it from starting with `godwit job hold \(name)`.")
             }
@@ -80,7 +81,7 @@ extension JobChange {
         tell(.released(steering))
     }
 
-    /// Tells of an act; a node that was chosen before it may not be right any more.
+    /// Records an event and unassigns a queued job, since the chosen node may no longer suit it.
     mutating func tell(_ event: JobEvent) {
         decide(event)
         guard record.state == .queued, record.assignment != nil else { return }
@@ -128,7 +129,7 @@ extension JobChange {
                 "Stop it first with `godwit job checkpoint \(record.specification.name) --stop`."
             )
         }
-        // It may have been let in because it ends before a promised start.
+        // The job may have been backfilled because it ends before another job's reserved start.
         if let old = before.timeLimit, terms.timeLimit.map({ $0 > old }) ?? true, !isAdministrator {
             throw refuse("other jobs are planned around its time limit", "Ask an administrator to give it more time.")
         }

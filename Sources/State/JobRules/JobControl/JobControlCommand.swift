@@ -4,12 +4,12 @@ package import StateCore
 
 /// Holds, pauses and updates jobs.
 package enum JobControlCommand: SubsystemCommand {
-    /// Leaves out the jobs that it cannot be done to, and is refused when that is all of them.
+    /// Applies an operation to several jobs; skips those that refuse it, and is refused only if all do.
     case steer(JobControl, jobs: [JobID])
     /// The node has frozen the container of a paused job, or thawed it.
     case frozen(job: JobID, incarnation: Incarnation, isFrozen: Bool, time: Timestamp)
 
-    /// The names in the stored form.
+    /// The commands' names in the replicated log, which must never change.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case steer, frozen
     }
@@ -26,13 +26,13 @@ package enum JobControlCommand: SubsystemCommand {
     }
 }
 
-/// What a user does to jobs.
+/// A user's request to hold, release, pause, resume or update jobs.
 package struct JobControl: Sendable, Codable, Equatable {
-    /// As on the command line.
+    /// The operation, named as on the command line.
     package enum Verb: String, Sendable, Codable, CaseIterable {
         case hold, release, pause, resume, update
 
-        /// At the beginning of a sentence.
+        /// The capitalised past participle, for messages.
         package var past: String {
             switch self {
             case .hold: "Held"
@@ -46,17 +46,18 @@ package struct JobControl: Sendable, Codable, Equatable {
 
     package var verb: Verb
     package var by: UserID
-    /// Whether that user has the right admin.
+    /// Whether the user has the admin role.
     package var isAdministrator: Bool
     package var time: Timestamp
-    // What an update changes: nil stays, and an empty name or no time is as if the job had said nothing.
-    /// One of `SchedulingOptions.priorities`.
+    /// The new priority, within `SchedulingOptions.priorities`.
+    ///
+    /// In this field and the following ones, nil keeps the job's value. An empty name or a zero duration resets it.
     package var priority: Int?
     package var account: AccountID?
     package var queue: QueueID?
     package var reservation: ReservationID?
     package var timeLimit: Duration?
-    /// Of an array; 0 removes the limit.
+    /// An array's new limit on concurrent tasks; 0 removes the limit.
     package var atOnce: Int?
 
     // A field that is missing here is not stored.
@@ -76,25 +77,25 @@ package struct JobControl: Sendable, Codable, Equatable {
 /// Who has held or paused a job.
 package struct JobHalt: Sendable, Codable, Equatable {
     package var by: UserID
-    /// Then only an administrator ends it.
+    /// Whether an administrator did so, in which case only an administrator may undo it.
     package var isAdministrator: Bool
     /// Set if the job is held because this node's agent crashed on it; version 11.
     package var crashedNode: NodeID?
 }
 
 extension JobRecord {
-    /// Whether it may not be begun; a paused job that has lost its container waits too.
+    /// Whether the job may not start; this includes a paused job that has lost its container.
     package var isOnHold: Bool { hold != nil || pause != nil || lock != nil }
 
-    /// Whether it is to stand still, for a user or for its lock.
+    /// Whether a user or an access lock has paused the job.
     package var isPaused: Bool { pause != nil || isPausedByLock }
 
-    /// Whether its container is to be frozen now; a checkpoint or a move needs it running.
+    /// Whether the container should be frozen now; a checkpoint or a migration needs it running.
     package var isToBeFrozen: Bool { isPaused && state == .running && request == nil && migration == nil }
 }
 
 extension JobTable {
-    /// Carries a command out, or refuses it and changes nothing.
+    /// Applies a command, or refuses it and changes nothing.
     package mutating func apply(
         _ command: JobControlCommand,
         shares: ShareTable,
@@ -110,7 +111,7 @@ extension JobTable {
         }
     }
 
-    /// Refuses what cannot be done to a job, as the command would.
+    /// Throws the refusal that the operation would get, without changing the job.
     package func check(
         _ steering: JobControl,
         for record: JobRecord,
@@ -131,7 +132,7 @@ extension JobTable {
         var refusals: [Refusal] = []
         for job in jobs {
             do throws(Refusal) {
-                // A task that is named gets a whole record.
+                // Naming an implicit task creates a record for it.
                 if records[job] == nil, isFull {
                     throw Refusal(.exhausted, "The cluster has reached its limit of jobs. Act on the whole array.")
                 }
@@ -149,7 +150,7 @@ extension JobTable {
         return all
     }
 
-    /// Those that have no record yet will be copies of their parent.
+    /// Applies an operation to all descendants with a record; later children inherit it as copies of their parent.
     mutating func steerChildren(
         of parent: JobID,
         _ steering: JobControl,

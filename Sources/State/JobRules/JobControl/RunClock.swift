@@ -5,17 +5,17 @@ package import ShareRules
 /// How long a job has run.
 struct RunClock: Sendable, Codable, Equatable {
     var spent = Duration.zero
-    /// Nil while it stands.
+    /// When the clock was last started; nil while it is stopped.
     var since: Timestamp?
 
     func reading(at time: Timestamp) -> Duration { spent + (since.map { max(.zero, time - $0) } ?? .zero) }
 }
 
 extension JobRecord {
-    /// Whom its use of the cluster is counted to.
+    /// The account that the job's usage is charged to.
     package var shareAccount: AccountID { specification.scheduling.account ?? AccountID(rawValue: submitter.rawValue) }
 
-    /// What it holds while it has a container.
+    /// The resources that the job holds while it has a container.
     package var demand: Amounts {
         var demand = Amounts(specification.resources)
         demand.vcpus = max(demand.vcpus, pinnedAllocation?.rawValue ?? 0)
@@ -24,30 +24,30 @@ extension JobRecord {
         return demand
     }
 
-    /// Whether its deadline was admitted.
+    /// Whether admission control has guaranteed the job's deadline.
     package var hasAdmittedDeadline: Bool { admission?.verdict.isAdmitted == true }
 
     /// Whether it is an array whose deadline was admitted, or a task of one.
     package var sharesAdmittedArrayDeadline: Bool { hasAdmittedDeadline && (role.isTask || tasks != nil) }
 
-    /// vCPUs that go before all deadlines of its node: those held by hand, or all that a task with a promise can use.
+    /// The fixed vCPUs that the node allocates before it serves any deadline; nil if the policy sets the allocation.
     ///
-    /// A task that was paced to the deadline would leave no time to those after it. The vCPUs of a member are
-    /// fixed too, since ranks wait for the slowest.
+    /// A user can pin them. A task of an array with an admitted deadline gets all that it can use, since pacing it to
+    /// the deadline would leave no time for later tasks. So does a gang's member, since all ranks wait for the slowest.
     package var heldAllocation: VCPUCount? {
         guard pinnedAllocation == nil, sharesAdmittedArrayDeadline || specification.hasFixedCPUs else { return pinnedAllocation }
         return min(specification.resources.cpus, cpuLimit ?? specification.resources.cpus)
     }
 
-    /// How long it has run, without waits, pauses, and what it has lost.
+    /// The job's run time, which excludes waiting, pauses and lost work.
     package func runTime(at time: Timestamp) -> Duration { clock?.reading(at: time) ?? .zero }
 
-    /// How long it may still run; nil without a longest run.
+    /// The run time that is left until the time limit; nil without a limit.
     package func runTimeLeft(at time: Timestamp) -> Duration? {
         specification.scheduling.timeLimit.map { max(.zero, $0 - runTime(at: time)) }
     }
 
-    /// When its time is over; nil without a time limit, and while it does not run.
+    /// When the job reaches its time limit; nil without a limit, and while the job does not run.
     package var latestEnd: Timestamp? {
         guard let limit = specification.scheduling.timeLimit, let clock, let since = clock.since else { return nil }
         return since + (limit - clock.spent)
@@ -55,7 +55,7 @@ extension JobRecord {
 }
 
 extension JobChange {
-    /// Brings clock and usage in line with what a transition has made of the job, whichever it was.
+    /// Updates the job's run time and its account's usage; this runs after every transition.
     mutating func count(in usage: inout UsageLedger) {
         // Some commands have no time; they start and end nothing.
         guard countsUsage, time != .epoch else { return }
@@ -67,7 +67,7 @@ extension JobChange {
         // The members of a gang hold its resources, and give it their run time.
         guard record.role.runsOnNode else { return }
         setClock()
-        // What a user's own nodes run takes nothing from the others.
+        // Jobs on a user's own nodes take no shared capacity, so they are not charged.
         let isCharged = record.state.mayHaveContainer && record.node.flatMap { nodes[$0]?.owner } == nil
         var charge = isCharged ? record.demand : nil
         if record.member?.number ?? 0 > 0 { charge?.jobs = 0 }
@@ -79,21 +79,21 @@ extension JobChange {
     private mutating func setClock() {
         if record.state.mayHaveContainer, let started = record.incarnationStarted, record.frozen == nil {
             guard record.clock?.since == nil else { return }
-            // One that ran before the upgrade has no clock yet.
+            // A job that started before the upgrade to version 9 has no clock yet.
             record.clock = RunClock(spent: record.runTime(at: time), since: record.clock == nil ? started : time)
         } else if record.clock != nil {
             record.clock = RunClock(spent: keptRunTime ?? record.runTime(at: time))
         }
     }
 
-    /// The run time of what a queued job goes on from: work that is done again gets its time again.
+    /// The run time at the point from which a queued job continues, so that repeated work does not count twice.
     private var keptRunTime: Duration? {
         guard record.state == .queued else { return nil }
         guard let resumption = record.resumption else { return record.completedIterations == 0 ? .zero : nil }
         return record.checkpoint(resumption.generation)?.runTime
     }
 
-    /// The sentence for a job that was told to stop at its time limit; its exit code does not count then.
+    /// The final event of a job that was signalled at its time limit, whatever its exit code; nil for other jobs.
     func stoppedAtTimeLimit(_ exit: ContainerExit) -> JobEvent? {
         let job = record.specification
         // A lost container may have ended long before anybody noticed.
@@ -105,7 +105,7 @@ extension JobChange {
         return .stoppedAtTimeLimit(limit, logFile: record.logFile)
     }
 
-    /// The event for a container that ended because the job's time is over, or nearly; nil when it did not.
+    /// The final event of a job that ended at its time limit or after the warning signal; nil for other jobs.
     func timeOut(_ exit: ContainerExit) -> JobEvent? {
         let terms = record.specification.scheduling
         guard let limit = terms.timeLimit, !exit.isInterruption else { return nil }

@@ -2,7 +2,11 @@ package import JobModel
 import NodeRules
 import StateCore
 
-// Moving a job from node to node while it runs.
+// The state transitions of a live migration.
+//
+// The handover is a single log entry. Before it, the source owns the job and anyone may abort. After it, only the
+// destination may run a container, until the log records its failure. So two containers of a job never run at once.
+// Migrations are numbered, which makes late reports about an earlier one stale.
 extension JobChange {
     mutating func beginMigration(_ order: MigrationOrder) throws(Refusal) {
         try requireUnended(else: "nothing is left to migrate.")
@@ -48,7 +52,7 @@ extension JobChange {
         decide(.migrationPlanned(order, from: source))
     }
 
-    /// The present move, if it is the one that is meant.
+    /// The current migration; refuses any other number as stale.
     private func migration(_ number: UInt64) throws(Refusal) -> Migration {
         guard let migration = record.migration, migration.number == number else {
             throw Refusal(.stale, "Migration \(number) of job \(record.id) is over.")
@@ -64,7 +68,7 @@ extension JobChange {
         record.migration?.phaseSince = time
     }
 
-    /// Gives a move up before the hand-over; afterwards only the destination can.
+    /// Aborts a migration before the handover; afterwards only the destination can end it.
     mutating func abortMigration(_ number: UInt64, reason: String, declinedBy node: NodeID?) throws(Refusal) {
         guard try !migration(number).isHandedOver else {
             throw refuse("it has been handed over to another node", "Try again when that is done.")
@@ -72,7 +76,7 @@ extension JobChange {
         abandonMigration(because: reason, declinedBy: node)
     }
 
-    /// Gives up a move whose job is still the source's.
+    /// Ends a migration that has not been handed over, and records the failure.
     mutating func abandonMigration(because reason: String, declinedBy node: NodeID? = nil) {
         guard let migration = record.migration else { return }
         record.migration = nil
@@ -89,7 +93,7 @@ extension JobChange {
         record.failedMigrations = failed
     }
 
-    /// From here on the job is the destination's.
+    /// Transfers the job to the destination, under a new incarnation.
     mutating func handOver(_ number: UInt64, _ handover: Migration.Handover) throws(Refusal) {
         var migration = try migration(number)
         guard migration.phase == .prepared, record.state == .running, record.incarnation == migration.incarnation else {
@@ -115,7 +119,7 @@ extension JobChange {
         enter(.migrating, "Is frozen while it migrates \(way).")
     }
 
-    /// From here on the source has only its dump to go back to.
+    /// Records that the source kills its container to release file locks; a rollback then needs the dump.
     mutating func releaseLocks(_ number: UInt64) throws(Refusal) {
         let migration = try migration(number)
         guard migration.phase == .handedOver, migration.handover?.isLazy == false else {
@@ -125,7 +129,7 @@ extension JobChange {
         record.migration?.releasesLocks = true
     }
 
-    /// It runs at the destination.
+    /// Records that the job runs at the destination.
     mutating func migrationStarted() {
         guard let migration = record.migration, let handover = migration.handover else { return }
         let downtime = max(handover.stoodStill, time - handover.frozen)
@@ -148,7 +152,7 @@ extension JobChange {
         decide(.migrationResumed(migration, downtime: downtime, as: record.incarnation))
     }
 
-    /// The destination has everything: the source's container may go.
+    /// Completes the migration: the destination has all pages, so the source may remove its container.
     mutating func migrationDrained(_ number: UInt64, sent: ByteCount, pageWait: Duration?) throws(Refusal) {
         let migration = try migration(number)
         guard migration.phase == .running, let handover = migration.handover else {
@@ -167,7 +171,7 @@ extension JobChange {
         decide(.migrationCompleted(migration, in: total, raw: handover.bytes, sent: sent, waited: waited))
     }
 
-    /// The destination could not, and nothing of the job is left there.
+    /// Records that the destination could not resume the job, and has cleaned up.
     mutating func migrationFailed(_ number: UInt64, reason: String) throws(Refusal) {
         let migration = try migration(number)
         guard migration.phase == .handedOver else {
@@ -176,8 +180,7 @@ extension JobChange {
         goBack(because: "node \(migration.destination) could not resume it: \(Self.clause(reason))")
     }
 
-    /// Lets the source's container, which stands still, run on; where it is gone, too, the recovery rule says what
-    /// follows.
+    /// Returns the job to its frozen container on the source; if the source is gone too, the container counts as lost.
     private mutating func goBack(because reason: String) {
         guard let migration = record.migration else { return }
         let destination = migration.destination
@@ -226,7 +229,7 @@ extension JobChange {
         decide(.migrationRollsBack(failed, sentence))
     }
 
-    /// Goes on after a node is gone that has part in the job's move; false when that is nothing particular.
+    /// Handles the loss of a migration's source or destination; false if the ordinary recovery applies.
     mutating func migrationNodeGone(_ node: NodeID, cause: String) -> Bool {
         guard let migration = record.migration else { return false }
         switch (migration.phase, node) {
@@ -243,7 +246,7 @@ extension JobChange {
         return true
     }
 
-    /// A sentence as part of another one.
+    /// Removes a sentence's final punctuation, so that it can be part of another.
     static func clause(_ sentence: String) -> String {
         var text = sentence
         while text.last == "." || text.last == "?" { text.removeLast() }
@@ -252,7 +255,7 @@ extension JobChange {
 }
 
 extension JobRecord {
-    /// The number of the job's next container, unless another one comes between; none is ever used twice.
+    /// The number that the job's next container will get; numbers are never reused.
     package var nextIncarnation: Incarnation { max(incarnation, lastIncarnation ?? incarnation).next }
 
     mutating func takeIncarnation() -> Incarnation {
@@ -265,7 +268,7 @@ extension JobRecord {
         totalIterations > 1 ? "Iteration \(completedIterations + 1) of \(totalIterations) runs." : "Runs."
     }
 
-    /// The message of a running job, or of one that a batch system has, for programs; nil otherwise.
+    /// The machine-readable form of the message of a running or mirrored job; nil for other jobs.
     package var stateReason: Reason? {
         if let mirror, state.mayHaveContainer { return mirror.asReason }
         return state == .running ? Reason(totalIterations > 1 ? .iterating : .running) : nil
@@ -273,7 +276,7 @@ extension JobRecord {
 }
 
 extension JobRecord {
-    /// The record as it would be when a move had begun: for plans that begin several at once.
+    /// The record as it would be after a migration has begun, for plans that begin several at once.
     package func migrating(_ order: MigrationOrder) -> JobRecord {
         guard let node else { return self }
         var moved = self

@@ -1,38 +1,36 @@
 package import JobModel
 
-/// A job's way from one node to another, from the choice of the destination until the source holds nothing of it any
-/// more.
+/// A live migration, from the choice of the destination until the source has released the job.
 ///
-/// Up to the hand-over the job is the source's, and whoever gives the move up costs it nothing. From then on it is the
-/// destination's: the source's container stands still until this record says that the destination has everything, and
-/// it is thawed only when the record says that the destination has failed. So never two of its containers run.
+/// Until the handover the source owns the job, and an abort loses nothing. Afterwards the destination owns it. The
+/// source's container stays frozen until the destination has all pages, and is thawed only if the log records that the
+/// destination has failed. So two containers of a job never run at once.
 package struct Migration: Sendable, Codable, Equatable {
-    /// How far it is.
+    /// The progress of a migration.
     package enum Phase: String, Sendable, Codable, CaseIterable {
-        /// The destination finds out whether it can take the job, and gets what it needs; the job runs.
+        /// The destination checks that it can run the job, and fetches what it needs; the job keeps running.
         case preparing
         /// The destination is ready: the source is to freeze, dump and hand over.
         case prepared
-        /// The source's container stands still; only the destination may start one.
+        /// The source's container is frozen, and only the destination may start one.
         case handedOver
-        /// It runs at the destination; the source still holds what was not fetched yet.
+        /// The job runs at the destination, and the source still holds the pages that were not fetched yet.
         case running
     }
 
-    /// What the source knew when it handed over.
+    /// The source's measurements at the handover.
     package struct Handover: Sendable, Codable, Equatable {
         /// When the container was frozen, by the source's wall clock.
         package var frozen: Timestamp
-        /// From then until the hand-over was proposed.
+        /// The time from the freeze until the handover was proposed.
         package var stoodStill: Duration
-        /// Of images and writable layer.
+        /// The size of the images and the writable layer.
         package var bytes: ByteCount
-        /// Whether memory is fetched from the frozen container after the destination runs.
+        /// Whether the memory is fetched after the job has resumed (post-copy).
         package var isLazy: Bool
         /// The last reading of the container's CPU time counter; nil when there was none.
         package var consumed: Duration?
 
-        /// Takes the values as they are.
         package init(
             frozen: Timestamp,
             stoodStill: Duration,
@@ -48,35 +46,34 @@ package struct Migration: Sendable, Codable, Equatable {
         }
     }
 
-    /// Counts the moves of this job, from 1: what is said about another one is stale.
+    /// The job's migrations are numbered from 1, and a command with another number is stale.
     package let number: UInt64
     package let source: NodeID
     package let destination: NodeID
-    /// The container that is moved.
+    /// The source's container.
     package let incarnation: Incarnation
-    /// Who asked; nil when the leader did: the source is being drained, or cannot keep its deadlines.
+    /// The requesting user; nil if the leader began the migration, for a drain or to meet a deadline.
     package let by: UserID?
-    /// Why, and why there: a sentence.
+    /// A message that explains the migration and the choice of the destination.
     package let reason: String
     package let began: Timestamp
     package internal(set) var phase = Phase.preparing
     package internal(set) var phaseSince: Timestamp
-    /// From the hand-over on.
+    /// Set at the handover.
     package internal(set) var handover: Handover?
     /// The destination's container, from the hand-over on.
     package internal(set) var next: Incarnation?
-    /// Whether the source was lost after the hand-over: then nothing can go back, and what was not fetched is gone.
+    /// Whether the source was lost after the handover, together with the pages that were not fetched yet.
     package internal(set) var isSourceLost = false
     /// Set when the source may kill its container to release the job's file locks; version 11.
     package internal(set) var releasesLocks: Bool?
-    /// The ledger's two parts as they were at the hand-over, for the way back.
+    /// The two parts of the CPU ledger at the handover, which are restored if the job returns to the source.
     var settled: Duration = .zero
     var current: Duration = .zero
     /// The job's devices on both nodes; version 10.
     var sourceGPUs: GPUAllocation?
     var destinationGPUs: GPUAllocation?
 
-    /// A move that has just begun.
     package init(_ order: MigrationOrder, number: UInt64, source: NodeID, incarnation: Incarnation) {
         self.number = number
         self.source = source
@@ -94,50 +91,50 @@ package struct Migration: Sendable, Codable, Equatable {
     /// Whether the source restores its own dump, because a migration failed after ``releasesLocks``.
     package var isRollback: Bool { source == destination }
 
-    /// How long the job may be on its way to the hand-over; it runs meanwhile, but for the freeze, which the source
-    /// bounds closer.
+    /// The timeout for reaching the handover.
+    ///
+    /// The job runs meanwhile, except during the freeze, for which the source has a shorter timeout.
     package static let preparationLimit: Duration = .seconds(900)
 }
 
-/// Moves that came to nothing since the present container began.
+/// The migrations that have failed since the current container started.
 package struct FailedMigrations: Sendable, Codable, Equatable {
-    /// One after the other.
+    /// The number of consecutive failures.
     package internal(set) var count: Int
     package internal(set) var last: Timestamp
-    /// Destinations that could not, sorted.
+    /// The destinations that declined or failed, sorted.
     package internal(set) var nodes: [NodeID]
-    /// The last sentence.
+    /// The message of the latest failure.
     package internal(set) var reason: String
 
-    /// Until when nobody but a user asks for another one.
+    /// The end of the backoff, before which only a user can begin another migration.
     package var pauseEnd: Timestamp {
         last + Backoff(first: .seconds(5), maximum: .seconds(300)).delay(attempt: count)
     }
 }
 
-/// How a move went: what is known of the next one.
+/// The measurements of a migration, from which the downtime of the next one is predicted.
 package struct MeasuredMigration: Sendable, Codable, Equatable {
-    /// When the job was frozen, plus `stoodStill`.
+    /// The time of the freeze plus the downtime.
     package var at: Timestamp
-    /// How long it was frozen or waited for pages.
+    /// How long the job was frozen or waited for pages.
     package var stoodStill: Duration
-    /// Of images and writable layer that went across meanwhile.
+    /// The size of the images and the writable layer that were transferred.
     package var bytes: ByteCount
-    /// Whether its memory was fetched afterwards.
+    /// Whether the memory was fetched after the job had resumed (post-copy).
     package var isLazy: Bool
 }
 
-/// A move that is to begin.
+/// A request to begin a live migration.
 package struct MigrationOrder: Sendable, Codable, Equatable {
     package var job: JobID
     package var to: NodeID
-    /// nil: the leader, of its own accord.
+    /// The requesting user; nil for the leader.
     package var by: UserID?
-    /// A sentence: why, and why there.
+    /// A message that explains the migration and the choice of the destination.
     package var reason: String
     package var time: Timestamp
 
-    /// Takes the values as they are; `apply(_:)` checks them.
     package init(job: JobID, to: NodeID, by: UserID?, reason: String, time: Timestamp) {
         self.job = job
         self.to = to
@@ -147,24 +144,24 @@ package struct MigrationOrder: Sendable, Codable, Equatable {
     }
 }
 
-/// What a node has to do about a job that is on its way between two nodes.
+/// A node's next step in a migration.
 package enum MigrationTask: Sendable, Equatable {
-    /// The destination: find out whether it can be taken, and get what is needed.
+    /// The destination checks that it can run the job, and fetches what it needs.
     case prepare
-    /// The destination: keep ready.
+    /// The destination waits for the handover.
     case await
-    /// The source: freeze, dump and hand over this incarnation.
+    /// The source freezes, dumps and hands over this incarnation.
     case handOver(Incarnation)
-    /// The source: keep this incarnation frozen and give what is asked for.
+    /// The source keeps this incarnation frozen, and serves its files and pages.
     case hold(Incarnation)
-    /// The destination: make this incarnation from what the source has.
+    /// The destination restores the source's dump as this incarnation.
     case receive(Incarnation)
-    /// The destination: fetch what this incarnation still lacks, and say so.
+    /// The destination fetches the remaining pages of this incarnation, and reports completion.
     case drain(Incarnation)
 }
 
 extension JobRecord {
-    /// What a node has to do about the job's migration; nil when it has no part in one, or only goes on as usual.
+    /// A node's next step in the job's migration; nil if it has none.
     package func migrationTask(on node: NodeID) -> MigrationTask? {
         guard let migration else { return nil }
         switch (migration.phase, node) {
@@ -178,14 +175,13 @@ extension JobRecord {
         }
     }
 
-    /// Whether the leader may have the job moved now of its own accord: it runs, nothing else was asked for, and it is
-    /// time to try again if that failed before.
+    /// Whether the leader may migrate the job now: it runs, has no pending request, and is not backing off.
     package func mayMigrate(at now: Timestamp) -> Bool {
         guard state == .running, request == nil, migration == nil, !specification.execution.isExternallyManaged else { return false }
         return failedMigrations.map { $0.last > now || $0.pauseEnd <= now } ?? true
     }
 
-    /// Every node on which something of the job's containers may be.
+    /// The nodes on which the job occupies capacity.
     package var occupiedNodes: [NodeID] {
         var nodes = state.mayHaveContainer ? [node] : [assignedNode]
         if let migration { nodes += [migration.source, migration.destination] }
@@ -197,19 +193,19 @@ extension JobRecord {
 package enum MigrationVerdict: Sendable, Equatable {
     /// Only the destination may run the job; the container stays frozen.
     case handedOver
-    /// The container is the job's, and no hand-over of this move can be accepted any more.
+    /// The node still owns the job, and no handover of this migration can be accepted any more.
     case isOurs
     /// The hand-over may still be accepted.
     case undecided
-    /// Nothing is wanted of the container any more.
+    /// The container is no longer needed.
     case released
 }
 
 extension JobRecord {
-    /// What is true of a node's container and of one move.
+    /// Who owns a node's container after one migration.
     ///
-    /// For whoever proposed a hand-over or cannot know whether it did, only what is read after the answer to a later
-    /// proposal counts.
+    /// An agent that may have proposed a handover can trust the result only after a later proposal of its own has been
+    /// applied.
     package func verdict(on incarnation: Incarnation, at node: NodeID, migration number: UInt64) -> MigrationVerdict {
         if let migration, migration.number == number, migration.source == node, migration.isHandedOver {
             return .handedOver

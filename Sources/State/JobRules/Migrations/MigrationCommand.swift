@@ -1,31 +1,30 @@
 package import JobModel
 package import StateCore
 
-/// Takes a job from its node: while it runs, or with a last checkpoint.
+/// The commands that move a job off its node, by live migration or with a final checkpoint.
 package enum MigrationCommand: SubsystemCommand {
-    /// Stops a job with a last checkpoint, because its node is being drained; it goes on from it elsewhere. Version 4.
+    /// Evicts a job from a draining node with a final checkpoint, from which it resumes elsewhere; version 4.
     case moveAway(job: JobID, time: Timestamp)
-    /// Stops a job with a last checkpoint, because another one needs its place more; it goes on when there is room.
-    /// Version 6.
+    /// Preempts a job with a final checkpoint, from which it resumes when capacity is free; version 6.
     case preempt(job: JobID, yieldsTo: JobID, reason: String, time: Timestamp)
-    /// Stops a job that is in the way of a reservation, with a last checkpoint or without. Version 9.
+    /// Preempts a job whose capacity a reservation needs, with or without a final checkpoint; version 9.
     case preemptForReservation(job: JobID, checkpoints: Bool, reason: String, time: Timestamp)
-    /// Begins to move a running job to another node. Version 6.
+    /// Begins the live migration of a running job; version 6.
     case beginMigration(MigrationOrder)
-    /// The destination can take the job and has made everything ready. Version 6.
+    /// The destination is ready for the job; version 6.
     case migrationPrepared(job: JobID, number: UInt64, time: Timestamp)
-    /// Gives a move up that was not handed over; `declinedBy` is a destination that cannot. Version 6.
+    /// Aborts a migration before the handover; `declinedBy` is a destination that cannot run the job; version 6.
     case abortMigration(job: JobID, number: UInt64, reason: String, declinedBy: NodeID?, time: Timestamp)
-    /// The source's container stands still and is dumped: from here on only the destination may run the job. Version 6.
+    /// The source's container is frozen and dumped, and only the destination may now run the job; version 6.
     case handOver(job: JobID, number: UInt64, handover: Migration.Handover, time: Timestamp)
-    /// The destination could not go on with what was handed over, and nothing of it is left there. Version 6.
+    /// The destination could not resume the job, and has cleaned up; version 6.
     case migrationFailed(job: JobID, number: UInt64, reason: String, time: Timestamp)
-    /// The destination runs and lacks nothing; `sent` is what went across. Version 6, and 11 with `pageWait`.
+    /// The destination has all pages, and `sent` bytes were transferred; version 6, and 11 with `pageWait`.
     case migrationDrained(job: JobID, number: UInt64, sent: ByteCount, pageWait: Duration? = nil, time: Timestamp)
     /// The source is about to kill its frozen container, whose file locks the destination needs. Version 11.
     case releaseLocks(job: JobID, number: UInt64, time: Timestamp)
 
-    /// The names in the stored form.
+    /// The commands' names in the replicated log, which must never change.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case moveAway, preempt, beginMigration, migrationPrepared, abortMigration, handOver, migrationFailed
         case migrationDrained, releaseLocks
@@ -55,7 +54,7 @@ package enum MigrationCommand: SubsystemCommand {
 }
 
 extension JobTable {
-    /// Carries a command out, or refuses it and changes nothing.
+    /// Applies a command, or refuses it and changes nothing.
     package mutating func apply(_ command: MigrationCommand, in cluster: JobContext) throws(Refusal) -> Acceptance {
         switch command {
         case .moveAway(let job, let time):

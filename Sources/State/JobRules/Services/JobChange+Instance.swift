@@ -4,7 +4,7 @@ import StateCore
 
 // Transitions of an instance: health, restarts, retirement, sleep and wake.
 extension JobChange {
-    /// A container that ran this long has its earlier failures forgiven.
+    /// The run time after which a container's restart backoff is reset.
     private static let forgivenAfter = Duration.seconds(600)
     private static let longestBackoff = Duration.seconds(300)
 
@@ -45,13 +45,13 @@ extension JobChange {
 
     // MARK: Restarts
 
-    /// Restarts an instance whose container is gone, whatever ended it; `cause` is told instead of what the exit says.
+    /// Restarts an instance after any exit of its container; `cause` replaces the exit's explanation in messages.
     mutating func restartInstance(after exit: ContainerExit, ran: Duration?, cause: String?) {
         guard let instance = record.instance else { return }
         trigger = trigger ?? exit.reason(on: record.node)
         let own = exit.isSuccess ? "Its program exited with code 0." : ExitDiagnosis(exit, of: record).sentence
         let why = cause ?? (instance.isNotAlive ? instance.lastFailure : nil) ?? own
-        // A lost node says nothing against the version.
+        // The loss of a node does not count as a failure of the version.
         if !exit.isInterruption {
             record.flow?.instance?.restarts += 1
             record.flow?.instance?.lastFailure = why
@@ -64,7 +64,7 @@ extension JobChange {
         if restores, ExitDiagnosis.isLoss(exit), !instance.isNotAlive, let entry = restorable(before: nil) {
             return goOn(from: entry, because: why, notBefore: notBefore, ranSince: ran.map { time - $0 })
         }
-        // They hold the memory of a process that has been replaced.
+        // The checkpoints hold the memory of the process that is being replaced.
         if restores { retireAll() }
         let event = JobEvent.instanceRestarts(in: delay, because: why)
         guard delay == .zero, !exit.isInterruption, isNodeUsable, record.lock == nil else {
@@ -74,7 +74,7 @@ extension JobChange {
         nextIncarnation()
     }
 
-    /// Gives up an instance's checkpoints, since a request may be waiting for it.
+    /// Restarts an instance without its checkpoints, since a request may be waiting for it.
     mutating func startCold(because why: String) {
         if owesStopSignal {
             warnOfDiscardedMemory(because: why)
@@ -146,7 +146,7 @@ extension JobChange {
         if let exit = open?.exit { ended(exit) }
     }
 
-    /// Suspends an instance that a checkpoint has stopped, or ends it if it was retired for good meanwhile.
+    /// Suspends an instance that a checkpoint has stopped, or ends it if it was retired to stop meanwhile.
     mutating func fallAsleep(with entry: CatalogEntry) {
         let wakesAgain = has(.wakeToStop) && record.isReplaceable && record.specification.hasWritableStorage
         guard record.instance?.retirement?.purpose == .sleep || wakesAgain else { return finish(.instanceStopped) }
@@ -207,7 +207,7 @@ extension JobChange {
         record.flow?.instance?.isStopping = false
     }
 
-    /// A work space keeps running after its checkpoint has failed; of other services the next request starts anew.
+    /// Handles a failed sleep checkpoint: a work space keeps running, and any other instance is stopped.
     private mutating func sleepFailed() {
         guard !record.isReplaceable, var instance = record.instance, instance.retirement?.purpose == .sleep else {
             return signalInstance()
@@ -219,7 +219,7 @@ extension JobChange {
         decide(.retired(to: nil))
     }
 
-    /// Brings an instance's status in line with what a transition has made of its job, whichever it was.
+    /// Makes an instance's status consistent with its job's state; this runs after every transition.
     mutating func alignInstance() {
         guard let instance = record.instance else { return }
         if instance.isStopping, record.state == .running, record.request == nil { sleepFailed() }

@@ -128,7 +128,7 @@ extension JobChange {
         guard guarantee.rawValue.isFinite, guarantee >= .zero else {
             throw Refusal(.invalid, "A guarantee is a finite number of vCPUs, at least 0.")
         }
-        // The owner of a work space may have opened or stopped it since the leader looked.
+        // The owner of a work space may have opened or stopped it since the leader decided.
         let isOvertaken = record.specification.isWorkspace && cause != .idle && desired != status.desired
         guard desired == clamped(desired), !isOvertaken else {
             throw Refusal(.stale, "The bounds of service \(record.id) have changed.")

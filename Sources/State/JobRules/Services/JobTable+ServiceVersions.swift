@@ -144,7 +144,7 @@ extension JobTable {
 }
 
 extension ServiceRoute {
-    /// What both routes claim; nil if they can exist side by side.
+    /// Describes the port, host or path that both routes claim; nil if they do not conflict.
     fileprivate func conflict(with other: Self, hasSameOwner: Bool) -> String? {
         switch (self, other) {
         case (.tcp(let port, _), .tcp(let taken, _)) where port == taken: "Port \(port)"

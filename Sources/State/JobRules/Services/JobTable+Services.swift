@@ -1,7 +1,7 @@
 import JobModel
 package import StateCore
 
-// The commands of services, and what follows for a service when one of its instances has changed.
+// Applying the commands of services, and reconciling a service with its instances.
 extension JobTable {
     /// The live services, oldest first.
     package var services: [ServiceView] { jobs(in: .services).compactMap(view) }
@@ -15,7 +15,7 @@ extension JobTable {
         return ServiceView(record: record, settings: settings, status: status, instances: instances)
     }
 
-    /// Carries a command out, or refuses it and changes nothing.
+    /// Applies a command, or refuses it and changes nothing.
     package mutating func apply(_ command: ServiceCommand, in cluster: JobContext) throws(Refusal) -> Acceptance {
         switch command {
         case .applyService(let submission, let version): try applyService(submission, replacing: version, in: cluster)

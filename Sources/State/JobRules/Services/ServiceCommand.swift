@@ -1,9 +1,9 @@
 package import JobModel
 import StateCore
 
-/// What users, the leader and the instances' nodes do to services.
+/// The commands for services, from users, the leader and the instances' nodes.
 package enum ServiceCommand: SubsystemCommand {
-    /// What a node has found out about an instance.
+    /// The result of an instance's health checks.
     package enum Health: Sendable, Codable, Equatable {
         case ready
         case notReady(String)
@@ -19,7 +19,7 @@ package enum ServiceCommand: SubsystemCommand {
         case request
     }
 
-    // Users.
+    // MARK: From users
 
     /// Creates the service of the submission's name, or adds a version to it; the submission becomes the template.
     ///
@@ -29,14 +29,14 @@ package enum ServiceCommand: SubsystemCommand {
     case restartService(service: JobID, secret: String?, by: UserID, time: Timestamp)
     /// Makes an earlier version the target; nil is the stable one, or the one before it.
     case rollBackService(service: JobID, to: Int?, by: UserID, time: Timestamp)
-    /// Ends the canary phase; the leader does so, as nil, after `promoteAfter`.
+    /// Ends the canary phase; `by` is nil when the leader does so after `promoteAfter`.
     case promoteService(service: JobID, version: Int, by: UserID?, time: Timestamp)
-    /// Replaces the bounds of the file.
+    /// Overrides the minimum and maximum number of instances.
     case boundService(service: JobID, instances: ServiceSettings.Instances, by: UserID, time: Timestamp)
     /// Wakes a work space, or lets it sleep now.
     case setWorkspaceAwake(service: JobID, isAwake: Bool, by: UserID, time: Timestamp)
 
-    // The leader.
+    // MARK: From the leader
 
     /// Sets the desired number of instances and the CPU guarantee of each.
     case scaleService(
@@ -60,12 +60,12 @@ package enum ServiceCommand: SubsystemCommand {
     /// Rolls the update back, or pauses it.
     case failUpdate(service: JobID, version: Int, failure: UpdateFailure, time: Timestamp)
 
-    // An instance's node.
+    // MARK: From an instance's node
 
     /// The result of a check has changed.
     case reportHealth(job: JobID, incarnation: Incarnation, health: Health, time: Timestamp)
 
-    /// The names in the stored form.
+    /// The commands' names in the replicated log, which must never change.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case applyService, restartService, rollBackService, promoteService, boundService, scaleService, addInstance
         case retireInstance, stopInstance, wakeInstance, finishUpdate, failUpdate, reportHealth, setWorkspaceAwake

@@ -11,7 +11,7 @@ package struct ServiceStatus: Sendable, Codable, Equatable {
             case secretChanged(String)
         }
 
-        /// From 1.
+        /// The version's number, from 1.
         package var number: Int
         /// The record that has its specification, files and encrypted environment, and never runs.
         package var template: JobID
@@ -37,16 +37,16 @@ package struct ServiceStatus: Sendable, Codable, Equatable {
         package var began: Timestamp
         /// When an instance of the target last became ready for the first time, or the phase changed.
         package var progressed: Timestamp
-        /// A rollback is not rolled back again.
+        /// Whether the update is a rollback, which is never rolled back itself.
         package var isRollback: Bool
     }
 
-    /// Versions that are kept, beside those that have instances or are stable.
+    /// The number of recent versions that are kept, in addition to the stable one and those with instances.
     package static let versionLimit = 10
-    /// The highest maximum of instances.
+    /// The upper limit for a service's number of instances.
     package static let instanceLimit = 1000
 
-    /// Oldest first.
+    /// The retained versions, oldest first.
     package var versions: [Version] = []
     /// The version that new instances get; the parent has its specification.
     package var target = 0
@@ -66,7 +66,6 @@ package struct ServiceStatus: Sendable, Codable, Equatable {
     /// Whether an instance is ready, or the service sleeps; what `on: ready` waits for.
     package var isReady = false
 
-    /// Has no version yet.
     package init() {}
 }
 
@@ -91,9 +90,9 @@ package enum ScalingLimit: String, Sendable, Codable {
     case noCapacity
 }
 
-/// What an instance of a service has beyond the record of a job.
+/// The status that a service instance has in addition to its job's state.
 package struct InstanceStatus: Sendable, Codable, Equatable {
-    /// An instance gets no new requests, and is stopped when it has finished the others.
+    /// The draining of an instance: it gets no new requests, and is stopped when it has finished the open ones.
     package struct Retirement: Sendable, Codable, Equatable {
         /// What follows when its requests have finished.
         package enum Purpose: String, Sendable, Codable { case stop, sleep }
@@ -123,7 +122,6 @@ package struct InstanceStatus: Sendable, Codable, Equatable {
     /// Whether it has ever been ready.
     package var wasReady: Bool { firstReady != nil }
 
-    /// An instance that has not started.
     package init(version: Int) { self.version = version }
 }
 
@@ -133,10 +131,10 @@ package struct ServiceView: Sendable, Equatable {
     package var record: JobRecord
     package var settings: ServiceSettings
     package var status: ServiceStatus
-    /// Those that have not ended, oldest first.
+    /// The instances that have not ended, oldest first.
     package var instances: [JobRecord]
 
-    /// The bounds that hold now.
+    /// The effective minimum and maximum number of instances.
     package var bounds: ServiceSettings.Instances { status.scaledTo ?? settings.instances }
     /// Whether it was removed, and ends with its last instance.
     package var isRemoving: Bool { record.request != nil }
