@@ -8,9 +8,9 @@ import Testing
 /// No firewall rule helps a site behind NAT.
 @Suite(.timeLimit(.minutes(3)))
 struct NATAdviceTests {
-    @Test func `A private address of another site is not to be opened, and a public one is`() async throws {
-        try await Landscape.with { land in
-            let relay = try await land.start("hw").relay
+    @Test func `A firewall rule is suggested for a public address, but not for a private one`() async throws {
+        try await SiteBench.with { bench in
+            let relay = try await bench.start("hw").relay
             let hidden = try await relay.advice(afterSilenceAt: ["10.2.0.1"], of: station("a1"))
             #expect(hidden.contains("--site h --role gateway") && !hidden.contains("allow TCP port"))
             let open = try await relay.advice(afterSilenceAt: ["10.3.0.1", "198.51.100.1"], of: station("b1"))
@@ -18,11 +18,11 @@ struct NATAdviceTests {
         }
     }
 
-    @Test func `A worker that joins through a worker of another site is told of gateways`() async throws {
-        try await Landscape.with { land in
-            let joining = try await land.start("aw", joining: [land.start("hw")])
+    @Test func `A worker that joins through a worker of another site is advised to add a gateway`() async throws {
+        try await SiteBench.with { bench in
+            let joining = try await bench.start("aw", joining: [bench.start("hw")])
             try await until { joining.relay.seedProblems.joined().contains("--site h --role gateway") }
-            let other = try await land.start("bw", joining: [land.start("h1")])
+            let other = try await bench.start("bw", joining: [bench.start("h1")])
             try await until { await !other.relay.linked.isEmpty }
             #expect(other.relay.seedProblems.isEmpty)
         }
@@ -36,6 +36,6 @@ extension Relay {
             let failure = DialFailure(description: "nothing answers", blocked: address)
             attempts[Target(address: address, station: station)] = Attempt(failure: failure)
         }
-        return obstacles(to: [station.site]).joined()
+        return unreachableReasons(to: [station.site]).joined()
     }
 }

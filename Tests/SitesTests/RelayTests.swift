@@ -22,10 +22,10 @@ struct RelayTests {
 
     @Test func `Two sites that only dial out reach each other through a third, with TLS from end to end`() async throws
     {
-        try await Landscape.with { land in
-            let hub = try await land.start("h1")
-            let aw = try await land.start("aw", joining: [land.start("a1", joining: [hub])])
-            let bw = try await land.start("bw", joining: [land.start("b1", joining: [hub])])
+        try await SiteBench.with { bench in
+            let hub = try await bench.start("h1")
+            let aw = try await bench.start("aw", joining: [bench.start("a1", joining: [hub])])
+            let bw = try await bench.start("bw", joining: [bench.start("b1", joining: [hub])])
             #expect(try await aw.client("bw").echoes())
             #expect(try await bw.client("aw", .copies).echoes(1_000_000))
             #expect(await aw.way(to: "bw") == ["aw", "a1", "h1", "b1", "bw"])
@@ -40,17 +40,17 @@ struct RelayTests {
 
             await aw.peers.shutdown()
             await bw.peers.shutdown()
-            try await until { await hub.relay.legCount == 0 }
+            try await until { await hub.relay.segmentCount == 0 }
         }
     }
 
-    @Test func `A gateway that falls silent is left for the other one before anything times out`() async throws {
-        try await Landscape.with { land in
-            land.silenceLimit = RelaySettings(seeds: []).silenceLimit
-            let (hub, loop) = (try await land.start("h1"), Self.apart.next())
-            let first = try await land.start("a1", joining: [hub], on: loop)
-            let second = try await land.start("a2", joining: [hub])
-            try await land.start("aw", joining: [first, second])
+    @Test func `A gateway that falls silent is replaced by the other one before any timeout`() async throws {
+        try await SiteBench.with { bench in
+            bench.silenceLimit = RelaySettings(seeds: []).silenceLimit
+            let (hub, loop) = (try await bench.start("h1"), Self.apart.next())
+            let first = try await bench.start("a1", joining: [hub], on: loop)
+            let second = try await bench.start("a2", joining: [hub])
+            try await bench.start("aw", joining: [first, second])
             try await until { await (first.relay.linked.count, second.relay.linked.count) == (2, 2) }
             let stream = try await awaited { () -> (any Channel)? in
                 let way = await hub.relay.map.ways(from: station("h1"), avoiding: [station("a2").node])[
@@ -67,19 +67,19 @@ struct RelayTests {
         }
     }
 
-    @Test func `Links and legs go through the proxy, whose refusal comes with the remedy`() async throws {
-        try await Landscape.with { land in
-            let hub = try await land.start("h1")
+    @Test func `Links and streams use the proxy, and its refusal names the remedy`() async throws {
+        try await SiteBench.with { bench in
+            let hub = try await bench.start("h1")
             let proxy = TestProxy(to: hub.address)
             let listener = try await ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
                 .childChannelInitializer { $0.pipeline.addHandler(proxy) }.bind(host: "127.0.0.1", port: 0).get()
             defer { listener.close(promise: nil) }
             let address = hub.address.with(port: listener.localAddress?.port ?? 0)
-            try await land.start("aw", joining: [hub], proxy: (address, "ada:secret"))
+            try await bench.start("aw", joining: [hub], proxy: (address, "ada:secret"))
             #expect(try await hub.client("aw").echoes())
             let tunnels = proxy.tunnels.load(ordering: .relaxed)
             #expect(tunnels >= 2)
-            let wrong = try await land.start("b1", proxy: (address, "ada:guess"))
+            let wrong = try await bench.start("b1", proxy: (address, "ada:guess"))
             let failure = await #expect(throws: DialFailure.self) {
                 _ = try await wrong.relay.dialler.connect(to: hub.address, throughProxy: true)
             }
@@ -87,8 +87,8 @@ struct RelayTests {
         }
     }
 
-    @Test func `Bulk keeps to the limit even where it could go directly, and nothing waits behind it`() async throws {
-        try await Landscape.with { land in
+    @Test func `Bulk traffic obeys the limit despite a direct route, and does not delay calls`() async throws {
+        try await SiteBench.with { bench in
             let (here, there) = (station("a1").site, station("b1").site)
             let change = SiteChange(
                 site: here,
@@ -97,10 +97,10 @@ struct RelayTests {
                 time: .epoch
             )
             var audit = AuditLog()
-            _ = try land.roster.sites.apply(.setSite(change), known: [here, there], audit: &audit)
-            let b1 = try await land.start("b1")
-            let a1 = try await land.start("a1", joining: [b1])
-            let bulk = try await land.start("aw", joining: [a1]).client("b1", .copies, at: b1.address)
+            _ = try bench.roster.sites.apply(.setSite(change), known: [here, there], audit: &audit)
+            let b1 = try await bench.start("b1")
+            let a1 = try await bench.start("a1", joining: [b1])
+            let bulk = try await bench.start("aw", joining: [a1]).client("b1", .copies, at: b1.address)
             let start = ContinuousClock.now
             #expect(await bulk.echoes(62_500))
             #expect(start.duration(to: .now) > .milliseconds(900))
@@ -112,15 +112,15 @@ struct RelayTests {
     }
 
     @Test func `A revocation ends the link and the streams over it, and both sides say what is missing`() async throws {
-        try await Landscape.with { land in
-            let hub = try await land.start("h1")
-            let gateway = try await land.start("a1", joining: [hub])
-            let client = try await land.start("aw", joining: [gateway]).client("h1")
+        try await SiteBench.with { bench in
+            let hub = try await bench.start("h1")
+            let gateway = try await bench.start("a1", joining: [hub])
+            let client = try await bench.start("aw", joining: [gateway]).client("h1")
             let serials = await hub.relay.certificates().map(\.serial)
             hub.revocations.replace(with: serials.compactMap { TLS::Revocation(serial: $0) })
             try await until { await !client.echoes() }
-            try await until { await gateway.relay.obstacles(to: [station("h1").site]).joined().contains("revoked") }
-            let told = await hub.relay.obstacles(to: [station("a1").site]).joined()
+            try await until { await gateway.relay.unreachableReasons(to: [station("h1").site]).joined().contains("revoked") }
+            let told = await hub.relay.unreachableReasons(to: [station("a1").site]).joined()
             #expect(
                 told.contains("port \(hub.address.port ?? 0) of 127.0.0.1, outgoing at site a and incoming at site h")
             )
@@ -131,11 +131,11 @@ struct RelayTests {
         ("a1 h1 x1", "no link"), ("b1 h1 hw", "not a route"), ("a1 h1 127.0.0.1", "not a route"),
         ("a1 h1 hw h2", "only gateways"),
     ])
-    func `Streams follow links that stand, and pass only gateways`(names: String, words: String) async throws {
-        try await Landscape.with { land in
-            let hub = try await land.start("h1")
-            try await land.start("hw", joining: [hub, land.start("h2")])
-            let relay = try await land.start("a1", joining: [hub]).relay
+    func `Streams follow existing links, and only gateways relay them`(names: String, words: String) async throws {
+        try await SiteBench.with { bench in
+            let hub = try await bench.start("h1")
+            try await bench.start("hw", joining: [hub, bench.start("h2")])
+            let relay = try await bench.start("a1", joining: [hub]).relay
             var way = try await awaited { relay.ways[station("hw").node] }
             way.stations = names.split(separator: " ").map { station(String($0)) }
             // An advert that comes meanwhile ends the stream for another reason.
@@ -148,10 +148,10 @@ struct RelayTests {
         }
     }
 
-    @Test func `An advert in the name of another is not believed`() async throws {
-        try await Landscape.with { land in
-            let hub = try await land.start("h1")
-            let liar = try await land.start("x1", joining: [hub]).relay
+    @Test func `An advert that another node has signed is ignored`() async throws {
+        try await SiteBench.with { bench in
+            let hub = try await bench.start("h1")
+            let liar = try await bench.start("x1", joining: [hub]).relay
             try await until { await !liar.linked.isEmpty }
             for name in ["b1", "x1"] { try await liar.advertise(as: name, to: station("h1").node) }
             try await until { await !hub.relay.map.isNews(.max, of: station("x1").node) }
@@ -160,11 +160,11 @@ struct RelayTests {
         }
     }
 
-    @Test func `The clock that is off is named`() async throws {
-        try await Landscape.with { land in
-            let hub = try await land.start("h1")
-            let other = try await land.start("b1", joining: [hub])
-            let off = try await land.start("a1", joining: [hub, other], clock: .seconds(-90))
+    @Test func `The node with a skewed clock is reported`() async throws {
+        try await SiteBench.with { bench in
+            let hub = try await bench.start("h1")
+            let other = try await bench.start("b1", joining: [hub])
+            let off = try await bench.start("a1", joining: [hub, other], clock: .seconds(-90))
             for agent in [hub, off] {
                 try await until {
                     await agent.relay.clockProblems().joined().hasPrefix(
@@ -175,10 +175,10 @@ struct RelayTests {
         }
     }
 
-    @Test func `One site keeps no link once it has a leader`() async throws {
-        try await Landscape.with { land in
-            let gateway = try await land.start("a1")
-            let worker = try await land.start("aw", joining: [gateway])
+    @Test func `A single site closes its links once it has a leader`() async throws {
+        try await SiteBench.with { bench in
+            let gateway = try await bench.start("a1")
+            let worker = try await bench.start("aw", joining: [gateway])
             try await until { await !gateway.relay.linked.isEmpty }
             worker.following.cancel()
             try await until { await !worker.relay.follow(Roster(stations: [station("a1"), station("aw")])) }
@@ -188,7 +188,7 @@ struct RelayTests {
 }
 
 extension Relay {
-    fileprivate var legCount: Int { legs.count }
+    fileprivate var segmentCount: Int { segments.count }
 
     fileprivate func advertise(as name: String, to node: NodeID) throws {
         var signed = WireSignedAdvert()

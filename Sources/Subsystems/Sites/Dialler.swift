@@ -5,10 +5,10 @@ import NIO
 import Synchronization
 import TLS
 
-/// Why an address gave no link.
+/// Why dialling an address produced no link.
 struct DialFailure: Error, CustomStringConvertible {
     let description: String
-    /// What a firewall seems to keep this agent from; nil when the cause is another.
+    /// The address that a firewall seems to block; nil if the failure has another cause.
     var blocked: PeerAddress?
 }
 
@@ -16,7 +16,7 @@ struct DialFailure: Error, CustomStringConvertible {
 final class Dialler: Sendable {
     let settings: RelaySettings
     let eventLoop: any EventLoop
-    /// All that are open or still connecting; nil after the end.
+    /// The channels that are open or still connecting; nil after `close()`.
     private let channels = Mutex<[ObjectIdentifier: any Channel]?>([:])
 
     init(settings: RelaySettings, eventLoop: any EventLoop) {
@@ -24,7 +24,7 @@ final class Dialler: Sendable {
         self.eventLoop = eventLoop
     }
 
-    /// Closes all channels, and makes no more.
+    /// Closes all channels, and refuses further connections.
     func close() async {
         let open = channels.withLock { $0.take() ?? [:] }
         for channel in open.values { try? await channel.close() }
@@ -44,7 +44,7 @@ final class Dialler: Sendable {
             .channelInitializer { channel in channel.eventLoop.makeCompletedFuture { try self.keep(channel) } }
     }
 
-    /// Throws `DialFailure`.
+    /// Connects to an address, through HTTP CONNECT if requested and a proxy is set; throws `DialFailure`.
     func connect(to address: PeerAddress, throughProxy: Bool) async throws -> any Channel {
         guard throughProxy, let proxy = settings.proxy else { return try await connect(to: address) }
         var request = "CONNECT \(address.text()) HTTP/1.1\r\nHost: \(address.text())\r\n"
@@ -53,7 +53,7 @@ final class Dialler: Sendable {
         }
         let channel = try await connect(to: proxy)
         let answer = await ask(Array((request + "\r\n").utf8), on: channel, until: Array("\r\n\r\n".utf8))
-        let line = answer.map { String(decoding: $0.prefix { $0 != 13 }, as: UTF8.self) }
+        let line = answer.map { String(decoding: $0.prefix { $0 != UInt8(ascii: "\r") }, as: UTF8.self) }
         let code = line?.split(separator: " ").dropFirst().first.flatMap { Int($0) } ?? 0
         if (200..<300).contains(code) { return channel }
         channel.close(promise: nil)
@@ -87,7 +87,7 @@ final class Dialler: Sendable {
         }
     }
 
-    /// Sends bytes and reads an answer that closes with `end`; without one in time the channel is closed.
+    /// Sends a request and reads the response up to `end`; on a timeout, closes the channel and returns nil.
     func ask(_ question: [UInt8], on channel: any Channel, until end: [UInt8]) async -> [UInt8]? {
         let answer = eventLoop.makePromise(of: [UInt8]?.self)
         let limit = eventLoop.scheduleTask(in: TimeAmount(settings.dialTimeout)) { channel.close(promise: nil) }

@@ -1,16 +1,16 @@
 import Glibc
 import NIO
 
-/// The first bytes of a connection that is a link or a leg, and no call; `proto/links.md` has the layout.
+/// The first bytes of a connection that carries a link or a segment instead of RPCs; see `proto/links.md`.
 enum Greeting {
-    /// TLS begins with 0x16.
-    static let mark = Array("GWL1".utf8)
+    /// Differs from a TLS handshake, which begins with 0x16.
+    static let magic = Array("GWL1".utf8)
     static let ticketByteCount = 16
-    /// The ticket that asks for a link.
+    /// The ticket that requests a link; any other ticket identifies a segment.
     static let link = [UInt8](repeating: 0, count: ticketByteCount)
 }
 
-/// Stands before TLS at an agent's port, and takes away the connections that begin with a greeting.
+/// Runs before TLS on an agent's port, and diverts the connections that begin with a greeting to the relay.
 final class GreetingReader: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
 
@@ -22,15 +22,15 @@ final class GreetingReader: ChannelInboundHandler, RemovableChannelHandler {
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         let view = unwrapInboundIn(data).readableBytesView
-        guard (bytes.first ?? view.first) == Greeting.mark[0] else {
+        guard (bytes.first ?? view.first) == Greeting.magic[0] else {
             context.fireChannelRead(data)
             return context.pipeline.syncOperations.removeHandler(context: context, promise: nil)
         }
         bytes += view
-        let count = Greeting.mark.count + Greeting.ticketByteCount
+        let count = Greeting.magic.count + Greeting.ticketByteCount
         guard bytes.count >= count else { return }
         defer { context.channel.close(promise: nil) }
-        guard bytes.count == count, bytes.starts(with: Greeting.mark) else { return }
+        guard bytes.count == count, bytes.starts(with: Greeting.magic) else { return }
         let copy = try? context.pipeline.syncOperations.withUnsafeTransportIfAvailable(of: NIOBSDSocket.Handle.self) {
             fcntl($0, F_DUPFD_CLOEXEC, 0)
         }

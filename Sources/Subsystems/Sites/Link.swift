@@ -7,12 +7,12 @@ import SwiftProtobuf
 import TLS
 import Transport
 
-/// A persistent connection between two agents, over which they tell each other of links and ask for legs.
+/// A persistent control connection between two agents, which carries heartbeats, adverts and requests for streams.
 final class Link {
-    /// How the end that dialled got through; its legs go the same way.
+    /// How the dialling end reached its peer; the link's segments are dialled in the same manner.
     struct Approach {
         let address: PeerAddress
-        /// Numeric unless a proxy resolves it: a name may stand for several gateways.
+        /// The IP address, unless a proxy resolves the name, because one name may stand for several gateways.
         let resolved: PeerAddress
         let isProxied: Bool
     }
@@ -20,19 +20,22 @@ final class Link {
     let channel: any Channel
     let peer: Station
     let certificate: CertificateSummary
-    /// Nil at the end that was dialled.
+    /// Nil at the end that accepted the connection.
     let approach: Approach?
     var pulse: Pulse
     var isLive = false
-    /// The round trip in this node's advert.
+    /// The round-trip time that this node last advertised for the link.
     var advertised = Duration.zero
-    /// The other end's last heartbeat, and when it came.
+    /// The peer's last heartbeat, and when it arrived.
     var lastHeartbeat: (beat: WireLinkBeat, at: Duration)?
-    /// Seconds that the other end's wall clock is ahead.
+    /// The number of seconds by which the peer's wall clock is ahead.
     var clockOffset = 0.0
+    /// The tickets of this link's segments.
     var tickets: Set<[UInt8]> = []
-    /// Adverts whose signers were not trusted when they came: a newcomer learns of authorities later.
-    var doubted: [String: WireSignedAdvert] = [:]
+    /// Adverts whose signer was not trusted on arrival, by node.
+    ///
+    /// They are checked again, because a new node learns of intermediate CAs only later.
+    var unverifiedAdverts: [String: WireSignedAdvert] = [:]
 
     init?(_ channel: any Channel, _ certificate: CertificateSummary, approach: Approach?) {
         guard let peer = Station(anyNode: certificate.identity) else { return nil }
@@ -43,7 +46,7 @@ final class Link {
         pulse = Pulse(now: channel.eventLoop.uptime)
     }
 
-    /// Sends a message, or gives up a peer that has left megabytes unread.
+    /// Sends a message, or closes the link if the peer has left megabytes unread.
     func send(_ kind: WireLinkMessage.OneOf_Kind) {
         guard channel.isWritable else { return close() }
         let message = ByteBuffer(message: WireLinkMessage.with { $0.kind = kind })
@@ -54,7 +57,7 @@ final class Link {
     func close() { channel.close(promise: nil) }
 }
 
-/// Cuts what arrives on a link into messages.
+/// Checks the peer's certificate, and decodes the length-prefixed messages of a link.
 final class LinkReader: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
 
@@ -111,7 +114,7 @@ final class LinkReader: ChannelInboundHandler {
 }
 
 extension Station {
-    /// Nil for a user; an owned node is a worker.
+    /// Describes the node of a certificate, and treats a user-owned node as a worker; nil for a user.
     init?(anyNode identity: PeerIdentity) {
         guard case .owned(_, let site, let node) = identity else {
             self.init(identity)
@@ -120,7 +123,7 @@ extension Station {
         self.init(node, site: site, isGateway: false)
     }
 
-    /// Nil for a user, and for an owned node.
+    /// Describes the cluster member of a certificate; nil for a user or a user-owned node.
     init?(_ identity: PeerIdentity) {
         guard case .node(_, let site, let node, let role) = identity else { return nil }
         self.init(node, site: site, isGateway: role == .gateway)

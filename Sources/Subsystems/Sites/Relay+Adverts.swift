@@ -9,23 +9,28 @@ import SwiftProtobuf
 import Synchronization
 import TLS
 
-// How all come to know all links.
+// Link-state routing, similar to OSPF. Each gateway signs an advert that lists its live links and their round-trip
+// times. Adverts are flooded over the links, and each node computes its own shortest routes from them.
+//
+// A node accepts an advert only if the node that it describes has signed it, and only if its sequence number is higher
+// than the last. Flooding therefore terminates, and no gateway can forge or replay another node's links.
 
 extension Relay {
-    /// An advert is made anew after so long, since the certificate in it may have been renewed.
+    /// How often an unchanged advert is signed again, since the certificate in it may have been renewed.
     private static let advertPeriod = Duration.seconds(30)
     private static let addressLimit = 16
 
-    /// Nothing else that the same key signs begins so.
-    private var head: [UInt8] { Array("godwit advert 1\n\(tls.server.identity.cluster)\n".utf8) }
+    /// Domain separation: no other message that a node signs has this prefix.
+    private var signingPrefix: [UInt8] { Array("godwit advert 1\n\(tls.server.identity.cluster)\n".utf8) }
 
-    /// Nil unless it is a node of this cluster that is trusted now.
+    /// Returns the node that signed an advert; nil unless it is a currently trusted member of this cluster.
     func signer(of signed: WireSignedAdvert) -> Station? {
         let signature = Signature(certificates: Array(signed.certificates), bytes: Array(signed.signature))
-        return (try? tls.server.signer(of: head + signed.advert, signature)).flatMap { Station($0) }
+        return (try? tls.server.signer(of: signingPrefix + signed.advert, signature)).flatMap { Station($0) }
     }
 
-    func take(_ signed: WireSignedAdvert, from link: Link) {
+    /// Verifies, stores and floods an advert that is newer than the known one.
+    func receive(_ signed: WireSignedAdvert, from link: Link) {
         guard let advert = try? WireAdvert(serializedBytes: signed.advert), advert.links.count <= Self.limits.links,
             advert.addresses.count <= Self.addressLimit
         else { return link.close() }
@@ -33,49 +38,49 @@ extension Relay {
         guard map.isNews(advert.sequence, of: node), map.station(node) != nil || adverts.count < Self.limits.adverts
         else { return }
         guard let station = signer(of: signed), station.node == node else {
-            if link.doubted.count < 64 { link.doubted[advert.node] = signed }
+            if link.unverifiedAdverts.count < 64 { link.unverifiedAdverts[advert.node] = signed }
             return
         }
         guard node != own.node else {
-            // Of an earlier life, whose clock was ahead.
+            // This node sent the advert before a restart, with a clock that was ahead. Supersede it.
             sequence = max(sequence, min(advert.sequence, .max / 2))
-            return settleSoon(advertising: true)
+            return scheduleRouteUpdate(advertising: true)
         }
         map.take(advert.roundTrips, of: station, sequence: advert.sequence)
         adverts[node] = (signed, advert, eventLoop.uptime)
-        noteAttachment(of: node, signer: station)
+        updateAttachment(of: node, signer: station)
         for other in links.values where other !== link && (own.isGateway || !other.peer.isGateway) {
             other.send(.advert(signed))
         }
-        settleSoon(advertising: false)
+        scheduleRouteUpdate(advertising: false)
     }
 
     private func advertise() {
         sequence = max(sequence + 1, UInt64(clamping: now().rawValue))
         var advert = WireAdvert.with { ($0.node, $0.sequence) = (own.node.rawValue, sequence) }
-        advert.attachment = Data(attached)
-        let further = Set(dialledAs.values).subtracting(listening).map { $0.text() }.sorted()
-        advert.addresses = Array((listening.map { $0.text() } + further).prefix(Self.addressLimit))
+        advert.attachment = Data(ownAttachment)
+        let external = Set(dialledAs.values).subtracting(listening).map { $0.text() }.sorted()
+        advert.addresses = Array((listening.map { $0.text() } + external).prefix(Self.addressLimit))
         for link in links.values where link.isLive {
             link.advertised = link.pulse.roundTrip ?? .zero
-            var told = WireSiteLink()
-            told.to = link.peer.node.rawValue
-            told.roundTripSeconds = link.advertised.inSeconds
+            var entry = WireSiteLink()
+            entry.to = link.peer.node.rawValue
+            entry.roundTripSeconds = link.advertised.inSeconds
             if let approach = link.approach {
-                told.address = approach.address.text()
-                told.throughProxy = approach.isProxied
+                entry.address = approach.address.text()
+                entry.throughProxy = approach.isProxied
             }
-            advert.links.append(told)
+            advert.links.append(entry)
         }
         map.take(advert.roundTrips, of: own, sequence: sequence)
-        // A worker's gateways speak for it.
+        // A worker's links are listed in the adverts of its gateways.
         guard own.isGateway || adverts[own.node] != nil || linked.contains(where: { $0.site != own.site }) else {
             return
         }
         do {
             var signed = WireSignedAdvert()
             signed.advert = try advert.serializedBytes()
-            let signature = try tls.server.sign(head + signed.advert)
+            let signature = try tls.server.sign(signingPrefix + signed.advert)
             signed.certificates = Data(signature.certificates)
             signed.signature = Data(signature.bytes)
             adverts[own.node] = (signed, advert, eventLoop.uptime)
@@ -83,41 +88,44 @@ extension Relay {
         } catch { logger.error("link.advert.failed", metadata: ["error": "\(error)"]) }
     }
 
-    func tidyAdverts() {
+    /// Refreshes this node's advert if necessary, expires those of departed nodes, and retries unverified ones.
+    func refreshAdverts() {
         for (node, known) in adverts where eventLoop.uptime - known.at > Self.advertPeriod {
             if node == own.node {
-                if !links.isEmpty { settleSoon(advertising: true) }
+                if !links.isEmpty { scheduleRouteUpdate(advertising: true) }
             } else if map.members[node] == nil, ways[node] == nil {
                 adverts[node] = nil
-                noteAttachment(of: node, signer: nil)
+                updateAttachment(of: node, signer: nil)
                 map.forget(node)
-                settleSoon(advertising: false)
+                scheduleRouteUpdate(advertising: false)
             }
         }
         for link in links.values {
-            let doubted = exchange(&link.doubted, with: [:])
-            for signed in doubted.values { take(signed, from: link) }
+            let unverifiedAdverts = exchange(&link.unverifiedAdverts, with: [:])
+            for signed in unverifiedAdverts.values { receive(signed, from: link) }
             guard link.isLive, let time = link.pulse.roundTrip else { continue }
             if max(time - link.advertised, link.advertised - time) > max(.milliseconds(1), time / 8) {
-                settleSoon(advertising: true)
+                scheduleRouteUpdate(advertising: true)
             }
         }
     }
 
-    /// Gathers changes for a moment: the longer, the more links an advert has to name and to pass.
-    func settleSoon(advertising: Bool) {
+    /// Schedules one route update for a burst of changes.
+    ///
+    /// The delay grows with the number of links, because each advert lists all of them and is sent over all of them.
+    func scheduleRouteUpdate(advertising: Bool) {
         if advertising { isAdvertDue = true }
-        guard !isSettling, host != nil else { return }
-        isSettling = true
+        guard !isRouteUpdateScheduled, running != nil else { return }
+        isRouteUpdateScheduled = true
         after(.milliseconds(5 + min(200, links.count / 2))) { relay in
-            relay.isSettling = false
-            relay.settle()
+            relay.isRouteUpdateScheduled = false
+            relay.updateRoutes()
             relay.dial()
         }
     }
 
-    /// Finds all ways anew, and acts on what has changed.
-    func settle() {
+    /// Recomputes all routes, closes streams on broken routes, and reports the nodes that have become reachable.
+    func updateRoutes() {
         if exchange(&isAdvertDue, with: false) { advertise() }
         let (before, ways, stations) = (ways, map.ways(from: own), map.stations)
         shared.withLock { $0.ways = ways }
@@ -125,24 +133,25 @@ extension Relay {
         let reached = Set(ways.values.compactMap(\.stations.last?.site))
         let lost = Set(stations.map(\.site)).subtracting(reached)
         lostSince = Dictionary(uniqueKeysWithValues: lost.map { ($0, lostSince[$0] ?? now()) })
-        for leg in legs.values {
-            // Bulk would begin again, and a stream without another way has nothing to gain: both wait for the link.
-            guard let way = leg.way, !map.holds(way), let last = way.stations.last else { continue }
-            if !leg.isOpen || !leg.isBulk, ways[last.node] != nil { end(leg, "a link on the route does not answer") }
+        for segment in segments.values {
+            // A bulk transfer would have to restart, and a stream without an alternative route gains nothing by
+            // closing. Both wait for the link to recover.
+            guard let way = segment.way, !map.holds(way), let last = way.stations.last else { continue }
+            if !segment.isOpen || !segment.isBulk, ways[last.node] != nil { end(segment, "a link on the route does not answer") }
         }
-        // Until its advert comes, a newcomer counts as a worker of the site that it has dialled.
+        // Compare roles too: until its advert arrives, a new node counts as a worker of the site that it has dialled.
         let found = Set(ways.filter { $0.value.stations.last != before[$0.key]?.stations.last }.keys)
         for target in attempts.keys where target.station.map({ found.contains($0.node) }) == true {
             attempts[target]?.count = 0
         }
-        for node in found where ways[node]?.stations.last?.site != own.site { host?.found(node) }
+        for node in found where ways[node]?.stations.last?.site != own.site { running?.found(node) }
     }
 }
 
 extension WireAdvert {
-    /// Another machine's numbers may be anything.
+    /// The advertised round-trip times, without entries whose name or value is invalid.
     fileprivate var roundTrips: [NodeID: Duration] {
-        let sound = links.filter { isLabel($0.to) && (0...3600).contains($0.roundTripSeconds) }
-        return Dictionary(sound.map { (NodeID(rawValue: $0.to), .seconds($0.roundTripSeconds)) }, uniquingKeysWith: min)
+        let valid = links.filter { isLabel($0.to) && (0...3600).contains($0.roundTripSeconds) }
+        return Dictionary(valid.map { (NodeID(rawValue: $0.to), .seconds($0.roundTripSeconds)) }, uniquingKeysWith: min)
     }
 }

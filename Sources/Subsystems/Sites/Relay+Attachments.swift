@@ -7,47 +7,49 @@ import Overlay
 import Synchronization
 import TLS
 
-/// What another node has signed with its advert for the network of containers.
+/// Data that another node has signed along with its advert; the container network exchanges its keys this way.
 package struct Attachment: Sendable, Equatable {
-    /// As its certificate says.
+    /// The site in the node's certificate.
     package let site: SiteID
-    /// Not looked into here.
+    /// The payload, which the relay does not interpret.
     package let bytes: [UInt8]
-    /// Where that node may be, the likeliest first.
+    /// The node's possible addresses, the most likely first.
     package let hosts: [IPv4Address]
 }
 
 extension Relay {
-    /// Those of all whose certificates still hold.
+    /// The attachments of all nodes whose certificates are still valid.
     package nonisolated var attachments: [NodeID: Attachment] { shared.withLock { $0.attachments } }
 
-    /// Has `changed` called whenever they change.
+    /// Registers a callback for changes of ``attachments``.
     package nonisolated func watchAttachments(_ changed: @escaping @Sendable () -> Void) {
         shared.withLock { $0.attachmentsChanged = changed }
     }
 
-    /// Tells all nodes these bytes, in the place of the last; after none they keep those.
+    /// Publishes this node's attachment in its next advert.
+    ///
+    /// It replaces the previous one. If `bytes` is empty, other nodes keep the previous one.
     package nonisolated func attach(_ bytes: [UInt8]) {
         eventLoop.execute {
             self.assumeIsolated { relay in
-                relay.attached = bytes
-                relay.settleSoon(advertising: true)
+                relay.ownAttachment = bytes
+                relay.scheduleRouteUpdate(advertising: true)
             }
         }
     }
 
-    /// Nil for `signer` takes the node's attachment away.
-    func noteAttachment(of node: NodeID, signer: Station?) {
+    /// Updates a node's attachment from its advert, or removes it if `signer` is nil.
+    func updateAttachment(of node: NodeID, signer: Station?) {
         var attachment: Attachment?
         if let signer, let advert = adverts[node]?.advert {
-            // An agent that has started anew has none yet, while its kernel still carries under the last.
+            // A restarted agent has no attachment yet, while its kernel still forwards with the previous keys.
             guard !advert.attachment.isEmpty else { return }
             let seen = link(to: node).flatMap {
                 $0.approach?.isProxied == true ? nil : $0.channel.remoteAddress?.ipAddress
             }
             var hosts: [IPv4Address] = []
             for text in [seen] + advert.addresses.reversed().map({ try? PeerAddress($0).host }) {
-                // A port that takes both families shows ::ffff:A.B.C.D.
+                // A dual-stack socket reports an IPv4 peer as ::ffff:A.B.C.D.
                 guard let host = text?.split(separator: ":").last.flatMap({ IPv4Address($0) }) else { continue }
                 if host.isForInterfaces, !hosts.contains(host) { hosts.append(host) }
             }
@@ -58,17 +60,17 @@ extension Relay {
         }?()
     }
 
-    /// Checks the signers again: at once after a revocation, and now and then since certificates expire.
-    func reviewAttachments() {
+    /// Verifies the signers again: at once after a revocation, and periodically because certificates expire.
+    func verifyAttachments() {
         let digest = tls.server.revocations.digest
-        guard !attached.isEmpty, digest != reviewed.digest || eventLoop.uptime - reviewed.at > .seconds(10) else {
+        guard !ownAttachment.isEmpty, digest != lastVerification.digest || eventLoop.uptime - lastVerification.at > .seconds(10) else {
             return
         }
-        // What was revoked may be the certificate that this node had until lately.
-        if digest != reviewed.digest { settleSoon(advertising: true) }
-        reviewed = (digest, eventLoop.uptime)
+        // The revoked certificate may be this node's previous one, with which its last advert is signed.
+        if digest != lastVerification.digest { scheduleRouteUpdate(advertising: true) }
+        lastVerification = (digest, eventLoop.uptime)
         for node in attachments.keys {
-            noteAttachment(of: node, signer: adverts[node].flatMap { signer(of: $0.signed) })
+            updateAttachment(of: node, signer: adverts[node].flatMap { signer(of: $0.signed) })
         }
     }
 }

@@ -7,23 +7,25 @@ import Overlay
 import Synchronization
 import TLS
 
-// How links come about.
+// Establishes links. `DialPlan` selects the peers that this node needs, and the relay dials all of their known
+// addresses, each with its own backoff. At most one attempt per target runs at a time. A connection becomes a link only
+// after mutual TLS has identified its peer.
 
 extension Relay {
-    /// An address, and who is expected there; at a seed anybody.
+    /// An address to dial and the node expected there; any node may answer at a seed address.
     struct Target: Hashable {
         let address: PeerAddress
         var station: Station?
     }
 
-    /// How dialling a target has gone.
+    /// The history of dialling one target.
     struct Attempt {
         var task: Task<Void, Never>?
-        /// Since the last link that lived.
+        /// The number of attempts since the last working link.
         var count = 0
         var at = Duration.zero
         var failure: DialFailure?
-        /// Who has answered there.
+        /// The node that last answered at the address.
         var answered: Station?
     }
 
@@ -32,20 +34,20 @@ extension Relay {
     var linked: Set<Station> { Set(links.values.filter(\.isLive).map(\.peer)) }
 
     func dial() {
-        guard host != nil, owner != nil || plan.needsLinks || roster.isSeeking else { return }
+        guard running != nil, owner != nil || plan.needsLinks || roster.isLeaderless else { return }
         let now = eventLoop.uptime
         let ways = ways
         let due = targets().filter { target in
             guard let attempt = attempts[target] else { return true }
-            let hasWay = (target.station ?? attempt.answered).map { ways[$0.node] != nil } ?? !roster.isSeeking
+            let hasWay = (target.station ?? attempt.answered).map { ways[$0.node] != nil } ?? !roster.isLeaderless
             return attempt.task == nil
                 && now - attempt.at >= DialPlan.pause(afterFailures: attempt.count, hasWay: hasWay && owner == nil)
         }
-        let room = Self.dialLimit - attempts.values.count { $0.task != nil }
-        for target in due.sorted(by: { attempts[$0]?.at ?? .zero < attempts[$1]?.at ?? .zero }).prefix(room) {
+        let freeSlots = Self.dialLimit - attempts.values.count { $0.task != nil }
+        for target in due.sorted(by: { attempts[$0]?.at ?? .zero < attempts[$1]?.at ?? .zero }).prefix(freeSlots) {
             attempts[target, default: Attempt()].count += 1
             attempts[target]?.task = Task(name: "link.dial") {
-                do { try await dial(target) } catch { if host != nil { note(error, at: target) } }
+                do { try await dial(target) } catch { if running != nil { recordFailure(error, at: target) } }
                 attempts[target]?.task = nil
                 attempts[target]?.at = eventLoop.uptime
             }
@@ -54,23 +56,23 @@ extension Relay {
 
     private func targets() -> Set<Target> {
         guard owner == nil else { return dialledUplink == nil ? Set(settings.seeds.map { Target(address: $0) }) : [] }
-        // A link that has only just fallen silent will more likely come back than a new one answer.
+        // A link that has just fallen silent is more likely to recover than a new connection is to succeed.
         let recent = links.values.filter { $0.isLive || eventLoop.uptime - $0.pulse.heard < settings.dialTimeout }
         let ways = ways
         let linked = Set(recent.map(\.peer))
         let wanted = plan.wanted(by: own, linked: linked) { ways[$0] != nil }
         var targets: Set<Target> = []
         for station in wanted {
-            let told = adverts[station.node]?.advert.addresses.compactMap { try? PeerAddress($0) } ?? []
-            let recorded = listed[station.node].map { [$0] } ?? []
-            let addresses = station.site == own.site ? recorded + told.prefix(1) : recorded + told
+            let advertised = adverts[station.node]?.advert.addresses.compactMap { try? PeerAddress($0) } ?? []
+            let recorded = memberAddresses[station.node].map { [$0] } ?? []
+            let addresses = station.site == own.site ? recorded + advertised.prefix(1) : recorded + advertised
             targets.formUnion(addresses.map { Target(address: $0, station: station) })
         }
         for seed in (settings.seeds + remembered).map({ Target(address: $0) }) {
             if let station = attempts[seed]?.answered {
-                let mayTell = roster.isSeeking && station != own && !linked.contains(station)
-                if mayTell || wanted.contains(station) { targets.insert(seed) }
-            } else if roster.isSeeking || plan.isOutward(own) && !wanted.isEmpty {
+                let mayKnowLeader = roster.isLeaderless && station != own && !linked.contains(station)
+                if mayKnowLeader || wanted.contains(station) { targets.insert(seed) }
+            } else if roster.isLeaderless || plan.isOutward(own) && !wanted.isEmpty {
                 targets.insert(seed)
             }
         }
@@ -81,13 +83,13 @@ extension Relay {
         let (channel, isProxied) = try await connect(target)
         let id = ObjectIdentifier(channel)
         guard admit(channel) else { return }
-        guard await dialler.ask(Greeting.mark + Greeting.link, on: channel, until: Greeting.mark) != nil else {
+        guard await dialler.ask(Greeting.magic + Greeting.link, on: channel, until: Greeting.magic) != nil else {
             throw DialFailure(
                 description:
                     "\(target.address.text()) accepts no link: it is overloaded, is not an agent, or must be upgraded"
             )
         }
-        let certificate = try await secure(channel, as: tls.client, target: target).get()
+        let certificate = try await startTLS(channel, as: tls.client, target: target).get()
         defer { if links[id] == nil, uplinks[id] == nil { channel.close(promise: nil) } }
         let numeric = isProxied ? nil : channel.remoteAddress?.ipAddress.flatMap { try? PeerAddress($0) }
         let resolved = numeric?.with(port: target.address.port ?? PeerAddress.standardPort) ?? target.address
@@ -117,21 +119,21 @@ extension Relay {
         add(link)
     }
 
-    /// Through the proxy, if there is one and the target may be at another site; else, or failing that, directly.
+    /// Connects through the proxy if the target may be at another site, and falls back to a direct connection.
     private func connect(_ target: Target) async throws -> (any Channel, isProxied: Bool) {
         let isProxied = settings.proxy != nil && (target.station ?? attempts[target]?.answered)?.site != own.site
         do { return (try await dialler.connect(to: target.address, throughProxy: isProxied), isProxied) } catch {
-            guard isProxied, host != nil,
+            guard isProxied, running != nil,
                 let channel = try? await dialler.connect(to: target.address, throughProxy: false)
             else { throw error }
             return (channel, false)
         }
     }
 
-    private func note(_ error: any Error, at target: Target) {
+    private func recordFailure(_ error: any Error, at target: Target) {
         let failure = error as? DialFailure ?? DialFailure(description: "at \(target.address.text()) \(error)")
         if attempts[target]?.failure?.description != failure.description {
-            // Most addresses of another site are not meant to answer.
+            // Most addresses of another site are private, so their failure is expected.
             logger.log(
                 level: target.station == nil ? .info : .debug,
                 "link.failed",
@@ -139,10 +141,10 @@ extension Relay {
             )
         }
         attempts[target]?.failure = failure
-        tellSeedProblems()
+        publishSeedProblems()
     }
 
-    func tellSeedProblems() {
+    func publishSeedProblems() {
         let failures =
             linked.isEmpty && dialledUplink == nil
             ? settings.seeds.compactMap { attempts[Target(address: $0)]?.failure } : []
@@ -151,14 +153,14 @@ extension Relay {
         shared.withLock { $0.seedProblems = lines + [gatewayProblem].compactMap(\.self) }
     }
 
-    /// Keeps addresses to dial when the state and the seeds lead nowhere.
+    /// Adds fallback addresses, for when neither the members in the state nor the seeds answer.
     func remember(_ addresses: [PeerAddress]) {
         remembered = (remembered + addresses.filter { !remembered.contains($0) }).suffix(16)
     }
 
-    // MARK: Being dialled
+    // MARK: Accepting connections
 
-    /// The handler that stands first on each connection to the agent's ports.
+    /// Makes the first handler in the pipeline of each connection to the agent's ports.
     package nonisolated func greetingReader() -> any ChannelHandler {
         GreetingReader { ticket, descriptor in
             self.dialler.bootstrap.withConnectedSocket(descriptor).whenSuccess { channel in
@@ -168,34 +170,35 @@ extension Relay {
     }
 
     private func greeted(with ticket: [UInt8], on channel: any Channel) {
-        if let leg = legs[ticket] { return attach(channel, to: leg) }
+        if let segment = segments[ticket] { return attach(channel, to: segment) }
         guard admit(channel) else { return }
         if ticket == Greeting.link {
-            channel.writeAndFlush(ByteBuffer(bytes: Greeting.mark), promise: nil)
-            _ = secure(channel, as: tls.server, target: nil)
-        } else if early[ticket] == nil {
-            early[ticket] = channel
-            whenClosed(channel) { $0.early[ticket] = nil }
+            channel.writeAndFlush(ByteBuffer(bytes: Greeting.magic), promise: nil)
+            _ = startTLS(channel, as: tls.server, target: nil)
+        } else if earlyConnections[ticket] == nil {
+            earlyConnections[ticket] = channel
+            whenClosed(channel) { $0.earlyConnections[ticket] = nil }
         }
     }
 
-    /// Gives a connection a short time to become a link or a leg; false when it was closed instead.
+    /// Gives a connection a deadline to become a link or a segment; returns false if it was closed at once.
     private func admit(_ channel: any Channel) -> Bool {
-        guard host != nil, strangers.count < Self.limits.strangers else {
+        guard running != nil, unidentified.count < Self.limits.unidentified else {
             channel.close(promise: nil)
             return false
         }
         let id = ObjectIdentifier(channel)
-        strangers[id] = channel
-        let limit = after(settings.timeout) { $0.strangers[id]?.close(promise: nil) }
+        unidentified[id] = channel
+        let limit = after(settings.timeout) { $0.unidentified[id]?.close(promise: nil) }
         whenClosed(channel) { relay in
             limit.cancel()
-            relay.strangers[id] = nil
+            relay.unidentified[id] = nil
         }
         return true
     }
 
-    private func secure(
+    /// Adds TLS and the link protocol to a connection; `target` is nil if the peer has dialled.
+    private func startTLS(
         _ channel: any Channel,
         as context: TLSContext,
         target: Target?
@@ -203,7 +206,7 @@ extension Relay {
         let handshake = eventLoop.makePromise(of: CertificateSummary.self)
         channel.closeFuture.whenComplete { _ in handshake.fail(TLSError(.truncated, "the connection was closed")) }
         let reader = LinkReader(cluster: context.identity.cluster, handshake: handshake) { error in
-            if let target { self.note(error, at: target) }
+            if let target { self.recordFailure(error, at: target) }
         } receive: { message, certificate in
             let id = ObjectIdentifier(channel)
             if let link = self.links[id] ?? self.uplinks[id] { return self.receive(message, on: link) }

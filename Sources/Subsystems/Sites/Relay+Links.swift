@@ -7,21 +7,23 @@ import Overlay
 import SwiftProtobuf
 import TLS
 
-// The life of a link.
+// Maintains established links. Both ends send heartbeats that echo the peer's last timestamp, which yields the
+// round-trip time without synchronised clocks. A link is live from its first echo, silent when heartbeats are overdue,
+// and closed after `RelaySettings.timeout`. Only live links are advertised or get new streams.
 
 extension Relay {
     /// Both ends may dial at once, and again while the old links are silent.
     private static let linksPerPeer = 6
-    /// Bytes per second below which a gateway claims no share of a limit.
-    private static let trickle = 16_000.0
+    /// The rate in bytes per second below which a gateway claims no share of a bandwidth limit.
+    private static let idleRate = 16_000.0
 
     func add(_ link: Link) {
         let others = isUplink(link) ? uplinks : links
-        guard host != nil, link.channel.isActive, link.peer.node != own.node, others.count < Self.limits.links,
+        guard running != nil, link.channel.isActive, link.peer.node != own.node, others.count < Self.limits.links,
             others.values.count(where: { $0.peer == link.peer }) < Self.linksPerPeer
         else { return link.close() }
         let id = ObjectIdentifier(link.channel)
-        strangers[id] = nil
+        unidentified[id] = nil
         if isUplink(link) { uplinks[id] = link } else { links[id] = link }
         whenClosed(link.channel) { $0.remove(id) }
         if let approach = link.approach { link.send(.hello(approach.address.text())) }
@@ -38,11 +40,11 @@ extension Relay {
     private func remove(_ id: ObjectIdentifier) {
         guard let link = links.removeValue(forKey: id) ?? uplinks.removeValue(forKey: id) else { return }
         if links.isEmpty, uplinks.isEmpty { ticker.take()?.cancel() }
-        for leg in link.tickets.compactMap({ legs[$0] }) { end(leg, "the link to \(link.peer.node) has ended") }
-        if link.pulse.roundTrip != nil { changed(link, "link.closed") }
+        for segment in link.tickets.compactMap({ segments[$0] }) { end(segment, "the link to \(link.peer.node) has ended") }
+        if link.pulse.roundTrip != nil { linkChanged(link, "link.closed") }
     }
 
-    /// The link that new legs to a node take; of two, both ends choose the same.
+    /// Returns the link for new segments to a node; if there are two, both ends choose the same one.
     func link(to node: NodeID) -> Link? {
         let live = links.values.filter { $0.isLive && $0.peer.node == node && $0.channel.isActive }
         return live.first { ($0.approach != nil) == (own.node < node) } ?? live.first
@@ -51,12 +53,12 @@ extension Relay {
     func receive(_ message: WireLinkMessage, on link: Link) {
         link.pulse.hear(at: eventLoop.uptime)
         switch message.kind {
-        case .beat(let beat): take(beat, on: link)
+        case .beat(let beat): receive(beat, on: link)
         case .advert where isUplink(link), .datagram where isUplink(link): link.close()
-        case .advert(let signed): take(signed, from: link)
+        case .advert(let signed): receive(signed, from: link)
         case .open(let request): open(request, on: link)
         case .opened(let answer): opened(answer, on: link)
-        case .datagram(let datagram): pass(datagram, from: link)
+        case .datagram(let datagram): forward(datagram, from: link)
         case .hello, nil: break
         }
     }
@@ -68,12 +70,12 @@ extension Relay {
         beat.timeUnixNanoseconds = now().rawValue
         if let last = link.lastHeartbeat { beat.echo = last.beat.sent &+ UInt64((moment - last.at).nanoseconds) }
         if link.peer.isGateway, link.peer.site == own.site {
-            beat.busySites = paces.filter { $0.value.pace.flow > Self.trickle }.map(\.key.rawValue)
+            beat.busySites = paces.filter { $0.value.pace.flow > Self.idleRate }.map(\.key.rawValue)
         }
         link.send(.beat(beat))
     }
 
-    private func take(_ beat: WireLinkBeat, on link: Link) {
+    private func receive(_ beat: WireLinkBeat, on link: Link) {
         let moment = eventLoop.uptime
         let isFirst = link.lastHeartbeat == nil
         link.lastHeartbeat = (beat, moment)
@@ -91,41 +93,42 @@ extension Relay {
             attempts[target]?.failure = nil
         }
         if let approach = link.approach, link.peer.site != own.site, owner == nil { remember([approach.address]) }
-        tellSeedProblems()
-        changed(link, "link.opened")
+        publishSeedProblems()
+        linkChanged(link, "link.opened")
     }
 
-    private func changed(_ link: Link, _ event: Logger.Message) {
+    private func linkChanged(_ link: Link, _ event: Logger.Message) {
         logger.log(
             level: link.peer.site == own.site && !plan.needsLinks && owner == nil ? .debug : .info,
             event,
             metadata: ["node": "\(link.peer.node)", "site": "\(link.peer.site)"]
         )
-        if isUplink(link) { publishUplinks() } else { settleSoon(advertising: true) }
+        if isUplink(link) { publishUplinks() } else { scheduleRouteUpdate(advertising: true) }
     }
 
+    /// Sends heartbeats, detects silent links, and divides each bandwidth limit among the busy gateways of this site.
     private func tick() {
         let moment = eventLoop.uptime
-        // While this agent stood still it could hear nobody.
-        let standstill = max(.zero, moment - tickedAt - Pulse.period)
+        // Time during which this agent was stalled does not count as silence of its peers.
+        let stall = max(.zero, moment - tickedAt - Pulse.period)
         tickedAt = moment
         var queueing: [SiteID: Duration] = [:]
         var sharers: [String: Set<NodeID>] = [:]
-        for link in everyLink {
-            link.pulse.excuse(standstill, now: moment)
+        for link in allLinks {
+            link.pulse.excuse(stall, now: moment)
             sendHeartbeat(on: link)
             if moment - link.pulse.heard > settings.timeout { link.close() }
-            // An uplink has no other way beside it, so it is used until it is closed.
+            // There is no alternative route to an uplink, so it is used until it is closed.
             guard link.isLive, !isUplink(link) else { continue }
             if !link.pulse.isLive(at: moment, silenceLimit: settings.silenceLimit) {
                 link.isLive = false
-                changed(link, "link.silent")
+                linkChanged(link, "link.silent")
             } else if link.peer.site == own.site {
                 guard link.peer.isGateway else { continue }
                 for site in link.lastHeartbeat?.beat.busySites ?? [] {
                     sharers[site, default: []].insert(link.peer.node)
                 }
-            } else if link.tickets.contains(where: { legs[$0]?.isBulk == true }) {
+            } else if link.tickets.contains(where: { segments[$0]?.isBulk == true }) {
                 queueing[link.peer.site] = max(queueing[link.peer.site] ?? .zero, link.pulse.queueing)
             }
         }
@@ -137,15 +140,15 @@ extension Relay {
 
     func bytesPerSecond(to site: SiteID) -> Double? { limit(to: site).map { Double($0) * 125_000 } }
 
-    /// Closes links that are of no use, or whose certificates no longer hold.
-    func tidyLinks() {
+    /// Closes links that are redundant or whose certificates are no longer valid, and forgets old dial attempts.
+    func pruneLinks() {
         let hasGateway = !own.isGateway && linked.contains { $0.isGateway && $0.site == own.site }
-        for link in everyLink {
+        for link in allLinks {
             if link.certificate.notAfter < now() || tls.server.revocations.revokes(link.certificate) { link.close() }
             guard link.approach != nil, link.isLive, !isUplink(link) else { continue }
             let isSecond = link.tickets.isEmpty && self.link(to: link.peer.node) !== link
             let wasOnlySeed = !own.isGateway && (!link.peer.isGateway || hasGateway && link.peer.site != own.site)
-            if isSecond || !roster.isSeeking && (wasOnlySeed || !plan.needsLinks) { link.close() }
+            if isSecond || !roster.isLeaderless && (wasOnlySeed || !plan.needsLinks) { link.close() }
         }
         attempts = attempts.filter { target, attempt in
             attempt.task != nil || eventLoop.uptime - attempt.at < .seconds(60)

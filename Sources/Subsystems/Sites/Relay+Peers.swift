@@ -11,7 +11,7 @@ package import TLS
 package import Transport
 
 extension Relay: PeerWays {
-    /// Ways that one attempt to connect tries.
+    /// The most routes that one connection attempt tries.
     private static let wayLimit = 3
 
     // Not isolated: an attempt that was cancelled may outlast the event loop.
@@ -24,12 +24,12 @@ extension Relay: PeerWays {
             return try await attempt(.over(stream(toNeighbour: node), place: "node \(node)"))
         }
         guard let way = ways[node], let site = way.stations.last?.site, site != own.site else {
-            return await watch(try await attempt(.direct(within: nil)), isBulk: isBulk)
+            return await trackDirect(try await attempt(.direct(within: nil)), isBulk: isBulk)
         }
-        // Two gateways have no shorter way than their link, and it tells of a death much sooner.
+        // Linked nodes have no shorter route than their link, and its heartbeats detect a failure much sooner.
         if way.stations.count > 2, settings.proxy == nil, await mayGoDirectly(to: node, at: site, isBulk: isBulk) {
             if let client = try? await attempt(.direct(within: way.roundTrip * 1.5 + .milliseconds(50))) {
-                return await watch(client, isBulk: isBulk)
+                return await trackDirect(client, isBulk: isBulk)
             }
             try Task.checkCancellation()
             await note(node, isIndirect: true)
@@ -54,16 +54,16 @@ extension Relay: PeerWays {
 
     private func mayGoDirectly(to node: NodeID, at site: SiteID, isBulk: Bool) -> Bool {
         guard !indirect.contains(node), !isBulk || limit(to: site) == nil else { return false }
-        guard let address = listed[node] else { return true }
-        return !roster.stations.contains { $0.site == own.site && listed[$0.node] == address }
+        guard let address = memberAddresses[node] else { return true }
+        return !roster.stations.contains { $0.site == own.site && memberAddresses[$0.node] == address }
     }
 
     private func note(_ node: NodeID, isIndirect: Bool) {
         if isIndirect { indirect.insert(node) } else { indirect.remove(node) }
     }
 
-    /// Takes note of a connection that passes no link.
-    private func watch(_ client: RPCClient, isBulk: Bool) -> RPCClient {
+    /// Records a direct connection to another site, so that a later bandwidth limit can close it.
+    private func trackDirect(_ client: RPCClient, isBulk: Bool) -> RPCClient {
         guard let peer = Station(client.peer), peer.site != own.site else { return client }
         indirect.remove(peer.node)
         guard isBulk, !Task.isCancelled else { return client }
@@ -81,7 +81,7 @@ extension Relay: PeerWays {
         do {
             return try await attempt(.over(dialler.connect(to: address, throughProxy: true), place: address.text()))
         } catch let failure as DialFailure {
-            // The address may be one of this site.
+            // The address may belong to this site, which the proxy does not serve.
             if let client = try? await attempt(.direct(within: nil)) { return client }
             throw RPCFailure(.unavailable, failure.description, wasNotBegun: true)
         }
@@ -98,10 +98,10 @@ extension Relay: PeerWays {
         shared.withLock { $0.receive = receive }
     }
 
-    package func certificates() -> Set<CertificateSummary> { Set(everyLink.map(\.certificate)) }
+    package func certificates() -> Set<CertificateSummary> { Set(allLinks.map(\.certificate)) }
 
     package func disconnect(_ certificates: Set<CertificateSummary>) {
-        reviewed.at = .zero
-        for link in everyLink where certificates.contains(link.certificate) { link.close() }
+        lastVerification.at = .zero
+        for link in allLinks where certificates.contains(link.certificate) { link.close() }
     }
 }

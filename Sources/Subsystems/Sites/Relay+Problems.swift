@@ -3,10 +3,10 @@ import ClusterModel
 import Overlay
 import Synchronization
 
-// What people are told about links that are missing.
+// Diagnoses of missing links and of clock skew, for `godwit status` and the log.
 
 extension Relay {
-    /// Seconds by which clocks may differ unremarked.
+    /// The largest clock skew, in seconds, that is not reported.
     private static let clockTolerance = 2.0
 
     /// Why an agent that has not found its cluster has no link.
@@ -14,10 +14,10 @@ extension Relay {
 
     func advice(_ failure: DialFailure, to site: SiteID?) -> String {
         guard let blocked = failure.blocked else { return "\(failure)." }
-        return "\(failure). " + Self.rule(blocked, from: own.site, to: blocked == settings.proxy ? own.site : site)
+        return "\(failure). " + Self.firewallAdvice(blocked, from: own.site, to: blocked == settings.proxy ? own.site : site)
     }
 
-    private static func rule(_ address: PeerAddress, from: SiteID, to: SiteID?) -> String {
+    private static func firewallAdvice(_ address: PeerAddress, from: SiteID, to: SiteID?) -> String {
         let direction =
             from == to
             ? "within site \(from)" : "outgoing at site \(from) and incoming \(to.map { "at site \($0)" } ?? "there")"
@@ -40,14 +40,16 @@ extension Relay {
             + "this node directly. " + Self.natRemedy(for: own.site, joining: seed.site)
     }
 
-    /// Why this node has no link to a site, by what has worked before; nil when it has one or has not tried.
-    func obstacle(to site: SiteID, evenIfNeverLinked: Bool) -> String? {
+    /// Explains why this node has no link to a site; nil if it has one or has not tried.
+    ///
+    /// It prefers to name an address that has worked before.
+    func unreachableReason(to site: SiteID, evenIfNeverLinked: Bool) -> String? {
         guard !linked.contains(where: { $0.site == site && ($0.isGateway || own.isGateway) }) else { return nil }
         let failed = attempts.filter { ($0.key.station ?? $0.value.answered)?.site == site && $0.value.failure != nil }
             .sorted { $0.key.address.text() < $1.key.address.text() }
         let proven = failed.first { $0.value.answered != nil || remembered.contains($0.key.address) }
         if proven == nil, let address = dialledAs[site] {
-            return "Site \(site) no longer dials node \(own.node). " + Self.rule(address, from: site, to: own.site)
+            return "Site \(site) no longer dials node \(own.node). " + Self.firewallAdvice(address, from: site, to: own.site)
         }
         let chosen = proven ?? (evenIfNeverLinked ? failed.first { !$0.key.address.isPrivate } ?? failed.first : nil)
         guard let (target, attempt) = chosen, let failure = attempt.failure else { return nil }
@@ -59,27 +61,27 @@ extension Relay {
         return "No link to \(site == own.site ? "a gateway of " : "")site \(site): \(advice(failure, to: site))"
     }
 
-    /// What keeps this node from sites that it does not reach.
-    func obstacles(to sites: [SiteID]) -> [String] {
+    /// Explains why this node cannot reach these sites.
+    func unreachableReasons(to sites: [SiteID]) -> [String] {
         guard !sites.isEmpty else { return [] }
         let asked = plan.isOutward(own) ? sites : [own.site]
-        // Two sites that only dial out never had a link, and no rule is missing between them.
+        // Two sites that only dial out never had a link, so no firewall rule is missing between them.
         let isAlone = !linked.contains { $0.site != own.site }
-        let proven = asked.compactMap { obstacle(to: $0, evenIfNeverLinked: false) }
-        return proven.isEmpty && isAlone ? asked.compactMap { obstacle(to: $0, evenIfNeverLinked: true) } : proven
+        let proven = asked.compactMap { unreachableReason(to: $0, evenIfNeverLinked: false) }
+        return proven.isEmpty && isAlone ? asked.compactMap { unreachableReason(to: $0, evenIfNeverLinked: true) } : proven
     }
 
-    /// Names the clock that differs from most others.
+    /// Reports the nodes whose clocks differ from those of most others.
     func clockProblems() -> [String] {
         let offsets = Dictionary(links.values.filter(\.isLive).map { ($0.peer.node, $0.clockOffset) }) { one, _ in one }
-        let off = offsets.filter { abs($0.value) > Self.clockTolerance }.sorted { $0.key < $1.key }
+        let skewed = offsets.filter { abs($0.value) > Self.clockTolerance }.sorted { $0.key < $1.key }
         func line(_ node: NodeID, _ offset: Double, _ others: String) -> String {
             "The clock of node \(node) is \(abs(offset).text(decimals: 0)) s \(offset > 0 ? "ahead of" : "behind") \(others): "
                 + "deadlines, certificates and signed requests depend on it. Set it, as with `timedatectl set-ntp true`."
         }
-        if off.count > 1, off.count * 2 > offsets.count { return [line(own.node, -off[0].value, "the others")] }
+        if skewed.count > 1, skewed.count * 2 > offsets.count { return [line(own.node, -skewed[0].value, "the others")] }
         guard own.isGateway else { return [] }
-        return off.map { line($0.key, $0.value, offsets.count > 1 ? "the others" : "that of node \(own.node)") }
+        return skewed.map { line($0.key, $0.value, offsets.count > 1 ? "the others" : "that of node \(own.node)") }
     }
 }
 

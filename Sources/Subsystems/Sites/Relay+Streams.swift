@@ -9,16 +9,17 @@ import Synchronization
 import TLS
 import Transport
 
-/// The part of a stream between the two ends of one link: a TCP connection of its own.
-final class Leg {
+/// One hop of a relayed stream: a separate TCP connection between the two ends of a link.
+final class Segment {
     let ticket: [UInt8]
     let link: Link
     let isBulk: Bool
-    let arrival: EventLoopPromise<any Channel>
-    /// Fulfilled when the rest of the way stands.
-    let onward: EventLoopPromise<Void>
+    /// Fulfilled when the segment's TCP connection exists.
+    let connected: EventLoopPromise<any Channel>
+    /// Fulfilled when all later segments of the route are open.
+    let confirmed: EventLoopPromise<Void>
     var channel: (any Channel)?
-    /// Only where the stream begins.
+    /// The whole route; set only on the node that opened the stream.
     var way: Way?
     var isOpen = false
 
@@ -26,135 +27,142 @@ final class Leg {
         self.ticket = ticket
         self.link = link
         self.isBulk = isBulk
-        arrival = link.channel.eventLoop.makePromise()
-        onward = link.channel.eventLoop.makePromise()
+        connected = link.channel.eventLoop.makePromise()
+        confirmed = link.channel.eventLoop.makePromise()
     }
 
     func opened() async throws -> any Channel {
-        let (channel, _) = try await arrival.futureResult.and(onward.futureResult).get()
+        let (channel, _) = try await connected.futureResult.and(confirmed.futureResult).get()
         isOpen = true
         return channel
     }
 }
 
+// Relayed streams are source-routed. The first node sends the route and a random ticket over its link. Each node on the
+// route opens a segment for the ticket that it received, requests the next segment, and splices the two. The
+// confirmation travels back from the last node, so a stream carries no data before all of its segments are open.
+
 extension Relay {
-    private static let legLimits = (link: 4096, all: 16_384)
+    private static let segmentLimits = (link: 4096, all: 16_384)
+    private static let keepaliveSeconds: CInt = 20
     private static let datagramByteLimit = 16 << 10
 
-    /// A connection to the server of the last node of a way, on which nothing has been said; throws `RPCFailure`.
+    /// Opens a raw connection to the RPC server of a route's last node; throws `RPCFailure`.
     func stream(along way: Way, isBulk: Bool) async throws -> any Channel {
-        let leg = try extend(way.nodes.map(\.rawValue), to: way.nodes[1], over: link(to: way.nodes[1]), isBulk: isBulk)
-        leg.way = way
-        return try await leg.opened()
+        let segment = try extend(way.nodes.map(\.rawValue), to: way.nodes[1], over: link(to: way.nodes[1]), isBulk: isBulk)
+        segment.way = way
+        return try await segment.opened()
     }
 
-    /// The same with the node at the other end of an uplink.
+    /// Opens a raw connection to the RPC server at the other end of an uplink.
     func stream(toNeighbour node: NodeID) async throws -> any Channel {
         // After a restart of that node its old link may still be there.
         let link = uplinks.values.filter { $0.isLive && $0.peer.node == node }.max { $0.pulse.heard < $1.pulse.heard }
         return try await extend([own.node.rawValue, node.rawValue], to: node, over: link, isBulk: false).opened()
     }
 
-    private func extend(_ way: [String], to next: NodeID, over link: Link?, isBulk: Bool) throws -> Leg {
+    private func extend(_ way: [String], to next: NodeID, over link: Link?, isBulk: Bool) throws -> Segment {
         guard let link else { throw RPCFailure(.unavailable, "\(own.node) has no link to \(next)") }
-        let leg = try begin(SecureRandom.bytes(Greeting.ticketByteCount), on: link, isBulk: isBulk)
-        link.send(.open(.with { ($0.ticket, $0.way, $0.isBulk) = (Data(leg.ticket), way, isBulk) }))
-        return leg
+        let segment = try begin(SecureRandom.bytes(Greeting.ticketByteCount), on: link, isBulk: isBulk)
+        link.send(.open(.with { ($0.ticket, $0.way, $0.isBulk) = (Data(segment.ticket), way, isBulk) }))
+        return segment
     }
 
-    /// The node after this one on a way that came over a link; nil when it ends here.
+    /// Validates a route that arrived over a link, and returns its next node; nil if it ends here.
     ///
-    /// A way names nodes and follows links that stand, so nobody can make a gateway connect to anything else.
+    /// A route names nodes and follows existing links, so nobody can make a gateway connect to an arbitrary address.
     private func next(on way: [String], from link: Link) throws -> NodeID? {
         guard way.count <= Way.nodeLimit, Set(way).count == way.count, way.allSatisfy(isLabel),
-            let place = way.firstIndex(of: own.node.rawValue), place > 0, way[place - 1] == link.peer.node.rawValue
+            let position = way.firstIndex(of: own.node.rawValue), position > 0, way[position - 1] == link.peer.node.rawValue
         else { throw RPCFailure(.invalid, "that is not a route from \(link.peer.node) through \(own.node)") }
-        let isLast = place == way.count - 1
-        guard isLast || own.isGateway && !isUplink(link), place == 1 || link.peer.isGateway else {
+        let isLast = position == way.count - 1
+        guard isLast || own.isGateway && !isUplink(link), position == 1 || link.peer.isGateway else {
             throw RPCFailure(.forbidden, "only gateways relay")
         }
-        return isLast ? nil : NodeID(rawValue: way[place + 1])
+        return isLast ? nil : NodeID(rawValue: way[position + 1])
     }
 
+    /// Handles a request for a stream: extends it to the next node, or hands it to the RPC server.
     func open(_ request: WireLinkStream, on link: Link) {
         Task(name: "relay.open") {
-            var made: [Leg] = []
+            var made: [Segment] = []
             do {
                 let next = try next(on: request.way, from: link)
                 made.append(try begin(Array(request.ticket), on: link, isBulk: request.isBulk))
-                made[0].onward.succeed()
+                made[0].confirmed.succeed()
                 if let next {
                     made.append(try extend(request.way, to: next, over: self.link(to: next), isBulk: request.isBulk))
                     try await Splice.join(made[1].opened(), made[0].opened())
                 } else {
                     let channel = try await made[0].opened()
-                    try await host?.server.accept(channel).get()
+                    try await running?.server.accept(channel).get()
                 }
                 link.send(.opened(.with { $0.ticket = request.ticket }))
             } catch {
                 link.send(.opened(.with { ($0.ticket, $0.refusal) = (request.ticket, "\(error)") }))
-                // The first leg is left to the other end and to its time limit, or its end could overtake the reason.
+                // Closing the first segment here could overtake the refusal, so the peer or the timeout closes it.
                 made.first?.isOpen = false
-                for leg in made.dropFirst() { end(leg, "\(error)") }
+                for segment in made.dropFirst() { end(segment, "\(error)") }
             }
         }
     }
 
+    /// Handles the confirmation or refusal of a stream.
     func opened(_ answer: WireLinkStream, on link: Link) {
-        guard let leg = legs[Array(answer.ticket)], leg.link === link else { return }
-        guard !answer.refusal.isEmpty else { return leg.onward.succeed() }
-        end(leg, String(quoted(answer.refusal).dropFirst().dropLast()))
+        guard let segment = segments[Array(answer.ticket)], segment.link === link else { return }
+        guard !answer.refusal.isEmpty else { return segment.confirmed.succeed() }
+        end(segment, String(quoted(answer.refusal).dropFirst().dropLast()))
     }
 
-    /// Whoever dialled the link dials the leg; the other end waits for it.
-    private func begin(_ ticket: [UInt8], on link: Link, isBulk: Bool) throws -> Leg {
-        guard ticket.count == Greeting.ticketByteCount, ticket != Greeting.link, legs[ticket] == nil else {
+    /// Registers a segment; the end that dialled the link dials the segment too, and the other end waits.
+    private func begin(_ ticket: [UInt8], on link: Link, isBulk: Bool) throws -> Segment {
+        guard ticket.count == Greeting.ticketByteCount, ticket != Greeting.link, segments[ticket] == nil else {
             throw RPCFailure(.invalid, "the ticket is malformed or in use")
         }
-        guard host != nil, link.channel.isActive, link.tickets.count < Self.legLimits.link,
-            legs.count < Self.legLimits.all / (isUplink(link) ? 2 : 1)
+        guard running != nil, link.channel.isActive, link.tickets.count < Self.segmentLimits.link,
+            segments.count < Self.segmentLimits.all / (isUplink(link) ? 2 : 1)
         else { throw RPCFailure(.unavailable, "\(own.node) takes no more streams with \(link.peer.node)") }
-        let leg = Leg(ticket, on: link, isBulk: isBulk)
-        legs[ticket] = leg
+        let segment = Segment(ticket, on: link, isBulk: isBulk)
+        segments[ticket] = segment
         link.tickets.insert(ticket)
         after(settings.timeout) { relay in
-            guard let leg = relay.legs[ticket], !leg.isOpen else { return }
-            relay.end(leg, "\(leg.link.peer.node) did not open the stream in time")
+            guard let segment = relay.segments[ticket], !segment.isOpen else { return }
+            relay.end(segment, "\(segment.link.peer.node) did not open the stream in time")
         }
         if let approach = link.approach {
             Task(name: "relay.dial") {
                 do {
                     let channel = try await dialler.connect(to: approach.resolved, throughProxy: approach.isProxied)
-                    channel.writeAndFlush(ByteBuffer(bytes: Greeting.mark + ticket), promise: nil)
-                    attach(channel, to: leg)
-                } catch { end(leg, "\(error)") }
+                    channel.writeAndFlush(ByteBuffer(bytes: Greeting.magic + ticket), promise: nil)
+                    attach(channel, to: segment)
+                } catch { end(segment, "\(error)") }
             }
-        } else if let channel = early.removeValue(forKey: ticket) {
-            strangers[ObjectIdentifier(channel)] = nil
-            attach(channel, to: leg)
+        } else if let channel = earlyConnections.removeValue(forKey: ticket) {
+            unidentified[ObjectIdentifier(channel)] = nil
+            attach(channel, to: segment)
         }
-        return leg
+        return segment
     }
 
-    func attach(_ channel: any Channel, to leg: Leg) {
-        let ticket = leg.ticket
-        let site = leg.link.peer.site
-        guard legs[ticket] === leg, leg.channel == nil else { return channel.close(promise: nil) }
-        leg.channel = channel
+    func attach(_ channel: any Channel, to segment: Segment) {
+        let ticket = segment.ticket
+        let site = segment.link.peer.site
+        guard segments[ticket] === segment, segment.channel == nil else { return channel.close(promise: nil) }
+        segment.channel = channel
         whenClosed(channel) { relay in
-            if let leg = relay.legs[ticket] { relay.end(leg, "\(leg.link.peer.node) closed the stream") }
+            if let segment = relay.segments[ticket] { relay.end(segment, "\(segment.link.peer.node) closed the stream") }
         }
-        // A NAT forgets connections that say nothing, and the heartbeats of the link do not pass here.
+        // A NAT drops idle connections, and the link's heartbeats use another connection.
         try? channel.syncOptions?.setOption(.socketOption(.so_keepalive), value: 1)
         for option in [TCP_KEEPIDLE, TCP_KEEPINTVL] {
-            try? channel.syncOptions?.setOption(.tcpOption(.init(rawValue: option)), value: 20)
+            try? channel.syncOptions?.setOption(.tcpOption(.init(rawValue: option)), value: Self.keepaliveSeconds)
         }
-        if leg.isBulk {
+        if segment.isBulk {
             let reads = AdaptiveRecvByteBufferAllocator(minimum: 2048, initial: 16 << 10, maximum: 256 << 10)
             try? channel.syncOptions?.setOption(.recvAllocator, value: reads)
             if site != own.site { try? channel.pipeline.syncOperations.addHandler(PacedWriter(pace(to: site))) }
         }
-        leg.arrival.succeed(channel)
+        segment.connected.succeed(channel)
     }
 
     private func pace(to site: SiteID) -> SharedPace {
@@ -165,16 +173,17 @@ extension Relay {
         return shared
     }
 
-    func end(_ leg: Leg, _ why: String) {
-        guard legs[leg.ticket] === leg else { return }
-        legs[leg.ticket] = nil
-        leg.link.tickets.remove(leg.ticket)
-        leg.arrival.fail(RPCFailure(.unavailable, why))
-        leg.onward.fail(RPCFailure(.unavailable, why))
-        leg.channel?.close(promise: nil)
+    func end(_ segment: Segment, _ reason: String) {
+        guard segments[segment.ticket] === segment else { return }
+        segments[segment.ticket] = nil
+        segment.link.tickets.remove(segment.ticket)
+        segment.connected.fail(RPCFailure(.unavailable, reason))
+        segment.confirmed.fail(RPCFailure(.unavailable, reason))
+        segment.channel?.close(promise: nil)
     }
 
-    func pass(_ datagram: WireLinkDatagram, from link: Link) {
+    /// Forwards an encrypted gossip datagram along its route, or delivers it here.
+    func forward(_ datagram: WireLinkDatagram, from link: Link) {
         guard datagram.sealed.count <= Self.datagramByteLimit else { return link.close() }
         do {
             if let next = try next(on: datagram.way, from: link) {

@@ -10,17 +10,19 @@ import Synchronization
 package import TLS
 package import Transport
 
-/// What the configuration means to links.
+/// The seeds, proxy and timeouts of links.
 package struct RelaySettings: Sendable {
     var seeds: [PeerAddress]
     var proxy: PeerAddress?
     /// `USER:PASSWORD`.
     var proxyCredentials: String?
-    /// Time for a TCP connection, and again for each answer that begins it.
+    /// The timeout for a TCP connection, and for each response during its setup.
     var dialTimeout = Duration.seconds(2)
-    /// A link that says nothing for so long, and its round trip, is silent: ways avoid it.
+    /// Routes avoid a link that has been silent for this long plus its round-trip time.
     var silenceLimit = Duration.milliseconds(450)
-    /// After so long it is closed with its legs; also the time for a handshake or for opening a stream.
+    /// A link that has been silent for this long is closed with its segments.
+    ///
+    /// This is also the timeout for a TLS handshake and for opening a stream.
     var timeout = Duration.seconds(5)
 
     package init(seeds: [PeerAddress], proxy: PeerAddress? = nil, proxyCredentials: String? = nil) {
@@ -30,7 +32,7 @@ package struct RelaySettings: Sendable {
     }
 }
 
-/// What the replicated state means to links.
+/// The part of the replicated state that the relay needs.
 struct Roster: Sendable, Equatable {
     /// Where an agent listens.
     struct Listing: Sendable, Equatable {
@@ -39,26 +41,26 @@ struct Roster: Sendable, Equatable {
     }
 
     var stations: [Station] = []
-    /// Of the agents that know links; an array, since a dictionary is not found unchanged at once.
+    /// The agents whose release supports links; an array, because an unchanged one compares in constant time.
     var listings: [Listing] = []
     var sites = SiteTable()
-    /// Whether the agent hears no leader, so that all this may be old or empty.
-    var isSeeking = false
+    /// Whether the agent hears no leader, in which case the other fields may be stale or empty.
+    var isLeaderless = false
 }
 
-/// An agent's links, the ways over them, and the streams that begin, pass or end here.
+/// Owns an agent's links to other agents, the routes over them, and the streams that it opens, forwards or accepts.
 ///
 /// It runs on the event loop of all its channels, so that handlers and timers enter it without a task.
 package actor Relay {
     nonisolated let eventLoop: any EventLoop
     nonisolated private let executor: any SerialExecutor
-    /// Its event loop, so that no byte waits for a task.
+    /// The executor of the event loop, so that forwarding needs no thread switch.
     package nonisolated var unownedExecutor: UnownedSerialExecutor { unsafe executor.asUnownedSerialExecutor() }
 
-    /// The most links, the most adverts, and the most connections of which nothing is known yet.
-    static let limits = (links: 2048, adverts: 2048, strangers: 256)
+    /// The most links, adverts, and connections that are not identified yet.
+    static let limits = (links: 2048, adverts: 2048, unidentified: 256)
 
-    /// What other threads read.
+    /// The state that other threads read without entering the actor.
     struct Shared {
         var ways: [NodeID: Way] = [:]
         var owned = OwnedLinks()
@@ -69,7 +71,7 @@ package actor Relay {
     }
 
     nonisolated let own: Station
-    /// Nil unless this agent's node is owned.
+    /// The user who owns this node; nil for a member of the cluster.
     nonisolated let owner: UserID?
     nonisolated let dialler: Dialler
     nonisolated let shared = Mutex(Shared())
@@ -77,49 +79,49 @@ package actor Relay {
     let logger: Logger
     let now: @Sendable () -> Timestamp
 
-    /// Nil before the start and after the end.
-    var host: (server: RPCServer, found: @Sendable (NodeID) -> Void)?
+    /// The arguments of `start`; nil before that and after `close`.
+    var running: (server: RPCServer, found: @Sendable (NodeID) -> Void)?
     var roster = Roster()
-    /// The roster's listings.
-    private(set) var listed: [NodeID: PeerAddress] = [:]
+    /// The address of each node in `roster`.
+    private(set) var memberAddresses: [NodeID: PeerAddress] = [:]
     var plan = DialPlan([])
     var map = LinkMap()
     var adverts: [NodeID: (signed: WireSignedAdvert, advert: WireAdvert, at: Duration)] = [:]
     var sequence: UInt64 = 0
-    var attached: [UInt8] = []
-    var reviewed = (digest: UInt64(0), at: Duration.zero)
+    var ownAttachment: [UInt8] = []
+    var lastVerification = (digest: UInt64(0), at: Duration.zero)
     var isAdvertDue = false
-    var isSettling = false
-    /// Since when no way leads to a site.
+    var isRouteUpdateScheduled = false
+    /// When each unreachable site lost its last route.
     var lostSince: [SiteID: Timestamp] = [:]
 
     var listening: [PeerAddress] = []
-    /// Where other sites have dialled this node, which a forwarded port hides from it.
+    /// The address at which each site has dialled this node; behind a forwarded port, it is not a local one.
     var dialledAs: [SiteID: PeerAddress] = [:]
-    /// Addresses at other sites that have given links, the latest last.
+    /// Addresses at other sites that have accepted a link, the most recent last.
     var remembered: [PeerAddress] = []
     var attempts: [Target: Attempt] = [:]
-    var strangers: [ObjectIdentifier: any Channel] = [:]
+    var unidentified: [ObjectIdentifier: any Channel] = [:]
     var links: [ObjectIdentifier: Link] = [:]
-    /// Those of which one end or both are owned; no advert names them, and no way passes them.
+    /// The links with a user-owned node at either end; they appear in no advert and no route.
     var uplinks: [ObjectIdentifier: Link] = [:]
     var ticker: RepeatedTask?
     var tickedAt = Duration.zero
-    var tidiedAt = Duration.zero
+    var prunedAt = Duration.zero
 
-    var legs: [[UInt8]: Leg] = [:]
-    /// Legs that came before the message that asks for them.
-    var early: [[UInt8]: any Channel] = [:]
+    var segments: [[UInt8]: Segment] = [:]
+    /// Connections that arrived before the request for their segment, by ticket.
+    var earlyConnections: [[UInt8]: any Channel] = [:]
     var paces: [SiteID: SharedPace] = [:]
-    /// Nodes that did not answer at their own addresses.
+    /// Nodes that did not answer a direct connection.
     var indirect: Set<NodeID> = []
-    /// Connections for bulk that pass no link; a limit ends them.
+    /// Direct bulk connections, which bypass pacing and are closed when a bandwidth limit is set.
     var unpaced: [ObjectIdentifier: (site: SiteID, client: RPCClient)] = [:]
 
     nonisolated var settings: RelaySettings { dialler.settings }
     nonisolated var ways: [NodeID: Way] { shared.withLock { $0.ways } }
 
-    /// Makes the relay of the node whose contexts these are; it does nothing before `start`.
+    /// Makes the relay of the node that the TLS contexts identify; it does nothing before `start`.
     package init(
         _ settings: RelaySettings,
         tls: (server: TLSContext, client: TLSContext),
@@ -139,46 +141,48 @@ package actor Relay {
         shared.withLock { $0.owned.isOwned = tls.server.identity.owner != nil }
     }
 
-    /// Begins to take links; streams that end here go to `server`, and `found` is told of each node that got a way.
+    /// Starts accepting links.
+    ///
+    /// Streams that end here go to `server`. `found` is called for each node that becomes reachable.
     package func start(_ server: RPCServer, at addresses: [PeerAddress], found: @escaping @Sendable (NodeID) -> Void) {
-        host = (server, found)
+        running = (server, found)
         listening = addresses
     }
 
-    /// Ends all links and streams for good.
+    /// Closes all links and streams permanently.
     package func close() async {
-        host = nil
+        running = nil
 
-        for leg in legs.values { end(leg, "this agent is stopping") }
+        for segment in segments.values { end(segment, "this agent is stopping") }
         await dialler.close()
-        // They must not wake on an event loop that has ended.
+        // The dial tasks must not resume on an event loop that has shut down.
         for attempt in attempts.values { await attempt.task?.value }
     }
 
-    /// Takes in what the state says, and dials whom it lacks; returns whether it has anything to do with links.
+    /// Applies the current roster and dials missing peers; returns whether this agent has or needs links.
     @discardableResult
     func follow(_ new: Roster) -> Bool {
         if new != roster {
             roster = new
-            listed = Dictionary(new.listings.map { ($0.node, $0.address) }) { first, _ in first }
+            memberAddresses = Dictionary(new.listings.map { ($0.node, $0.address) }) { first, _ in first }
             map.members = Dictionary(new.stations.map { ($0.node, $0) }) { first, _ in first }
-            settle()
+            updateRoutes()
         }
         for (site, client) in unpaced.values where limit(to: site) != nil {
             guard let node = client.peer.node, ways[node] != nil else { continue }
             Task(name: "relay.limit") { await client.close() }
         }
-        if eventLoop.uptime - tidiedAt >= .seconds(1) {
-            tidiedAt = eventLoop.uptime
-            tidyLinks()
-            tidyAdverts()
+        if eventLoop.uptime - prunedAt >= .seconds(1) {
+            prunedAt = eventLoop.uptime
+            pruneLinks()
+            refreshAdverts()
         }
-        reviewAttachments()
+        verifyAttachments()
         dial()
-        return owner != nil || plan.needsLinks || new.isSeeking || !links.isEmpty
+        return owner != nil || plan.needsLinks || new.isLeaderless || !links.isEmpty
     }
 
-    /// Mbit/s.
+    /// The bandwidth limit to a site, in Mbit/s.
     func limit(to site: SiteID) -> Int? { roster.sites.linkLimit(between: own.site, and: site) }
 
     @discardableResult

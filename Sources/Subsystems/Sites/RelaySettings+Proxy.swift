@@ -2,8 +2,9 @@ package import AgentConfiguration
 package import NIO
 
 extension RelaySettings {
-    /// Makes one TCP connection for a machine whose agent does not run yet: through the proxy if there is one, and
-    /// else, or failing that, directly.
+    /// Makes one TCP connection for a machine whose agent does not run yet.
+    ///
+    /// It tries the proxy first if there is one, and then a direct connection.
     package func connect(to address: PeerAddress, on eventLoop: any EventLoop) async throws -> any Channel {
         let dialler = Dialler(settings: self, eventLoop: eventLoop)
         do { return try await dialler.connect(to: address, throughProxy: true) } catch {

@@ -8,11 +8,11 @@ import SwiftProtobuf
 import TLS
 import Transport
 
-// What `godwit site` and `godwit status` show.
+// The replies for `godwit site`, and the problems for `godwit status`.
 
 extension SiteService {
     private static let cutOff = "cut off"
-    /// Short enough for an agent that asks this one for its problems.
+    /// Shorter than the timeout of an agent that asks this one for its problems.
     private static let peerTimeout = Duration.seconds(1)
 
     private func stations() async -> [Station] {
@@ -21,7 +21,7 @@ extension SiteService {
         return members.isEmpty ? [own] : members
     }
 
-    /// How long the first of some nodes takes to answer, once it is connected.
+    /// Measures the round-trip time to the first of these nodes that answers, excluding connection setup.
     private func roundTrip(toAnyOf stations: [Station]) async -> Duration? {
         await withTaskGroup(of: Duration?.self) { group in
             for station in stations {
@@ -85,7 +85,7 @@ extension SiteService {
         reply.summary = await summary(of: site, stations)
         reply.nodes = stations.map(\.node.rawValue)
         reply.links = await relay?.links(of: site) ?? []
-        if reply.summary.state == Self.cutOff { reply.problems = await relay?.obstacles(to: [site]) ?? [] }
+        if reply.summary.state == Self.cutOff { reply.problems = await relay?.unreachableReasons(to: [site]) ?? [] }
         return reply
     }
 
@@ -94,7 +94,7 @@ extension SiteService {
         return RPCFailure(.notFound, "there is no \(kind) \(quoted(name));\(hint) `godwit site list` shows every site")
     }
 
-    /// The node of that name, or else the one that stands for the site: a gateway, the nearest to this node.
+    /// Finds the node with this name, or else the nearest gateway of the site with this name.
     private func resolve(_ name: String) async throws -> Station {
         let all = await stations()
         let ways = relay?.ways ?? [:]
@@ -121,10 +121,10 @@ extension SiteService {
             return relayed
         }
         guard let measured else {
-            let obstacles = await relay?.obstacles(to: [to.site]) ?? []
+            let unreachableReasons = await relay?.unreachableReasons(to: [to.site]) ?? []
             let hint =
                 from == own
-                ? obstacles.first ?? "`godwit status` says more."
+                ? unreachableReasons.first ?? "`godwit status` says more."
                 : "`godwit site trace \(from.node) \(to.node)` asks that node itself."
             throw RPCFailure(.unavailable, "node \(own.node) knows no route from \(from.node) to \(to.node). \(hint)")
         }
@@ -137,18 +137,18 @@ extension SiteService {
     }
 
     func problems() async -> [String] {
-        // From the state, so that all agents say the same and `status` says it once.
+        // These come from the state, so all agents use the same words and `godwit status` prints them once.
         let records = await replica.status.hearsLeader(at: replica.clock()) ? await replica.state.sites.records : []
         let noted = records.compactMap { record -> String? in
             guard let since = record.cutOffSince, record.site != own.site else { return nil }
             let times = fencing.raised(to: record.partitionTimeout.settled)
-            return "Site \(record.site) is cut off since \(since). \(Self.fate(after: times.partitionTimeout)) "
+            return "Site \(record.site) is cut off since \(since). \(Self.partitionEffect(after: times.partitionTimeout)) "
                 + "After \(times.lossDelay.text) they may start elsewhere."
         }
         return noted + (await linkProblems())
     }
 
-    private static func fate(after time: Duration) -> String {
+    private static func partitionEffect(after time: Duration) -> String {
         "Its jobs keep running for \(time.text) from then, and are then frozen unless they have `onPartition: continue`."
     }
 
@@ -156,18 +156,18 @@ extension SiteService {
         guard let relay, await relay.plan.needsLinks else { return [] }
         let clocks = await relay.clockProblems()
         let gateways = await relay.linked.filter { $0.isGateway && $0.site == own.site }
-        // Its gateways tell for a worker.
+        // A worker leaves the report to its gateways.
         guard own.isGateway || gateways.isEmpty, await !relay.lostSince.isEmpty else { return clocks }
         let lost = await list().sites.filter { $0.state == Self.cutOff }
-        var lines = await relay.obstacles(to: lost.map { SiteID(rawValue: $0.site) })
-        // Where there is a leader, it tells who is cut off.
+        var lines = await relay.unreachableReasons(to: lost.map { SiteID(rawValue: $0.site) })
+        // If there is a leader, it reports which sites are cut off.
         if let since = lost.map(\.cutOffSinceUnixSeconds).max(), await !replica.status.hearsLeader(at: replica.clock()),
             gateways.allSatisfy({ own.node < $0.node })
         {
             let time = await replica.state.sites.partitionTimeout(of: own.site, atLeast: fencing.partitionTimeout)
             let line =
                 "Site \(own.site) is cut off since \(Timestamp(seconds: since)) from \(lost.map(\.site).joined(separator: ", ")), "
-                + "and hears no leader. \(Self.fate(after: time))"
+                + "and hears no leader. \(Self.partitionEffect(after: time))"
             lines.insert(line, at: 0)
         }
         return lines + clocks
@@ -175,27 +175,27 @@ extension SiteService {
 }
 
 extension Relay {
-    /// A link as the end that dialled it has told.
-    private func told(_ from: Station, _ to: Station) -> WireSiteLink? {
-        let told = adverts[from.node]?.advert.links.first { $0.to == to.node.rawValue && !$0.address.isEmpty }
-        guard var link = told, let time = map.roundTrip(from: from, to: to) else { return nil }
+    /// Returns a link as its dialling end has advertised it.
+    private func advertisedLink(_ from: Station, _ to: Station) -> WireSiteLink? {
+        let entry = adverts[from.node]?.advert.links.first { $0.to == to.node.rawValue && !$0.address.isEmpty }
+        guard var link = entry, let time = map.roundTrip(from: from, to: to) else { return nil }
         link.from = from.node.rawValue
         link.roundTripSeconds = time.inSeconds
         link.limitMegabits = UInt32(clamping: roster.sites.linkLimit(between: from.site, and: to.site) ?? 0)
         return link
     }
 
-    /// Those between nodes that this one reaches: of the others only old adverts are known.
+    /// Lists a site's links to other sites, without those of unreachable nodes, whose adverts are stale.
     fileprivate func links(of site: SiteID) -> [WireSiteLink] {
         let stations = map.stations.filter { adverts[$0.node] != nil && ways[$0.node] != nil }
         return stations.flatMap { from in
-            stations.filter { ($0.site == site) != (from.site == site) }.compactMap { told(from, $0) }
+            stations.filter { ($0.site == site) != (from.site == site) }.compactMap { advertisedLink(from, $0) }
         }
     }
 
-    /// The way in use, or else the one that would be taken; nil when there is none or the connection needs none.
+    /// Describes the route in use, or else the best one; nil if there is none or the connection is direct.
     func trace(from: Station, to: Station, isConnected: Bool) -> WireSiteTraceReply? {
-        let used = legs.values.filter { !$0.isBulk }.compactMap(\.way).first { $0.stations.last == to }
+        let used = segments.values.filter { !$0.isBulk }.compactMap(\.way).first { $0.stations.last == to }
         let best = ways[from.node] == nil ? nil : map.ways(from: from)[to.node]
         guard let way = isConnected ? used : best else { return nil }
         var reply = WireSiteTraceReply()
@@ -203,7 +203,7 @@ extension Relay {
         reply.hops = [WireSiteHop(from)]
         for (last, next) in zip(way.stations, way.stations.dropFirst()) {
             var how = last.site == next.site ? "within the site" : "over a silent link"
-            if last.site != next.site, let link = told(last, next) ?? told(next, last) {
+            if last.site != next.site, let link = advertisedLink(last, next) ?? advertisedLink(next, last) {
                 how = "\(link.from) dialled \(link.address)" + (link.throughProxy ? " through its proxy" : "")
                 if link.limitMegabits > 0 { how += ", at most \(link.limitMegabits) Mbit/s" }
             }

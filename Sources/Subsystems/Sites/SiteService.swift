@@ -11,10 +11,10 @@ package import Peers
 import Raft
 package import Replication
 
-/// Keeps an agent's relay in step with the replicated state, and tells people about sites.
+/// Keeps an agent's relay in step with the replicated state, and answers requests about sites.
 package struct SiteService: Sendable {
     let own: Station
-    /// Nil on a network in memory, where all reach all.
+    /// Nil on an in-memory network, where all nodes reach each other directly.
     let relay: Relay?
     let replica: Replica
     let peers: any PeerLink
@@ -28,9 +28,10 @@ package struct SiteService: Sendable {
         self.fencing = fencing
     }
 
-    /// Runs until it is cancelled: from before the join until after the last service, which all need the links.
+    /// Feeds the relay until the task is cancelled.
     ///
-    /// The file at `path` keeps the addresses that gave links, for a start at which the seeds are gone.
+    /// It must start before the join and outlast all services, since they need the links. The file at `path` stores
+    /// addresses that have worked, in case the seeds are gone at the next start.
     package func follow(remembering path: String) async {
         guard let relay else { return }
         var saved = ((try? FileSystem.readText(path)) ?? "").split(separator: "\n").compactMap {
@@ -50,7 +51,7 @@ package struct SiteService: Sendable {
                 }
             }
             roster.sites = await replica.state.sites
-            roster.isSeeking = !status.hearsLeader(at: replica.clock())
+            roster.isLeaderless = !status.hearsLeader(at: replica.clock())
             let isBusy = await relay.follow(roster)
             if isBusy {
                 // An election must not wait for streams to be opened.
@@ -77,7 +78,7 @@ package struct SiteService: Sendable {
 }
 
 extension Subsystem {
-    /// Shows the sites and the ways between them, and says what keeps them apart.
+    /// Lists sites and the routes between them, and reports why a site is unreachable.
     package static func sites(_ service: SiteService) -> Subsystem {
         let routes = [
             Route(.siteList) { _, _ in await service.list() },

@@ -2,24 +2,24 @@ import ClusterModel
 import NIO
 import Overlay
 
-/// Writes what one channel reads to another on the same event loop, and reads no faster than that one takes it.
+/// Forwards the bytes of one channel to another on the same event loop, with backpressure.
 final class Splice: ChannelDuplexHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundIn = ByteBuffer
 
-    /// Bytes that may wait for the other channel, beside one burst of reads.
-    private static let heldLimit = 256 << 10
-    /// How long they may wait when their sender has gone.
+    /// Reading pauses while this many bytes wait for the other channel; one burst of reads may exceed it.
+    private static let bufferLimit = 256 << 10
+    /// How long buffered bytes may take to drain after their source has closed.
     private static let linger = TimeAmount.seconds(10)
 
     private let other: any Channel
-    private var held = 0
+    private var bufferedBytes = 0
     private var waitingRead: ChannelHandlerContext?
     private var hasEnded = false
 
     private init(to other: any Channel) { self.other = other }
 
-    /// Joins two channels until one of them ends.
+    /// Forwards between two channels in both directions until one of them closes.
     static func join(_ one: any Channel, _ other: any Channel) throws {
         guard one.isActive, other.isActive else { throw ChannelError.ioOnClosedChannel }
         try one.pipeline.syncOperations.addHandler(Splice(to: other))
@@ -29,40 +29,40 @@ final class Splice: ChannelDuplexHandler {
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         let bytes = unwrapInboundIn(data)
         let count = bytes.readableBytes
-        held += count
+        bufferedBytes += count
         other.writeAndFlush(bytes).assumeIsolated().whenComplete { [self] _ in
-            held -= count
-            if held < Self.heldLimit { waitingRead.take()?.read() }
-            if hasEnded, held == 0 { other.close(promise: nil) }
+            bufferedBytes -= count
+            if bufferedBytes < Self.bufferLimit { waitingRead.take()?.read() }
+            if hasEnded, bufferedBytes == 0 { other.close(promise: nil) }
         }
     }
 
     func read(context: ChannelHandlerContext) {
-        if held < Self.heldLimit { context.read() } else { waitingRead = context }
+        if bufferedBytes < Self.bufferLimit { context.read() } else { waitingRead = context }
     }
 
     func channelInactive(context: ChannelHandlerContext) {
         hasEnded = true
         waitingRead = nil
-        context.eventLoop.scheduleTask(in: held == 0 ? .zero : Self.linger) { [other] in other.close(promise: nil) }
+        context.eventLoop.scheduleTask(in: bufferedBytes == 0 ? .zero : Self.linger) { [other] in other.close(promise: nil) }
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) { context.close(promise: nil) }
 }
 
-/// The pace that all bulk to one site shares.
+/// The rate limiter that all bulk streams to one site share.
 final class SharedPace {
     var pace = Pace()
 }
 
-/// Lets bytes out in their turn; what waits here is bounded by the splice or by the credit of calls.
+/// Delays writes to keep to a shared rate; the splice or RPC flow control bounds its queue.
 final class PacedWriter: ChannelOutboundHandler {
     typealias OutboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
     private let shared: SharedPace
     private var waiting = CircularBuffer<(bytes: ByteBuffer, promise: EventLoopPromise<Void>?)>()
-    private var turn: Scheduled<Void>?
+    private var scheduledWrite: Scheduled<Void>?
 
     init(_ shared: SharedPace) { self.shared = shared }
 
@@ -71,16 +71,16 @@ final class PacedWriter: ChannelOutboundHandler {
     }
 
     func flush(context: ChannelHandlerContext) {
-        while turn == nil, let first = waiting.first {
+        while scheduledWrite == nil, let first = waiting.first {
             let now = context.eventLoop.uptime
             let (count, start) = shared.pace.reserve(first.bytes.readableBytes, now: now)
             guard start > now else {
                 send(count, context)
                 continue
             }
-            turn = context.eventLoop.assumeIsolated().scheduleTask(in: TimeAmount(start - now)) { [self] in
+            scheduledWrite = context.eventLoop.assumeIsolated().scheduleTask(in: TimeAmount(start - now)) { [self] in
                 send(count, context)
-                turn = nil
+                scheduledWrite = nil
                 flush(context: context)
             }
         }
@@ -94,12 +94,12 @@ final class PacedWriter: ChannelOutboundHandler {
     }
 
     func handlerRemoved(context: ChannelHandlerContext) {
-        turn?.cancel()
+        scheduledWrite?.cancel()
         while let first = waiting.popFirst() { first.promise?.fail(ChannelError.ioOnClosedChannel) }
     }
 }
 
 extension EventLoop {
-    /// The steady clock of links.
+    /// The monotonic clock of links.
     var uptime: Duration { .nanoseconds(now.uptimeNanoseconds) }
 }

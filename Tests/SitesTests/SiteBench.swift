@@ -15,7 +15,7 @@ import Transport
 @testable import Sites
 
 /// Relays, servers and connections of several sites, with real TLS on the loopback.
-final class Landscape {
+final class SiteBench {
     struct Agent: Sendable {
         let relay: Relay
         let server: RPCServer
@@ -52,22 +52,22 @@ final class Landscape {
     private static let never = Duration.seconds(600)
 
     let authority: CertificateAuthority
-    var roster = Roster(isSeeking: true)
+    var roster = Roster(isLeaderless: true)
     var silenceLimit = never
     private var agents: [Agent] = []
 
     private init() throws { authority = try .create(cluster: ClusterID(rawValue: "flock"), now: Self.now) }
 
-    static func with(_ body: (Landscape) async throws -> Void) async throws {
-        let landscape = try Landscape()
+    static func with(_ body: (SiteBench) async throws -> Void) async throws {
+        let bench = try SiteBench()
         var failure: (any Error)?
-        do { try await body(landscape) } catch { failure = error }
-        for agent in landscape.agents {
+        do { try await body(bench) } catch { failure = error }
+        for agent in bench.agents {
             agent.following.cancel()
             await agent.relay.close()
             await agent.peers.shutdown()
         }
-        for agent in landscape.agents { await agent.server.shutdown(grace: .zero) }
+        for agent in bench.agents { await agent.server.shutdown(grace: .zero) }
         if let failure { throw failure }
     }
 
@@ -100,15 +100,15 @@ final class Landscape {
         let group = MultiThreadedEventLoopGroup.singleton
         let server = RPCServer(configuration: configuration, tls: tls.0, group: group, handler: OnlyEcho())
         let port = try await server.start(host: "127.0.0.1", port: 0).port ?? 0
-        var patient = PeerSettings()
-        (patient.lifeCheckInterval, patient.connectTimeout) = (TimeAmount(Self.never), TimeAmount(Self.never))
+        var peerSettings = PeerSettings()
+        (peerSettings.lifeCheckInterval, peerSettings.connectTimeout) = (TimeAmount(Self.never), TimeAmount(Self.never))
         let peers = PeerConnections(
             node: own.node,
             member: RaftMemberID(rawValue: 1),
             directory: directory,
             software: "test",
             group: group,
-            settings: patient,
+            settings: peerSettings,
             ways: relay,
             generator: SeededGenerator(seed: 1),
             tls: { tls.1 }
