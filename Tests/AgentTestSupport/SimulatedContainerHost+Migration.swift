@@ -50,7 +50,7 @@ extension SimulatedContainerHost {
     func lacksMemory(_ folders: CheckpointFolders) -> Bool { false }
 
     /// Containers in memory have no agent that comes after.
-    func markHeld(_ folders: CheckpointFolders, move: UInt64) throws {}
+    func markHeld(_ folders: CheckpointFolders, migration: UInt64) throws {}
 
     // They have no files.
     func heldDumpsWithLocks() -> [ContainerKey] { [] }
@@ -77,7 +77,7 @@ extension SimulatedContainerHost {
         OutputReport()
     }
 
-    func prepareArrival(
+    func prepareDestination(
         _ specification: JobSpecification,
         of job: JobID,
         _ facts: MigrationFacts,

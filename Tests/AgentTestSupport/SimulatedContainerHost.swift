@@ -227,7 +227,7 @@ final class SimulatedContainerHost: MigrationHost, NetworkHost {
 
     var lazyRestoreObstacle: String? { nil }
 
-    func memoryArrival(of key: ContainerKey) async -> PostCopyResult? {
+    func waitForPostCopy(of key: ContainerKey) async -> PostCopyResult? {
         await withCheckedContinuation { continuation in
             state.withLock { state in
                 guard state.arriving[key] != nil else { return continuation.resume(returning: state.arrived[key]) }

@@ -17,10 +17,10 @@ struct MigrationEndpointTests {
     /// Longer than any test.
     private static let forever: Duration = .seconds(3600)
 
-    private func makeEndpoint(patience: Duration = forever, knownWithin: Duration = forever) -> MigrationEndpoint {
+    private func makeEndpoint(dumpTimeout: Duration = forever, knownWithin: Duration = forever) -> MigrationEndpoint {
         MigrationEndpoint(
             bytesPerSecond: 0,
-            patience: patience,
+            dumpTimeout: dumpTimeout,
             knownWithin: knownWithin,
             facts: { _ in MigrationFacts() }
         )
@@ -47,7 +47,7 @@ struct MigrationEndpointTests {
     }
 
     @Test func `A dump that takes long is not one that is gone`() async {
-        let endpoint = makeEndpoint(patience: .milliseconds(5))
+        let endpoint = makeEndpoint(dumpTimeout: .milliseconds(5))
         #expect(await ask(endpoint) == .notFound)
         endpoint.learn(Self.move, of: Self.key.job)
         #expect(await ask(endpoint) == .unavailable)

@@ -10,7 +10,7 @@ struct MigrationFactsTests {
     ])
     func roomIsForWhatComesBeforeItRuns(memory: Int64, isLazy: Bool, room: Int64) {
         let facts = MigrationFacts(memory: .mebibytes(memory), isLazy: isLazy)
-        #expect(facts.room == .mebibytes(room))
+        #expect(facts.requiredSpace == .mebibytes(room))
     }
 
     @Test(arguments: [true, false])

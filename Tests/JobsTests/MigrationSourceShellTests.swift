@@ -29,13 +29,13 @@ struct MigrationSourceShellTests {
         let shell = MigrationSourceShell(
             MigrationSourceOperation(resuming: request, now: .now),
             of: .init(key: Self.key, specification: specification, hasOlderNodes: false),
-            voice: .init(
+            proposals: .init(
                 handOver: { _ in .undecided },
                 // The destination has all already: nobody asked this agent for anything before it knew.
                 settle: { .released },
                 releaseLocks: { false },
                 keepDump: { false },
-                giveUp: { _ in }
+                abort: { _ in }
             ),
             host: host,
             endpoint: MigrationEndpoint(bytesPerSecond: 0, facts: { _ in MigrationFacts() }),

@@ -177,7 +177,7 @@ struct NodeControllerAdoptionTests {
             .job(.assign(job: id, node: far, reason: "It fits.", time: bench.time.now)),
         ])
         // The controller hears of it in a task of its own.
-        try await Bench.wait { await bench.controller.standing(of: id) == nil }
+        try await Bench.wait { await bench.controller.runtimeStatus(of: id) == nil }
         await bench.advance(5)
         #expect(!bench.registry.render().contains(#"job="leaves""#))
         await bench.stop()
@@ -256,7 +256,7 @@ struct NodeControllerAdoptionTests {
         let (bench, id) = try await beforeArrival()
         try await bench.start(link: Source())
         try await bench.until(id, "its move is prepared") { $0.migration?.phase == .prepared }
-        #expect(await bench.controller.view(try await bench.job(id), in: ClusterState()).width == 0.25)
+        #expect(await bench.controller.policyView(try await bench.job(id), in: ClusterState()).width == 0.25)
         await bench.stop()
     }
 

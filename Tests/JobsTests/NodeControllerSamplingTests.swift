@@ -153,7 +153,7 @@ struct NodeControllerSamplingTests {
                 await bench.controller.tick()
             }
             // What is known of the job follows its readings, whether the policy was asked or not.
-            #expect(await bench.controller.standing(of: id)?.consumed == .seconds(12_000))
+            #expect(await bench.controller.runtimeStatus(of: id)?.consumed == .seconds(12_000))
             let after = Self.count(of: "godwit_control_seconds_count", in: bench.registry.render())
             await bench.stop()
             return after - before
@@ -172,18 +172,18 @@ struct NodeControllerSamplingTests {
         bench.host.change(bench.key(id)) { $0.appetite = 0.1 }
         await bench.advance(250)
         let deadline = try #require(try await bench.job(id).deadline)
-        let before = try #require(await bench.controller.standing(of: id)?.predictedEnd)
+        let before = try #require(await bench.controller.runtimeStatus(of: id)?.predictedEnd)
         #expect(before > deadline)
         try await bench.restart()
         await bench.advance(1)
-        let after = try #require(await bench.controller.standing(of: id)?.predictedEnd)
+        let after = try #require(await bench.controller.runtimeStatus(of: id)?.predictedEnd)
         #expect(after > deadline)
         // What cannot be read is learned anew.
         await bench.stop()
         try FileSystem.replace(file, with: "{}")
         try await bench.start()
         await bench.advance(1)
-        #expect(try #require(await bench.controller.standing(of: id)?.predictedEnd) < deadline)
+        #expect(try #require(await bench.controller.runtimeStatus(of: id)?.predictedEnd) < deadline)
         await bench.stop()
     }
 
@@ -222,8 +222,8 @@ struct NodeControllerSamplingTests {
         #expect(Self.count(of: metric, in: bench.registry.render()) >= passes + 20)
         #expect(try await bench.store.samples(of: id, from: .epoch, limit: 1000).count >= points + 15)
         #expect(try await bench.job(id).ledger.total >= used + .seconds(15))
-        #expect(await bench.controller.standing(of: id)?.consumed == .seconds(30))
-        #expect(await bench.controller.standing(of: id)?.usage == 1)
+        #expect(await bench.controller.runtimeStatus(of: id)?.consumed == .seconds(30))
+        #expect(await bench.controller.runtimeStatus(of: id)?.usage == 1)
         // The policy still takes the job for one that needs more than its half.
         let urgent = try #require(bench.host.container(bench.key(id)))
         #expect(urgent.weight > 1)
@@ -232,7 +232,7 @@ struct NodeControllerSamplingTests {
 
     @Test func theTimeOfThePolicyNeverGoesBackAndMeetsTheClockAgain() async throws {
         let bench = try await Bench.started()
-        await bench.controller.decideNow()
+        await bench.controller.allocateCPUs()
         let start = try #require(await bench.controller.policyTime?.moment)
         bench.time.set(by: .seconds(-10))
         var last = start

@@ -42,7 +42,7 @@ struct RemoteMemoryTests {
         7: [(UInt64(0x10000), UInt64(700)), (0x400000, 1), (0x402000, 2)], 9: [(0x10000, 3)],
     ]
 
-    private func memory(_ source: Source, patience: Duration = .seconds(20)) throws -> RemoteMemory {
+    private func memory(_ source: Source, timeout: Duration = .seconds(20)) throws -> RemoteMemory {
         let maps = Self.lacking.map { process, runs in
             (
                 UInt64(process),
@@ -54,7 +54,7 @@ struct RemoteMemoryTests {
             )
         }
         let dumped = DumpedMemory(processes: Dictionary(uniqueKeysWithValues: maps))
-        return try RemoteMemory(dumped, of: (JobID(rawValue: "job1aaaaaaaa"), 3), patience: patience) { request in
+        return try RemoteMemory(dumped, of: (JobID(rawValue: "job1aaaaaaaa"), 3), timeout: timeout) { request in
             try await source.answer(request)
         }
     }
@@ -116,8 +116,8 @@ struct RemoteMemoryTests {
         (RPCFailure(.notFound, "this node has no memory of it"), Duration.seconds(1000), "has no memory"),
         (RPCFailure(.unavailable, "node a cannot be reached"), .zero, "nothing came from the source"),
     ])
-    func whatCannotBeHadIsAnError(_ failure: RPCFailure, patience: Duration, words: String) async throws {
-        let memory = try memory(Source(failing: Array(repeating: failure, count: 1000)), patience: patience)
+    func whatCannotBeHadIsAnError(_ failure: RPCFailure, timeout: Duration, words: String) async throws {
+        let memory = try memory(Source(failing: Array(repeating: failure, count: 1000)), timeout: timeout)
         let error = try await onThread {
             var output: [UInt8] = []
             do {

@@ -88,7 +88,7 @@ extension AgentProgram {
         settings.hostAccess.devices = configuration.limits.devices
         settings.hostAccess.allowsNetwork = configuration.limits.hostNetwork
         let disk = StateDisk(folder: configuration.folders.state)
-        settings.disk = configuration.limits.disk > .zero ? configuration.limits.disk : disk.room
+        settings.disk = configuration.limits.disk > .zero ? configuration.limits.disk : disk.freeSpace
         settings.diskProblem = { disk.problem() }
         settings.physicalMemory = slice == nil ? nil : memory
         settings.mounts = MountMonitor { try await PathProbe.shared.state(of: $0) }

@@ -22,10 +22,10 @@ extension JobEvent {
     /// The reason has the path and the size of the first files, each under its destination.
     static func outputStaged(_ report: StagingReport) -> Self {
         var reason = Reason(Reason.Code(rawValue: "outputStaged"))
-        var room = 32 << 10
+        var remainingBytes = 32 << 10
         for file in report.files where !file.path.isEmpty {
-            room -= file.path.utf8.count + 2 * file.destination.utf8.count + 20
-            guard room >= 0 else { break }
+            remainingBytes -= file.path.utf8.count + 2 * file.destination.utf8.count + 20
+            guard remainingBytes >= 0 else { break }
             reason.names[file.destination] = file.path
             reason.numbers[file.destination] = Double(file.size.rawValue)
         }

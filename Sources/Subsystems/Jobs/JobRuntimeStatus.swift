@@ -40,10 +40,10 @@ package struct JobRuntimeStatus: Sendable, Equatable {
         usage = VCPUCount(bounded(summary.usageVcpus))
         memory = ByteCount(rawValue: Int64(clamping: summary.memoryBytes))
         consumed = .seconds(bounded(summary.consumedCpuSeconds))
-        gpus = summary.gpuUse.prefix(4096).map { told in
-            var use = told
-            use.utilization = told.utilization >= 0 ? min(told.utilization, 1) : -1
-            use.idleSeconds = bounded(told.idleSeconds)
+        gpus = summary.gpuUse.prefix(4096).map { reported in
+            var use = reported
+            use.utilization = reported.utilization >= 0 ? min(reported.utilization, 1) : -1
+            use.idleSeconds = bounded(reported.idleSeconds)
             return use
         }
     }

@@ -20,9 +20,9 @@ extension NodeController {
         await adoptBlocks(among: found)
         let state = await newestState
         // All room is claimed before the first end is reported, after which waiting jobs begin.
-        let (own, strays, gone) = claimRoom(of: found, state)
+        let (own, strays, gone) = claimResources(of: found, state)
         let limit = Self.adoptionsAtOnce
-        try await strays.concurrentMap(limit: limit) { await self.endStray($0, state.job($0.key.job)) }
+        try await strays.concurrentMap(limit: limit) { await self.removeStray($0, state.job($0.key.job)) }
         try await own.concurrentMap(limit: limit) { own in
             await CurrentJob.$id.withValue(own.record.id) {
                 await self.runner(for: own.record.id).adopt(own.container, own.record, stored: stored)
@@ -34,7 +34,7 @@ extension NodeController {
         } else {
             await compareCatalog(await newestState, stored: stored)
         }
-        await reconcile(jobsOfConcern(await newestState).map(\.id))
+        await reconcile(relevantJobs(await newestState).map(\.id))
         for key in host.migration?.heldDumpsWithLocks() ?? [] {
             runner(for: key.job).keptDump = key
             await reconcile([key.job])
@@ -43,7 +43,7 @@ extension NodeController {
 
     /// Claims what the jobs of this node hold, and says what is to be done: containers to take over, containers to end,
     /// and jobs whose container is not there.
-    private func claimRoom(
+    private func claimResources(
         of found: [FoundContainer],
         _ state: ClusterState
     ) -> (own: [(container: FoundContainer, record: JobRecord)], strays: [FoundContainer], gone: [JobRecord]) {
@@ -53,7 +53,7 @@ extension NodeController {
         for container in found {
             let key = container.key
             let record = state.job(container.key.job)
-            if let number = container.heldMove, container.state == .running {
+            if let number = container.heldMigration, container.state == .running {
                 // Whose it is, only the log can tell: what is known here may be older than what the agent before has
                 // done.
                 runner(for: key.job).watch(
@@ -62,7 +62,7 @@ extension NodeController {
                     cpuLimit: record?.cpuLimit,
                     memoryLimit: record?.memoryLimit
                 )
-                runner(for: key.job).migrator.outgoing.hold(key, move: number, record)
+                runner(for: key.job).migrator.outgoing.hold(key, migration: number, record)
             } else if let record, belongsHere(container, record) {
                 own.append((container, record))
             } else {
@@ -92,7 +92,7 @@ extension NodeController {
         return container.mayHaveRun || record.migrationTask(on: node) != .receive(incarnation)
     }
 
-    func endStray(_ container: FoundContainer, _ record: JobRecord?) async {
+    func removeStray(_ container: FoundContainer, _ record: JobRecord?) async {
         let key = container.key
         // A reused container lists all the tasks that it ran, most of which were reported long ago.
         logger.log(

@@ -22,7 +22,7 @@ extension NodeController {
                 continue
             }
             // First, since the state then gives the job's volumes and address to others.
-            for container in found where container.key.job == job { await endStray(container, state.job(job)) }
+            for container in found where container.key.job == job { await removeStray(container, state.job(job)) }
             others.removeAll { $0.key.job == job }
             await writer.report([command])
         }
@@ -32,12 +32,12 @@ extension NodeController {
     }
 
     /// The policy decides for all jobs at once, so a crash in it names none; after a crash it tries each alone first.
-    func tryPolicyAlone(on views: [JobView], at moment: Timestamp) {
+    func runPolicyPerJob(on views: [JobView], at moment: Timestamp) {
         guard let end = crashSearchEnd, steady() < end else { return }
         for view in views {
             var policy = qos
             _ = CurrentJob.$id.withValue(view.id) {
-                policy.decide(jobs: [view], capacity: settings.capacity, outside: outside, now: moment)
+                policy.decide(jobs: [view], capacity: settings.capacity, outside: externalLoad, now: moment)
             }
         }
     }

@@ -19,7 +19,7 @@ extension NodeController {
     }
 
     /// What became of a job on a node without a lease, which no leader knows yet.
-    package enum FateWithoutLease: Sendable {
+    package enum StatusWithoutLease: Sendable {
         case frozen
         /// Its container was killed, or is gone.
         case stopped
@@ -27,21 +27,21 @@ extension NodeController {
     }
 
     /// What became of those of these jobs that this node had when its lease expired; empty while it has one.
-    package func fatesWithoutLease(among records: [JobRecord]) -> [JobID: FateWithoutLease] {
+    package func statusesWithoutLease(among records: [JobRecord]) -> [JobID: StatusWithoutLease] {
         guard fence.hasExpired else { return [:] }
-        var fates: [JobID: FateWithoutLease] = [:]
+        var statuses: [JobID: StatusWithoutLease] = [:]
         for record in records where record.node == node && record.state.mayHaveContainer {
             if record.specification.execution.isExternallyManaged { continue }
             guard let status = runners[record.id]?.container else {
-                fates[record.id] = .stopped
+                statuses[record.id] = .stopped
                 continue
             }
             if let exit = status.exit {
-                fates[record.id] = exit.isInterruption ? .stopped : .endedByItself
+                statuses[record.id] = exit.isInterruption ? .stopped : .endedByItself
             } else if record.specification.onPartition != .continue {
-                fates[record.id] = .frozen
+                statuses[record.id] = .frozen
             }
         }
-        return fates
+        return statuses
     }
 }

@@ -20,7 +20,7 @@ extension NodeController {
         let state = await newestState
         for runner in runners.values { runner.reportMemoryKills(state) }
         deleteRemovedVolumes(state)
-        let records = jobsOfConcern(state)
+        let records = relevantJobs(state)
         reviewMounts(among: records, state)
         shareMemory(among: records)
         var changes: [AllocationChange] = []
@@ -30,22 +30,22 @@ extension NodeController {
         } else {
             for record in records { runners[record.id]?.measure(record) }
         }
-        remember(records, at: moment)
+        recordHistory(records, at: moment)
         write(changes, for: records, at: moment)
-        var looked: [JobID] = []
+        var pending: [JobID] = []
         for record in records {
             let runner = runners[record.id]
             guard runner?.operation == nil,
                 CurrentJob.$id.withValue(record.id, operation: { runner?.checkpointIfDue(record, at: moment) }) != true
             else { continue }
             if record.state == .queued || (runner?.container == nil && record.node == node) || record.migration != nil {
-                looked.append(record.id)
+                pending.append(record.id)
             }
         }
         returnLeasedTasks(state)
         reportOwnChoiceOfGPUs(records, state)
         dropEmptyRunners()
-        if !looked.isEmpty { await reconcile(looked) }
+        if !pending.isEmpty { await reconcile(pending) }
     }
 
     private func sample() {
@@ -55,7 +55,7 @@ extension NodeController {
             runner.container?.take(sample)
         }
         let used = use.vcpus.rawValue
-        measureOutside(used)
+        measureExternalLoad(used)
         let idle = max(0, settings.capacity.rawValue - used)
         for runner in runners.values where runner.container?.exit == nil {
             runner.container?.countAvailable(idle: idle)
@@ -74,28 +74,28 @@ extension NodeController {
     private func policyMoment() -> Timestamp {
         let moment = now()
         let instant = steady()
-        let told =
+        let result =
             if let last = policyTime, moment <= last.moment {
                 max(moment, last.moment + last.at.duration(to: instant) / 2)
             } else {
                 moment
             }
-        policyTime = (told, instant)
-        return told
+        policyTime = (result, instant)
+        return result
     }
 
     /// Takes note of what the processors did that no container did.
-    private func measureOutside(_ used: Double) {
+    private func measureExternalLoad(_ used: Double) {
         guard let times = settings.processorTimes() else { return }
         let moment = steady()
         defer { processors = (times, moment) }
         guard let last = processors, last.at < moment else { return }
         let busy = (times.busy - last.times.busy).inSeconds / last.at.duration(to: moment).inSeconds
-        outside = VCPUCount(max(0, busy - used))
+        externalLoad = VCPUCount(max(0, busy - used))
     }
 
     /// What the policy is told about a job.
-    func view(_ record: JobRecord, in state: ClusterState) -> JobView {
+    func policyView(_ record: JobRecord, in state: ClusterState) -> JobView {
         var view = JobView(id: record.id, specification: record.specification, submitted: record.submitted)
         view.cpuLimit = record.cpuLimit
         view.pinnedAllocation = record.heldAllocation
@@ -139,7 +139,7 @@ extension NodeController {
     }
 
     /// The live jobs that this node looks at by the clock: its own, and the first of those that no node has.
-    func jobsOfConcern(_ state: ClusterState) -> [JobRecord] {
+    func relevantJobs(_ state: ClusterState) -> [JobRecord] {
         let own = state.activeJobs(on: node).filter { !state.isQuarantined($0) }
         let others = Self.unplacedGroups.flatMap { state.jobs(in: $0).prefix(Self.waitingLimit) }.filter {
             !state.isQuarantined($0)
@@ -169,12 +169,12 @@ extension NodeController {
     /// Asks the policy about this node's jobs, writes what it says to the cgroups, and returns what is worth keeping.
     private func decide(_ state: ClusterState, among concerned: [JobRecord]? = nil) -> [AllocationChange] {
         let began = ContinuousClock.now
-        let records = jobsHere(among: concerned ?? jobsOfConcern(state))
-        let views = records.map { record in CurrentJob.$id.withValue(record.id) { view(record, in: state) } }
+        let records = jobsHere(among: concerned ?? relevantJobs(state))
+        let views = records.map { record in CurrentJob.$id.withValue(record.id) { policyView(record, in: state) } }
         let moment = policyMoment()
-        tryPolicyAlone(on: views, at: moment)
+        runPolicyPerJob(on: views, at: moment)
         let allocations = CurrentJob.$id.withValue(nil) {
-            qos.decide(jobs: views, capacity: settings.capacity, outside: outside, now: moment)
+            qos.decide(jobs: views, capacity: settings.capacity, outside: externalLoad, now: moment)
         }
         metrics.controlPass.record(duration: began.duration(to: .now))
         var changes: [AllocationChange] = []
@@ -184,10 +184,10 @@ extension NodeController {
             }
             let isNew = abs(allocation.allocation.rawValue - record.allocation.rawValue) >= 0.05
             // That a deadline has passed is told once, whoever sees it first.
-            let isOwn = speaks(of: record)
+            let isOwn = isReporter(of: record)
             let decisions = allocation.decisions.filter { isOwn || $0.kind == .deadlineMissed }
             for decision in decisions {
-                policyKept = nil
+                policySaved = nil
                 logger.info(
                     "job.decision",
                     metadata: ["job": "\(record.specification.name)", "reason": "\(decision.sentence)"]
@@ -204,7 +204,7 @@ extension NodeController {
     }
 
     /// Allocates the CPUs now, since a container is about to run or has just ended.
-    func decideNow() async {
+    func allocateCPUs() async {
         let changes = decide(await newestState)
         writer.add(changes, at: now())
         if !changes.isEmpty { writer.flush() }
@@ -218,7 +218,7 @@ extension NodeController {
     }
 
     /// Allocates the CPUs without a write of its own, which would be one in five of a short job's.
-    func decideForStart() async { writer.add(decide(await newestState), at: now()) }
+    func allocateCPUsForStart() async { writer.add(decide(await newestState), at: now()) }
 
     // MARK: History
 
@@ -227,7 +227,7 @@ extension NodeController {
     }
 
     /// Keeps a point of each running job's history until the next write.
-    private func remember(_ records: [JobRecord], at moment: Timestamp) {
+    private func recordHistory(_ records: [JobRecord], at moment: Timestamp) {
         guard isDue(lastHistoryPoint, every: settings.recordPeriod) else { return }
         lastHistoryPoint = steady()
         // One that has ended has its last point, however long it takes to go.
@@ -249,17 +249,17 @@ extension NodeController {
     }
 
     private func keepPolicyIfDue() {
-        if let policyKept, policyKept.duration(to: steady()) < PolicyMemory.period { return }
-        policyKept = steady()
-        settings.policyMemory.keep(qos)
+        if let policySaved, policySaved.duration(to: steady()) < PolicyMemory.period { return }
+        policySaved = steady()
+        settings.policyMemory.save(qos)
     }
 
     /// Writes what is in memory: at the end of the agent.
     func writeHistory(at moment: Timestamp) async {
         let state = await newestState
         lastHistoryWrite = nil
-        policyKept = nil
-        write([], for: jobsOfConcern(state), at: moment)
+        policySaved = nil
+        write([], for: relevantJobs(state), at: moment)
         await writer.drain()
     }
 
@@ -280,11 +280,11 @@ extension NodeController {
                 state.activeJobs(on: record.node).filter {
                     $0.state != .suspended && ($0.state.mayHaveContainer ? $0.node : $0.assignedNode) == record.node
                 }
-            } ?? jobsHere(among: jobsOfConcern(state))
+            } ?? jobsHere(among: relevantJobs(state))
         let answer = qos.admit(
             candidate,
             among: (others + rivals.filter { rival in !others.contains { $0.id == rival.id } }).map {
-                view($0, in: state)
+                policyView($0, in: state)
             },
             capacity: other?.vcpus ?? settings.capacity,
             now: moment
@@ -295,7 +295,7 @@ extension NodeController {
     }
 
     /// What is known of a job beyond its record.
-    package func standing(of job: JobID) -> JobRuntimeStatus? { runners[job]?.runtimeStatus }
+    package func runtimeStatus(of job: JobID) -> JobRuntimeStatus? { runners[job]?.runtimeStatus }
 
     /// What is known of all jobs beyond their records.
     package var allRuntimeStatuses: [JobID: JobRuntimeStatus] { runners.compactMapValues { $0.runtimeStatus } }
@@ -342,7 +342,7 @@ extension NodeController {
         // The cgroup is resized already; this only lets the caller read the decisions afterwards.
         writer.add(changes, at: now())
         if !changes.isEmpty { await writer.flushAndWait() }
-        await status?.telling?.value
+        await status?.pendingReport?.value
         return (duration, status?.limitsProblem ?? refused ?? status?.allocationProblem)
     }
 }

@@ -63,7 +63,7 @@ extension NodeController {
     ///
     /// Nobody would thaw a container between the end of this agent and the start of the next one. A user's request
     /// stays in the record, so that the next agent serves it.
-    func endCheckpoints() async {
+    func abortCheckpoints() async {
         let clock = ContinuousClock()
         let end = clock.now + settings.checkpointTimeout
         var nextCall = clock.now
@@ -73,7 +73,7 @@ extension NodeController {
             if clock.now >= nextCall {
                 // Said again each second: an operation hears nothing while it thaws, and could be called off after
                 // that.
-                for runner in open { runner.operation?.giveUp?(Self.stopReason) }
+                for runner in open { runner.operation?.abort?(Self.stopReason) }
                 nextCall = clock.now + .seconds(1)
             }
             try? await clock.sleep(for: .milliseconds(10))
@@ -83,7 +83,7 @@ extension NodeController {
 
     /// Waits for memory that is still to come, when the agent stops: without it those containers would have to be
     /// restored again.
-    func endArrivals() async {
+    func finishPostCopies() async {
         let open = runners.values.compactMap { $0.postCopy }
         guard !open.isEmpty else { return }
         logger.info("restore.memory.awaited", metadata: ["containers": "\(open.count)"])
@@ -97,14 +97,14 @@ extension NodeController {
     }
 
     /// Calls off what would leave containers frozen with nobody to thaw them, and waits until none is.
-    func endMigrations() async {
+    func abortMigrations() async {
         let end = ContinuousClock.now + settings.checkpointTimeout
         while ContinuousClock.now < end {
             var isOpen = false
             for operation in runners(doing: .migrate).compactMap({ $0.operation }) {
-                guard await operation.isUnsafeToLeave?() == true else { continue }
+                guard await operation.blocksAgentExit?() == true else { continue }
                 isOpen = true
-                operation.giveUp?(Self.stopReason)
+                operation.abort?(Self.stopReason)
             }
             if !isOpen { return }
             try? await Task.sleep(for: .milliseconds(20))

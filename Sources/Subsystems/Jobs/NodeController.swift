@@ -69,13 +69,13 @@ package import Waiting
     var crashSearchEnd: ContinuousClock.Instant?
     var lastHistoryWrite: ContinuousClock.Instant?
     /// When the policy's memory was kept; nil when it has told something since, which must not be told again.
-    var policyKept: ContinuousClock.Instant?
+    var policySaved: ContinuousClock.Instant?
     var lastHistoryPoint: ContinuousClock.Instant?
     var lastControlPass: ContinuousClock.Instant?
     /// The processors' times at the last reading.
     var processors: (times: ProcessorTimes, at: ContinuousClock.Instant)?
     /// vCPUs that programs took which are no jobs, between the last two readings.
-    var outside = VCPUCount.zero
+    var externalLoad = VCPUCount.zero
     /// What the policy was told last about the time, and when.
     var policyTime: (moment: Timestamp, at: ContinuousClock.Instant)?
     /// Files that could not be deleted, of which people were told.
@@ -142,7 +142,7 @@ package import Waiting
         self.gangSecret = gangSecret
         self.link = link
         self.endpoint = endpoint
-        self.qos = settings.policyMemory.recall(with: qos) ?? QoSController(configuration: qos)
+        self.qos = settings.policyMemory.load(with: qos) ?? QoSController(configuration: qos)
         subscription = hub.subscribe()
         estimator = StartEstimator(replica: replica, hub: hub, now: now)
         self.metrics = metrics
@@ -176,9 +176,9 @@ package import Waiting
         isStopping = true
         // A task of its own: this one is cancelled, and nothing could be waited for in it.
         await Task(name: "node.checkpoints.end") {
-            async let checkpoints: Void = endCheckpoints()
-            async let arrivals: Void = endArrivals()
-            async let migrations: Void = endMigrations()
+            async let checkpoints: Void = abortCheckpoints()
+            async let arrivals: Void = finishPostCopies()
+            async let migrations: Void = abortMigrations()
             _ = await (checkpoints, arrivals, migrations)
             await endGPUSuspensions()
         }.value
@@ -218,7 +218,7 @@ package import Waiting
     private func fenceUntilCancelled() async {
         while !Task.isCancelled {
             await followLease()
-            for runner in runners.values { runner.endIfOverdue() }
+            for runner in runners.values { runner.killIfOverdue() }
             let period = min(settings.period, .milliseconds(fence.isUnlimited ? 1000 : 500))
             try? await replica.idleBackoff.wait(period, minding: await isIdle() ? .jobs : nil)
         }
@@ -237,16 +237,16 @@ package import Waiting
     func reconcile(_ jobs: [JobID]) async {
         let state = await newestState
         guard !isStopping else { return }
-        var hasFreedRoom = false
+        var hasFreedResources = false
         for job in jobs {
             if runners[job] == nil, state.job(job).map(state.isQuarantined) == true { continue }
             let runner = runner(for: job)
             let hadClaim = runner.claim != nil
             CurrentJob.$id.withValue(job) { runner.reconcile(state) }
-            if hadClaim, runner.claim == nil { hasFreedRoom = true }
+            if hadClaim, runner.claim == nil { hasFreedResources = true }
             if runner.isEmpty { runners[job] = nil }
         }
-        if hasFreedRoom { beginAssigned(state) }
+        if hasFreedResources { beginAssigned(state) }
         followGuarantees(of: jobs, state)
         collecting.continuation.yield()
     }
@@ -292,7 +292,7 @@ package import Waiting
     /// Whether it is for this node to say how things are with a job.
     ///
     /// One that waits without a node is the leader's to speak of: each node would know another reason.
-    func speaks(of record: JobRecord) -> Bool {
+    func isReporter(of record: JobRecord) -> Bool {
         record.state.mayHaveContainer || record.assignedNode == node
     }
 

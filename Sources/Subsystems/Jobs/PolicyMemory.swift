@@ -21,13 +21,13 @@ package struct PolicyMemory: Sendable {
     private static let limit = 16 << 20
 
     /// Replaces what is kept.
-    func keep(_ policy: QoSController) {
+    func save(_ policy: QoSController) {
         guard let path, let bytes = try? StateCoding.encode(policy), bytes.count <= Self.limit else { return }
         bestEffort("save the CPU policy's state") { try FileSystem.replace(path, with: String(decoding: bytes, as: UTF8.self)) }
     }
 
     /// What was kept, with the configuration of now; nil when nothing was, or it cannot be read.
-    func recall(with configuration: QoSConfiguration) -> QoSController? {
+    func load(with configuration: QoSConfiguration) -> QoSController? {
         guard let path, let text = try? FileSystem.readText(path, limit: Self.limit),
             var policy = try? StateCoding.decode(QoSController.self, from: Array(text.utf8))
         else { return nil }

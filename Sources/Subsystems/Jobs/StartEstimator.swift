@@ -13,7 +13,7 @@ package actor StartEstimator: Service {
     /// No estimate is older.
     private static let ageLimit = Duration.seconds(10)
     /// Up to so many waiting jobs a forecast costs too little to be kept.
-    private static let shortLine = 200
+    private static let shortQueueLimit = 200
 
     private let replica: Replica
     private let hub: ChangeHub
@@ -24,9 +24,9 @@ package actor StartEstimator: Service {
     private var forecastTime: ContinuousClock.Instant?
     private var forecasting: Task<Void, Never>?
     /// What was said at the submission of jobs that the forecast does not have yet.
-    private var told: [JobID: Estimate] = [:]
+    private var submissionEstimates: [JobID: Estimate] = [:]
     /// Until when the rehearsals for submissions have used up their twentieth of the time.
-    private var spentUntil = ContinuousClock.now
+    private var budgetUsedUntil = ContinuousClock.now
 
     init(replica: Replica, hub: ChangeHub, now: @escaping @Sendable () -> Timestamp) {
         self.replica = replica
@@ -44,44 +44,44 @@ package actor StartEstimator: Service {
                     _ = subscription.take()
                     // Often enough to learn from tasks before they leave the state.
                     try? await Task.sleep(for: .milliseconds(400))
-                } while await keepUp()
+                } while await updateForecast()
             }
         }
     }
 
-    private func keepUp() async -> Bool {
+    private func updateForecast() async -> Bool {
         guard !Task.isCancelled, await replica.leadingTerm != nil, await replica.state.jobCount(in: .queued) > 0 else {
             forecast = Forecast()
             forecastTime = nil
-            told = [:]
+            submissionEstimates = [:]
             return false
         }
-        await look()
+        await syncScheduler()
         await refresh(after: Self.ageLimit * 0.7)
-        return scheduler.waitingCount > Self.shortLine
+        return scheduler.waitingCount > Self.shortQueueLimit
     }
 
     /// What would become of a job; `isThorough` spends the time of a whole forecast on its estimate.
-    package func prospect(
+    package func dryRun(
         of job: JobSpecification,
         by user: UserID,
         suspects: Set<NodeID>,
         isThorough: Bool
     ) async -> DryRun {
         self.suspects = suspects
-        await look()
+        await syncScheduler()
         if isThorough {
-            return await Self.aside { [scheduler] in
+            return await Self.inBackground { [scheduler] in
                 var copy = scheduler
                 return copy.dryRun(of: job, by: user, limit: Forecast.simulationLimit)
             }
         }
         let began = ContinuousClock.now
         // A deadline is admitted by its estimate, so that one is always rehearsed.
-        let rehearses = spentUntil < began + .seconds(2) || job.objective != nil
-        let prospect = scheduler.dryRun(of: job, by: user, limit: rehearses ? Scheduler.submissionLimit : 0)
-        if rehearses { spentUntil = max(spentUntil, began) + began.duration(to: .now) * 20 }
-        return prospect
+        let simulates = budgetUsedUntil < began + .seconds(2) || job.objective != nil
+        let result = scheduler.dryRun(of: job, by: user, limit: simulates ? Scheduler.submissionLimit : 0)
+        if simulates { budgetUsedUntil = max(budgetUsedUntil, began) + began.duration(to: .now) * 20 }
+        return result
     }
 
     /// What the machines that would be started for an array do for its deadline; see `Placement.admission(ofArray:)`.
@@ -90,7 +90,7 @@ package actor StartEstimator: Service {
         let state = await replica.state
         let suspects = suspects
         let now = now()
-        return await Self.aside {
+        return await Self.inBackground {
             Placement.admission(ofArray: submission, mayGuarantee: mayPromise, in: state, suspects: suspects, now: now)
         }
     }
@@ -109,15 +109,15 @@ package actor StartEstimator: Service {
             forecast.complete(for: job, by: user, in: state, suspects: suspects, now: now)
             return forecast
         }
-        return job.objective == nil ? complete() : await Self.aside(complete)
+        return job.objective == nil ? complete() : await Self.inBackground(complete)
     }
 
     /// Refuses commands that take what the admitted deadline of another job counts on.
     ///
     /// Ask in turn with admissions, and propose in the same turn. `outcome` and `remedy` begin and end the refusal.
-    package func requirePromisesKept(by commands: [Command], outcome: String, remedy: String) async throws {
-        await look()
-        guard let broken = await Self.aside({ [scheduler] in scheduler.admittedJob(brokenBy: commands) }) else { return }
+    package func requireDeadlinesKept(by commands: [Command], outcome: String, remedy: String) async throws {
+        await syncScheduler()
+        guard let broken = await Self.inBackground({ [scheduler] in scheduler.admittedJob(brokenBy: commands) }) else { return }
         guard await replica.visibility.includes(broken.promise) else {
             throw Refusal(
                 .conflict,
@@ -125,34 +125,34 @@ package actor StartEstimator: Service {
                     + "\(remedy), or try again later."
             )
         }
-        let promise = broken.promise.specification.name
+        let admitted = broken.promise.specification.name
         let cause = broken.cause.specification.name
-        let way =
+        let alternative =
             broken.promise.state == .queued
-            ? "first run `godwit job hold \(promise)`" : "wait for the end of '\(promise)'"
+            ? "first run `godwit job hold \(admitted)`" : "wait for the end of '\(admitted)'"
         throw Refusal(
             .conflict,
-            "\(outcome): the admitted deadline of '\(promise)' counts on what '\(cause)' would take or keep. "
-                + "\(remedy), or \(way)."
+            "\(outcome): the admitted deadline of '\(admitted)' counts on what '\(cause)' would take or keep. "
+                + "\(remedy), or \(alternative)."
         )
     }
 
     /// Takes note of what a job was told, so that it can be said to slip.
-    package func note(_ estimate: Estimate, for job: JobID) { if told.count < 100_000 { told[job] = estimate } }
+    package func note(_ estimate: Estimate, for job: JobID) { if submissionEstimates.count < 100_000 { submissionEstimates[job] = estimate } }
 
     /// The estimates of jobs or arrays; nil for those that do not stand in line.
     package func estimates(of jobs: [JobID]) async -> [Estimate?] {
-        await look()
-        let isShort = scheduler.waitingCount <= Self.shortLine
+        await syncScheduler()
+        let isShort = scheduler.waitingCount <= Self.shortQueueLimit
         if isShort { await forecasting?.value }
         await refresh(after: isShort ? .zero : Self.ageLimit)
-        return jobs.map { forecast[$0] ?? told[$0] }
+        return jobs.map { forecast[$0] ?? submissionEstimates[$0] }
     }
 
     /// Why jobs or arrays in the queue wait, as of the last estimates.
     package func reasons(for jobs: [JobID]) -> [WaitReason?] { scheduler.reasons(for: jobs) }
 
-    private func look() async {
+    private func syncScheduler() async {
         let state = await replica.state
         scheduler.sync(at: state, suspects: suspects, now: now())
     }
@@ -164,17 +164,17 @@ package actor StartEstimator: Service {
             ?? Task(name: "queue.forecast") {
                 // A node that is doubted is back or lost within seconds.
                 suspects = []
-                let starts = told.mapValues { $0.start ?? .infinity }
-                await look()
+                let starts = submissionEstimates.mapValues { $0.start ?? .infinity }
+                await syncScheduler()
                 let began = ContinuousClock.now
                 let rehearsal = scheduler.makeSimulator()
                 let earlier = forecast
-                forecast = await Self.aside {
+                forecast = await Self.inBackground {
                     var forecast = Forecast(rehearsal)
                     forecast.findOvertakers(since: earlier, announced: starts)
                     return forecast
                 }
-                for job in starts.keys { told[job] = nil }
+                for job in starts.keys { submissionEstimates[job] = nil }
                 forecastTime = began
                 forecasting = nil
             }
@@ -182,7 +182,7 @@ package actor StartEstimator: Service {
     }
 
     /// Computes on a thread that no task needs.
-    private static func aside<Value: Sendable>(_ work: @escaping @Sendable () -> Value) async -> Value {
+    private static func inBackground<Value: Sendable>(_ work: @escaping @Sendable () -> Value) async -> Value {
         await withCheckedContinuation { continuation in
             DispatchQueue.global(qos: .utility).async { continuation.resume(returning: work()) }
         }

@@ -30,7 +30,7 @@ package final class StateDisk: Sendable {
     }
 
     /// What is free now, in whole GiB where it is more than one; nil when nobody can tell.
-    package var room: ByteCount? {
+    package var freeSpace: ByteCount? {
         available(folder).map { $0 > .gibibytes(1) ? .bytes(($0.rawValue >> 30) << 30) : $0 }
     }
 

@@ -135,7 +135,7 @@ struct JobDetailHandler: Sendable {
             return "No checkpoints are taken on node \(node). \(record.specification.checkpointFeature.cost)"
         }
         guard controller.settings.intervalByCost else { return "" }
-        let memory = await controller.standing(of: record.id)?.memory
+        let memory = await controller.runtimeStatus(of: record.id)?.memory
         return record.costInterval(memory: memory, now: now())?.reason ?? ""
     }
 

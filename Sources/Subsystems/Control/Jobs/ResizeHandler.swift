@@ -57,7 +57,7 @@ struct ResizeHandler: Sendable {
             )
         }
         var reply = WireJobResizeReply()
-        reply.allocationVcpus = (await controller.standing(of: record.id)?.allocation ?? after.allocation).rawValue
+        reply.allocationVcpus = (await controller.runtimeStatus(of: record.id)?.allocation ?? after.allocation).rawValue
         reply.seconds = took.inSeconds
         reply.message = acceptance.decisions.map(\.decision.sentence).joined(separator: " ")
         reply.change = acceptance.decisions.compactMap { $0.decision.reason?.names["change"] }.joined(separator: " ")

@@ -20,7 +20,7 @@ struct DeadlineGuard: Sendable {
     ) async throws -> [Acceptance] {
         // In turn with admissions, so that none counts on what is about to be taken.
         try await controller.submissions.run {
-            try await controller.estimator.requirePromisesKept(by: commands, outcome: outcome, remedy: remedy)
+            try await controller.estimator.requireDeadlinesKept(by: commands, outcome: outcome, remedy: remedy)
             return try await replica.commit(each: commands)
         }
     }

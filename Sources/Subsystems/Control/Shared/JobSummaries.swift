@@ -55,7 +55,7 @@ package struct JobSummaries: Sendable {
 
     /// What this node knows of a job beyond its record, or what an owned node tells that runs it.
     func status(of record: JobRecord) async -> JobRuntimeStatus? {
-        if !record.role.isGang, let own = await controller.standing(of: record.id) { return own }
+        if !record.role.isGang, let own = await controller.runtimeStatus(of: record.id) { return own }
         guard node.owner == nil, record.state.mayHaveContainer, let holder = record.node,
             await replica.state.node(holder)?.owner != nil
         else { return nil }

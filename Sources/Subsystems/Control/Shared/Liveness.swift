@@ -116,7 +116,7 @@ package struct Liveness: Sendable {
         let status = await replica.status
         let moment = replica.clock()
         let leaderless = status.isLeader ? .zero : status.lastLeaderContact?.duration(to: moment) ?? .zero
-        let fates = await controller.fatesWithoutLease(among: records)
+        let fates = await controller.statusesWithoutLease(among: records)
         let contacts = await leader?.lastContacts(with: Set(records.compactMap(\.node))) ?? [:]
         var reasons: [JobID: String] = [:]
         for record in records where record.state.mayHaveContainer {

@@ -50,7 +50,7 @@ struct Forecaster: Sendable {
         suspects: Set<NodeID>,
         isThorough: Bool
     ) async -> DryRun {
-        var dryRun = await controller.estimator.prospect(of: job, by: user, suspects: suspects, isThorough: isThorough)
+        var dryRun = await controller.estimator.dryRun(of: job, by: user, suspects: suspects, isThorough: isThorough)
         // A standalone agent does not register its full disk, so the scheduler does not know of it.
         if await replica.state.isStandalone, let problem = controller.settings.diskProblem() {
             dryRun.hold(because: .fullDisk(node.node, problem: problem))

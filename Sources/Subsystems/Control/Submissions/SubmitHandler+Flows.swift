@@ -122,7 +122,7 @@ extension SubmitHandler {
         var checked: Set<[String]> = []
         for submission in submissions where submission.flow?.steps == nil && submission.flow?.templates == nil {
             let job = submission.specification
-            if let impossible = await controller.impossibility(job) {
+            if let impossible = await controller.reasonItCannotRun(job) {
                 return (.noEligibleNode, "'\(job.name)' can never run here: \(impossible).")
             }
             // What runs later may need what is made meanwhile; and the search is root's.

@@ -34,7 +34,7 @@ struct SubmitHandler: Sendable {
         let work = try DocumentShell().work(request.document)
         guard let job = work.single else { return try await submit(work, request, call) }
         let (specification, account) = try await checks.admit(job, .submission, call)
-        if let impossible = await controller.impossibility(specification) {
+        if let impossible = await controller.reasonItCannotRun(specification) {
             throw RPCFailure.neverRuns(specification.name, on: node.node, impossible)
         }
         let token = try await checks.token(hash: request.tokenHash, call)
@@ -149,7 +149,7 @@ struct SubmitHandler: Sendable {
         var admission = forecast.admission
         if admission.verdict == .infeasible { admission.reason = forecast.refusal }
         if let start = forecast.dryRun.start, !start.reason.isEmpty { admission.reason += " " + start.reason }
-        if let impossible = await controller.impossibility(specification) {
+        if let impossible = await controller.reasonItCannotRun(specification) {
             admission.verdict = .infeasible
             admission.reason = "It can never run here: \(impossible)."
         }

@@ -17,7 +17,7 @@ import SwiftProtobuf
 /// Only voters are asked: a worker's word on the jobs of others counts for nothing.
 package actor ArchiveService: Service {
     /// A job as it travels.
-    private struct Parcel: Codable {
+    private struct TransferredJob: Codable {
         var job: ArchivedJob
         var decisions: [NumberedDecision]
     }
@@ -29,9 +29,9 @@ package actor ArchiveService: Service {
     /// Up to this number nothing is missing.
     private var complete: UInt64 = 0
     /// Looks in a row at which every voter lacked the same; one of them may just be fetching it.
-    private var vainLooks = 0
+    private var failedRounds = 0
 
-    private static let patience = 30
+    private static let failedRoundLimit = 30
     private static let replyLimits = (jobs: 200, bytes: 900 << 10)
 
     package init(replica: Replica, store: any StateStoring, link: any PeerLink, logger: Logger) {
@@ -43,19 +43,19 @@ package actor ArchiveService: Service {
 
     package func run() async throws {
         await repeatUntilShutdown(every: .seconds(2), unless: replica.idleBackoff) {
-            await self.look()
+            await self.fillGaps()
             return await self.replica.state.lastArchived > self.complete ? nil : .jobs
         }
     }
 
-    private func look() async {
+    private func fillGaps() async {
         let last = await replica.state.lastArchived
         guard last > complete else { return }
         do {
             var hadGaps = false
             while let gap = try await replica.archiveGaps().ranges.last {
                 guard try await narrow(gap) else { return }
-                vainLooks = 0
+                failedRounds = 0
                 hadGaps = true
             }
             if hadGaps { logger.notice("archive.fetched") }
@@ -83,7 +83,7 @@ package actor ArchiveService: Service {
                 let reply = try await link.call(.archiveFetch, request, on: voter.node)
                 guard gap.contains(reply.first), reply.first < reply.beyond else { continue }
                 let range = reply.first..<min(reply.beyond, gap.upperBound)
-                let parcels = try reply.jobs.map { try StateCoding.decode(Parcel.self, from: Array($0)) }
+                let parcels = try reply.jobs.map { try StateCoding.decode(TransferredJob.self, from: Array($0)) }
                     .filter { range.contains($0.job.number) }
                 batch.archived = parcels.map(\.job)
                 batch.settled = [range]
@@ -92,8 +92,8 @@ package actor ArchiveService: Service {
         }
         if batch.settled.isEmpty {
             if let failure { throw failure }
-            vainLooks += 1
-            guard vainLooks >= Self.patience else { return false }
+            failedRounds += 1
+            guard failedRounds >= Self.failedRoundLimit else { return false }
             logger.warning("archive.lost", metadata: ["jobs": "\(gap.count)", "reason": "no voter has them"])
             batch.settled = [gap]
         }
@@ -108,12 +108,12 @@ package actor ArchiveService: Service {
         guard let range = try await archive.settledNumbers().intersection(wanted).ranges.first else { return reply }
         reply.first = range.lowerBound
         reply.beyond = range.upperBound
-        var room = Self.replyLimits.bytes
+        var remainingBytes = Self.replyLimits.bytes
         for (rank, job) in try await archive.jobs(.numbers(range), limit: Self.replyLimits.jobs + 1).enumerated() {
             let decisions = try await store.decisions(of: job.id, after: 0, limit: 500)
-            let bytes = try StateCoding.encode(Parcel(job: job, decisions: decisions))
-            room -= bytes.count
-            guard room >= 0, rank < Self.replyLimits.jobs else {
+            let bytes = try StateCoding.encode(TransferredJob(job: job, decisions: decisions))
+            remainingBytes -= bytes.count
+            guard remainingBytes >= 0, rank < Self.replyLimits.jobs else {
                 // One that fits into no frame is left out.
                 reply.beyond = job.number + (rank == 0 ? 1 : 0)
                 break

@@ -26,7 +26,7 @@ extension NodeController {
         let unwanted = state.jobs(in: .leased(to: node)).filter {
             runners[$0.id]?.isIdle != false && !mayStart(leased: $0, state)
         }
-        guard let write = giveBack(unwanted) else { return }
+        guard let write = returnTasks(unwanted) else { return }
         // The operation keeps them from starting, and from being returned again.
         let ids = unwanted.map(\.id)
         for id in ids { runner(for: id).operation = .init(kind: .report) }
@@ -37,10 +37,10 @@ extension NodeController {
         }
     }
 
-    private func giveBack(_ tasks: [JobRecord]) -> TaskReporter.Write? {
+    private func returnTasks(_ tasks: [JobRecord]) -> TaskReporter.Write? {
         var write: TaskReporter.Write?
         for case (let block?, let tasks) in Dictionary(grouping: tasks, by: { $0.lease?.first }) {
-            write = taskReporter.giveBack(tasks.map(\.id), of: block)
+            write = taskReporter.returnTasks(tasks.map(\.id), of: block)
         }
         return write
     }
@@ -66,8 +66,8 @@ extension NodeController {
             started.insert(key.job)
             write = taskReporter.add(TaskRun(job: key.job, incarnation: key.incarnation, started: container.startedAt))
         }
-        write = giveBack(state.jobs(in: .leased(to: node)).filter { !started.contains($0.id) }) ?? write
-        taskReporter.hurry()
+        write = returnTasks(state.jobs(in: .leased(to: node)).filter { !started.contains($0.id) }) ?? write
+        taskReporter.flushSoon()
         guard let write else { return }
         _ = await withTaskCancellationHandler(operation: { await write.value }, onCancel: { write.cancel() })
     }

@@ -39,20 +39,20 @@ import ClusterState
     }
 
     /// Gives tasks back, ahead of the batch's ends, each of which would begin one of them.
-    func giveBack(_ tasks: [JobID], of block: JobID) -> Write {
+    func returnTasks(_ tasks: [JobID], of block: JobID) -> Write {
         returns.append(.flow(.returnTasks(tasks, block: block, node: node, time: now())))
-        defer { hurry() }
+        defer { flushSoon() }
         return batch()
     }
 
     /// Writes the batch as soon as the one before it is durable.
-    func hurry() { open?.timer.cancel() }
+    func flushSoon() { open?.timer.cancel() }
 
     /// Leaves what is unreported to the next agent, which finds it with the containers.
     func stop() {
         isStopped = true
         for write in writes { write.cancel() }
-        hurry()
+        flushSoon()
     }
 
     private func batch() -> Write {

@@ -8,7 +8,7 @@ import ResourceSamples
 /// Carries out the effects of one checkpoint, in order, and answers its core.
 actor CheckpointShell {
     private var core: CheckpointOperation
-    private let record: CheckpointSubject
+    private let subject: CheckpointSubject
     private let host: any CheckpointHost
     private let images: any CheckpointStore
     private let logger: Logger
@@ -52,7 +52,7 @@ actor CheckpointShell {
         onRecord: @escaping @Sendable (CheckpointRecord) async -> Void
     ) {
         core = CheckpointOperation(request, limits: limits, now: .now)
-        record = subject
+        subject = subject
         self.host = host
         self.images = images
         self.logger = logger
@@ -66,7 +66,7 @@ actor CheckpointShell {
     nonisolated func containerEnded() { events.send(.containerEnded) }
 
     /// Tells the core to give up, if that is still possible; the container runs again then.
-    nonisolated func giveUp(_ reason: String) { events.send(.cancelled(reason: reason)) }
+    nonisolated func abort(_ reason: String) { events.send(.cancelled(reason: reason)) }
 
     /// Runs the checkpoint to its end.
     func run() async -> CheckpointOutcome {
@@ -90,24 +90,24 @@ actor CheckpointShell {
     }
 
     private func carryOut(_ effect: CheckpointEffect) async {
-        let key = record.key
+        let key = subject.key
         switch effect {
         case .prepare:
             begin(.requested, then: .prepared) { [self] in
                 // Before the job stands still for nothing.
                 if let absence = await images.absence() { throw CopyProblem.unavailable(reason: absence) }
-                await keep(try await host.prepareCheckpoint(key, specification: record.specification))
+                await keep(try await host.prepareCheckpoint(key, specification: subject.specification))
             }
         case .freeze:
-            let early = EarlyDump { [host, folders, record] whenReady in
+            let early = EarlyDump { [host, folders, subject] whenReady in
                 guard let folders else { throw CancellationError() }
-                try await host.dump(key, into: folders, specification: record.specification, whenReady: whenReady)
+                try await host.dump(key, into: folders, specification: subject.specification, whenReady: whenReady)
             }
             self.early = early
             begin(.freezing, then: .frozen) { [self] in
                 try await early.waitUntilReady()
                 try await host.freeze(key)
-                await stoodStill()
+                await didFreeze()
             }
         case .liftQuota:
             do { try host.setCPULimit(nil, of: key) } catch { warn("checkpoint.quota.lift.failed", error) }
@@ -120,14 +120,14 @@ actor CheckpointShell {
                 try await host.fileRollback?.recordFiles(
                     of: key,
                     as: .checkpoint(request.generation.rawValue, of: key.incarnation.rawValue),
-                    oldest: record.oldestSegment,
+                    oldest: subject.oldestSegment,
                     stops: request.stopsContainer,
                     in: folders.images
                 )
                 await keep(hasLayer: try await host.captureLayer(key, into: folders))
             }
         case .restoreQuota:
-            do { try host.setCPULimit(record.cpuLimit, of: key) } catch { warn("checkpoint.quota.failed", error) }
+            do { try host.setCPULimit(subject.cpuLimit, of: key) } catch { warn("checkpoint.quota.failed", error) }
         case .thaw:
             begin(core.phase, then: .thawed) { [self] in
                 try await host.thaw(key)
@@ -137,7 +137,7 @@ actor CheckpointShell {
             let moment = CheckpointMoment(taken: taken ?? now(), ledger: ledger, frozen: frozen, elapsed: elapsed)
             compress(moment)
         case .record(let stored): await onRecord(stored)
-        case .stop where record.specification.type.isCoscheduled:
+        case .stop where subject.specification.type.isCoscheduled:
             // A member stays frozen: none may end before all have stored their parts.
             events.send(.stopped)
         case .stop:
@@ -191,13 +191,13 @@ actor CheckpointShell {
     private func keep(_ made: CheckpointFolders) { folders = made }
     private func keep(hasLayer captured: Bool) { hasLayer = captured }
 
-    private func stoodStill() async {
+    private func didFreeze() async {
         taken = now()
-        ledger = record.settled + (host.sample(record.key)?.cpuTime ?? .zero)
+        ledger = subject.settled + (host.sample(subject.key)?.cpuTime ?? .zero)
         await onFreeze(true)
     }
 
     private func warn(_ message: Logger.Message, _ error: any Error) {
-        logger.warning(message, metadata: ["job": "\(record.key.job)", "error": "\(error)"])
+        logger.warning(message, metadata: ["job": "\(subject.key.job)", "error": "\(error)"])
     }
 }

@@ -23,7 +23,7 @@ import Telemetry
     func restore(_ record: JobRecord, _ key: ContainerKey, from generation: CheckpointGeneration) {
         let began = ContinuousClock.now
         runner.operate(.restore) { [self] in
-            await controller.decideNow()
+            await controller.allocateCPUs()
             let plan = await runner.plan(record, key)
             guard let entry = record.checkpoint(generation) else {
                 return await restoreFailed(key, generation, "it is not in the catalog")
@@ -31,7 +31,7 @@ import Telemetry
             let candidate = CheckpointRecord(entry, of: key.job)
             var backoff = settings.restoreRetry
             var otherCopies = Self.copyTries
-            var isTold = false
+            var isReported = false
             while true {
                 let (outcome, awaited, obstacle, code) = await restoreOnce(candidate, plan, of: record)
                 switch outcome {
@@ -40,9 +40,9 @@ import Telemetry
                 case .failed(let reason, _) where code == .mountUnavailable || code == .mountMissing:
                     if await runner.driver(ofContainer: key).declineStart(key, code, because: reason) { return }
                     return await restoreFailed(key, generation, Self.sentence(reason), outside: .restoreBlocked)
-                case .startOver(let passedOver) where await isStillGood(key, generation, passedOver, tries: otherCopies):
+                case .startOver(let passedOver) where await canRetryWithAnotherCopy(key, generation, passedOver, tries: otherCopies):
                     otherCopies -= 1
-                case .failed(_, let passedOver) where await isStillGood(key, generation, passedOver, tries: otherCopies):
+                case .failed(_, let passedOver) where await canRetryWithAnotherCopy(key, generation, passedOver, tries: otherCopies):
                     otherCopies -= 1
                 case .running:
                     metrics.restores.increment()
@@ -50,7 +50,7 @@ import Telemetry
                     if let awaited { follow(key, candidate, awaited) }
                     let duration = began.duration(to: .now)
                     await ContainerDriver(runner: runner).reportStart(plan, of: record, isRestored: true)
-                    return await tellRestore(key, candidate, awaited, obstacle, after: duration)
+                    return await reportRestore(key, candidate, awaited, obstacle, after: duration)
                 case .startOver(let passedOver):
                     return await restoreFailed(key, generation, passedOver.last?.reason ?? "it failed")
                 case .failed(let reason, let passedOver):
@@ -64,8 +64,8 @@ import Telemetry
                         return await restoreFailed(key, generation, Self.sentence(reason), outside: code)
                     }
                     // Some node does not know jobs that wait so, while the cluster is being upgraded.
-                    if !isTold { await tellPostponement(key, generation, code, reason) }
-                    isTold = true
+                    if !isReported { await reportPostponement(key, generation, code, reason) }
+                    isReported = true
                     await waitBeforeRetry(backoff.next())
                 }
             }
@@ -73,7 +73,7 @@ import Telemetry
     }
 
     /// Whether only this node's copy was bad, and another one can be fetched.
-    private func isStillGood(
+    private func canRetryWithAnotherCopy(
         _ key: ContainerKey,
         _ generation: CheckpointGeneration,
         _ passedOver: [RestoreOutcome.PassedOver],
@@ -113,7 +113,7 @@ import Telemetry
             if case .unavailable(let reason) = problem {
                 return (.failed(reason: reason, passedOver: []), nil, nil, .checkpointUnavailable)
             }
-            if await isGoneForGood(candidate) {
+            if await isLostEverywhere(candidate) {
                 await noteDamage(candidate.generation, problem.reason)
             }
             let passedOver = RestoreOutcome.PassedOver(generation: candidate.generation, reason: problem.reason)
@@ -140,7 +140,7 @@ import Telemetry
                 ? "page faults would delay its first request" : nil,
             onDamage: { generation, reason in await self.noteDamage(generation, reason) }
         )
-        await runner.offerGivingUp { shell.giveUp($0) }
+        await runner.onAbort { shell.abort($0) }
         let outcome = await shell.run()
         return (outcome, await shell.awaitedMemory, await shell.lazyObstacle, .restoreBlocked)
     }
@@ -173,7 +173,7 @@ import Telemetry
     }
 
     /// Whether nobody else has a checkpoint, and this node's disk is there, can be read, and does not have it.
-    private func isGoneForGood(_ checkpoint: CheckpointRecord) async -> Bool {
+    private func isLostEverywhere(_ checkpoint: CheckpointRecord) async -> Bool {
         let entry = await newestState.job(checkpoint.job)?.checkpoint(checkpoint.generation)
         guard entry?.holders == [node], await images.absence() == nil, let stored = try? await images.catalog() else {
             return false
@@ -195,7 +195,7 @@ import Telemetry
         return record.state == .restoring && record.incarnation == key.incarnation
     }
 
-    private func tellPostponement(
+    private func reportPostponement(
         _ key: ContainerKey,
         _ generation: CheckpointGeneration,
         _ code: Reason.Code,
@@ -207,9 +207,9 @@ import Telemetry
 
     /// Waits, unless the job is to be stopped.
     private func waitBeforeRetry(_ pause: Duration) async {
-        let nap = Task(name: "restore.pause") { try? await Task.sleep(for: pause) }
-        await runner.offerGivingUp { _ in nap.cancel() }
-        await nap.value
+        let timer = Task(name: "restore.pause") { try? await Task.sleep(for: pause) }
+        await runner.onAbort { _ in timer.cancel() }
+        await timer.value
     }
 
     /// A reason as a sentence of its own, which others follow.
@@ -312,7 +312,7 @@ import Telemetry
     }
 
     /// Says how a container was restored.
-    private func tellRestore(
+    private func reportRestore(
         _ key: ContainerKey,
         _ checkpoint: CheckpointRecord,
         _ awaited: ByteCount?,
@@ -351,7 +351,7 @@ import Telemetry
                 lazyObstacle: "it is a clone",
                 onDamage: { [copies] in _ = await copies.foundDamage(source, $0, reason: $1) }
             )
-            await runner.offerGivingUp { shell.giveUp($0) }
+            await runner.onAbort { shell.abort($0) }
             switch await shell.run() {
             case .running:
                 await note(.cloned(from: source, generation: entry.generation))

@@ -2,25 +2,25 @@
 final class EarlyDump<Value: Sendable>: Sendable {
     private let task: Task<Value, any Error>
     private let ready: AsyncStream<Void>
-    private let leave: AsyncStream<Void>.Continuation
+    private let proceed: AsyncStream<Void>.Continuation
 
     /// `body` dumps, and calls what it is given at that point.
     init(_ body: @escaping @Sendable (_ whenReady: @escaping DumpPause) async throws -> Value) {
         let ready = AsyncStream<Void>.makeStream()
-        let leave = AsyncStream<Void>.makeStream()
+        let proceed = AsyncStream<Void>.makeStream()
         self.ready = ready.stream
-        self.leave = leave.continuation
+        self.proceed = proceed.continuation
         task = Task(name: "dump.early") {
             defer { ready.continuation.finish() }
             return try await body {
                 ready.continuation.yield()
-                for await _ in leave.stream { return }
+                for await _ in proceed.stream { return }
                 throw CancellationError()
             }
         }
     }
 
-    deinit { leave.finish() }
+    deinit { proceed.finish() }
 
     /// Returns when the container should be frozen; throws what has kept the dump from coming so far.
     func waitUntilReady() async throws {
@@ -31,7 +31,7 @@ final class EarlyDump<Value: Sendable>: Sendable {
 
     /// Lets it go on, and waits for its end; cancelling the task cancels it.
     func finish() async throws -> Value {
-        leave.yield()
+        proceed.yield()
         return try await withTaskCancellationHandler {
             try await task.value
         } onCancel: {
@@ -41,7 +41,7 @@ final class EarlyDump<Value: Sendable>: Sendable {
 
     /// Calls it off, and waits until nothing of it runs.
     func cancel() async {
-        leave.finish()
+        proceed.finish()
         task.cancel()
         _ = await task.result
     }

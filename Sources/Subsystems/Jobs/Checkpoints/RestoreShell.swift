@@ -46,7 +46,7 @@ actor RestoreShell {
     }
 
     /// Tells the core to give up, if that is still possible; nothing of the container is left then.
-    nonisolated func giveUp(_ reason: String) { events.send(.cancelled(reason: reason)) }
+    nonisolated func abort(_ reason: String) { events.send(.cancelled(reason: reason)) }
 
     /// Memory that was still to come when the container ran; nil when all of it was there.
     var awaitedMemory: ByteCount? { extracted.pages?.byteCount }

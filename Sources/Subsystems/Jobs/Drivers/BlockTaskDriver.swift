@@ -37,7 +37,7 @@ struct BlockRun {
         runner.blockRun = BlockRun(key: key, block: block, allocation: inherited?.allocation, image: inherited?.image)
         runner.operate(.start) { [self] in
             let began = ContinuousClock.now
-            if runner.blockRun?.allocation == nil { await controller.decideForStart() }
+            if runner.blockRun?.allocation == nil { await controller.allocateCPUsForStart() }
             var plan = await runner.plan(record, key)
             plan.image = runner.blockRun?.image
             guard await startContainer(&plan, of: record, since: began) else { return }
@@ -77,7 +77,7 @@ struct BlockRun {
     func declineStart(_ key: ContainerKey, _ code: Reason.Code, because reason: String) async -> Bool {
         // The state does not know yet that this task has begun.
         let write = controller.taskReporter.add(TaskRun(job: job, incarnation: key.incarnation))
-        controller.taskReporter.hurry()
+        controller.taskReporter.flushSoon()
         await controller.applied(write)
         return await ContainerDriver(runner: runner).declineStart(key, code, because: reason)
     }
@@ -97,7 +97,7 @@ struct BlockRun {
         let write = controller.taskReporter.add(TaskRun(job: job, incarnation: key.incarnation, end: end))
         if startNext(after: key, end.exit, state) { return await controller.applied(write) }
         controller.returnLeasedTasks(state)
-        controller.taskReporter.hurry()
+        controller.taskReporter.flushSoon()
         guard await controller.applied(write) else { return false }
         controller.returnLeasedTasks(await newestState)
         return true

@@ -53,7 +53,7 @@ extension ContainerBasedDriver {
             try await host.start(plan)
             return plan.image
         }
-        await runner.offerGivingUp { _ in starting.cancel() }
+        await runner.onAbort { _ in starting.cancel() }
         do {
             plan.image = try await starting.value
             metrics.containerStart.record(duration: began.duration(to: .now))

@@ -12,7 +12,7 @@ import Logging
         runner.blockRun = nil
         runner.operate(.start) { [self] in
             let began = ContinuousClock.now
-            await controller.decideForStart()
+            await controller.allocateCPUsForStart()
             var plan = await runner.plan(record, key)
             if await runner.restorer.startClone(plan, of: record) {
                 await reportStart(plan, of: record, isRestored: true)
@@ -40,7 +40,7 @@ import Logging
             logger.warning("job.start.stale", metadata: ["job": "\(plan.key)", "reason": "\(refusal)"])
             await bestEffort("kill a stale container", of: plan.key) { try await host.stop(plan.key, grace: .zero) }
         }
-        await controller.decideNow()
+        await controller.allocateCPUs()
     }
 
     /// A report that is repeated after an unknown outcome is refused although the first one counted.
@@ -69,7 +69,7 @@ import Logging
         let exited = JobCommand.exited(
             job: key.job,
             incarnation: key.incarnation,
-            exit: await knownToCluster(end.exit),
+            exit: await compatibleExit(end.exit),
             consumed: end.cpuTime,
             time: end.time,
             vcpus: end.availableVCPUs
@@ -82,12 +82,12 @@ import Logging
         }
         await runner.cleanUp(key)
         await runner.discard(key)
-        await controller.decideNow()
+        await controller.allocateCPUs()
         await controller.reconcile([key.job])
     }
 
     /// An exit as every node of the cluster can read it.
-    private func knownToCluster(_ exit: ContainerExit) async -> ContainerExit {
+    private func compatibleExit(_ exit: ContainerExit) async -> ContainerExit {
         guard exit == .shutdown else { return exit }
         return await newestState.mayUse(.shutdownExits) ? exit : .lost
     }

@@ -66,7 +66,7 @@ import Waiting
             for hook in controller.hooks { try await hook.prestart(&plan, of: record, in: runner.hookContext) }
             try await tryOnThread { [plan] in try folder.prepare(plan) }
         }
-        await runner.offerGivingUp { _ in preparing.cancel() }
+        await runner.onAbort { _ in preparing.cancel() }
         do {
             try await preparing.value
             return MirrorCore.Journal()

@@ -34,7 +34,7 @@ import class Containers.WritePermit
                 try await Task.sleep(for: limit)
                 calling.cancel()
             }
-            await runner.offerGivingUp { _ in calling.cancel() }
+            await runner.onAbort { _ in calling.cancel() }
             let outcome = await calling.result
             timer.cancel()
             var commands: [Command] = [.job(.started(job: job, incarnation: key.incarnation, time: began))]

@@ -47,7 +47,7 @@ extension JobRunner {
             // Also under the other limits: the driver's comes just after the start, and that of MPS is per process.
             if let share, use.memory > share, operation == nil {
                 container?.gpus.excess = .outOfGPUMemory(used: use.memory, limit: share)
-                end(key, grace: .zero)
+                stop(key, grace: .zero)
             }
         }
     }

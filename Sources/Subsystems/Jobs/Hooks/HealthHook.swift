@@ -15,7 +15,7 @@ struct HealthHook: JobHook {
         else { return }
         // From the record, so that it also holds for the next agent, or after a checkpoint that was in the way.
         if instance.isNotAlive, context.isRunning, !context.hasOperation, record.task == .run(key.incarnation) {
-            return context.end(key, grace: record.specification.stopGrace)
+            return context.stop(key, grace: record.specification.stopGrace)
         }
         guard context.container?.isChecked == false, context.mayCheck(key, record) else { return }
         context.container?.isChecked = true
@@ -36,7 +36,7 @@ struct HealthHook: JobHook {
 
     private func follow(_ first: CheckProgress, port: Int?, of key: ContainerKey, in context: HookContext) async {
         var progress = first
-        var told: (reason: String, at: ContinuousClock.Instant)?
+        var reported: (reason: String, at: ContinuousClock.Instant)?
         let began = ContinuousClock.now
         while context.container?.key == key, context.isRunning, !context.isAgentStopping {
             let age = ContinuousClock.now - began
@@ -48,9 +48,9 @@ struct HealthHook: JobHook {
                 switch (progress.purpose, progress.verdict) {
                 case (.readiness, .passing) where !isReady && failure == nil: await report(.ready, key, context)
                 case (.readiness, .failing(let reason)):
-                    guard isReady || told.map({ $0.reason != reason && $0.at + Self.reasonPeriod < .now }) ?? true
+                    guard isReady || reported.map({ $0.reason != reason && $0.at + Self.reasonPeriod < .now }) ?? true
                     else { break }
-                    told = (reason, .now)
+                    reported = (reason, .now)
                     await report(.notReady(reason), key, context)
                 case (.liveness, .failing(let reason)): await report(.notAlive(reason), key, context)
                 default: break

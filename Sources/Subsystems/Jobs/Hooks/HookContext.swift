@@ -35,7 +35,7 @@ import class Containers.WritePermit
     var heldGPUs: [GPUMonitor.Device] { runner.heldGPUs }
 
     func plan(_ record: JobRecord, _ key: ContainerKey) async -> ContainerPlan { await runner.plan(record, key) }
-    func end(_ key: ContainerKey, grace: Duration) { runner.end(key, grace: grace) }
+    func stop(_ key: ContainerKey, grace: Duration) { runner.stop(key, grace: grace) }
     func writePermit(for key: ContainerKey) -> WritePermit { runner.writePermit(for: key) }
 
     // MARK: The replicated state

@@ -20,13 +20,13 @@ struct MemoryKillHook: JobHook {
 extension HookContext {
     /// A warning about the OOM kills that were not reported yet.
     func memoryWarning(_ record: JobRecord?, _ sample: CgroupSample) -> Decision? {
-        guard let record, let told = container?.toldMemoryKills, sample.memoryKills > told else {
+        guard let record, let reported = container?.reportedOOMKills, sample.memoryKills > reported else {
             return nil
         }
-        container?.toldMemoryKills = sample.memoryKills
-        container?.memoryKillsToldAt = now()
+        container?.reportedOOMKills = sample.memoryKills
+        container?.lastOOMReport = now()
         let shortage = MemoryShortage(
-            killed: sample.memoryKills - told,
+            killed: sample.memoryKills - reported,
             node: sample.isMachineOutOfMemory ? node : nil,
             memoryLimit: record.memoryLimit
         )

@@ -22,7 +22,7 @@ struct OutputHook: JobHook {
         let node = context.node
         let now = context.now
         guard let record = state.job(key.job), record.specification.files.hasOutput, !record.role.returnsResult,
-            record.incarnation == key.incarnation, record.node == node, record.endsForGood(with: exit)
+            record.incarnation == key.incarnation, record.node == node, record.isFinalExit(with: exit)
         else { return [] }
         let isDataset = record.specification.outputDataset != nil
         // A version must be complete, and only the first member of a gang writes one.
@@ -104,11 +104,11 @@ extension JobRecord {
     }
 
     /// Whether its work ends with this container, as opposed to going on in another from a checkpoint or a move.
-    func endsForGood(with exit: ContainerExit) -> Bool {
+    func isFinalExit(with exit: ContainerExit) -> Bool {
         guard state.mayHaveContainer, !exit.isInterruption, datasets?.denial == nil else { return false }
         if case .cancel = request { return true }
         // A checkpoint that stops, a move and a restore end it with SIGKILL.
         let isTaken = state == .stopping || openCheckpoint != nil || migration != nil
-        return migration?.handover == nil && !(isTaken && exit == .signalled(number: 9, isOutOfMemory: false))
+        return migration?.handover == nil && !(isTaken && exit == .killed)
     }
 }

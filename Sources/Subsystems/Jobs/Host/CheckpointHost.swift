@@ -27,7 +27,7 @@ package protocol CheckpointHost: ContainerHost {
     ///
     /// A memory limit that the container does not fit into is left out.
     ///
-    /// With `pages` it runs before that memory is there: see ``memoryArrival(of:)``.
+    /// With `pages` it runs before that memory is there: see ``waitForPostCopy(of:)``.
     func restore(_ plan: ContainerPlan, images: String, layer: String?, pages: (any PageSource)?) async throws
     /// Whether a container whose restore failed may have run for a moment: what it did then cannot be taken back.
     func mayHaveRun(_ key: ContainerKey) -> Bool
@@ -36,7 +36,7 @@ package protocol CheckpointHost: ContainerHost {
     /// The open SQLite databases whose device number a restore has changed, and whether each is in WAL mode.
     func takeMovedDatabases(of key: ContainerKey) async -> [String: Bool]
     /// Waits until a container's memory has arrived, or cannot; nil when it waits for none.
-    func memoryArrival(of key: ContainerKey) async -> PostCopyResult?
+    func waitForPostCopy(of key: ContainerKey) async -> PostCopyResult?
 }
 
 /// What a dump waits for before it needs its container frozen; an error calls the dump off.

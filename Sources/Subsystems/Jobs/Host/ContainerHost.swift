@@ -141,7 +141,7 @@ package struct FoundContainer: Sendable, Equatable {
     /// Indexes of the GPU devices that it was given.
     var devices: [Int]
     /// The job's move for which it stands still, when it may have been handed over: it was not thawed.
-    var heldMove: UInt64?
+    var heldMigration: UInt64?
     /// Whether anything of it may have run.
     var mayHaveRun: Bool
 
@@ -150,14 +150,14 @@ package struct FoundContainer: Sendable, Equatable {
         state: State,
         endedAt: Timestamp? = nil,
         devices: [Int] = [],
-        heldMove: UInt64? = nil,
+        heldMigration: UInt64? = nil,
         mayHaveRun: Bool = true
     ) {
         self.key = key
         self.state = state
         self.endedAt = endedAt
         self.devices = devices
-        self.heldMove = heldMove
+        self.heldMigration = heldMigration
         self.mayHaveRun = mayHaveRun
     }
 }

@@ -25,7 +25,7 @@ package protocol MigrationHost: CheckpointHost {
     /// Whether a dump was made without the memory.
     func lacksMemory(_ folders: CheckpointFolders) -> Bool
     /// Notes that the container of a dump may be another node's: `adopt` leaves it frozen and names the move.
-    func markHeld(_ folders: CheckpointFolders, move: UInt64) throws
+    func markHeld(_ folders: CheckpointFolders, migration: UInt64) throws
     /// What an agent before this one dumped and marked; nil when there is nothing.
     func heldFolders(_ key: ContainerKey) -> CheckpointFolders?
     /// The containers of marked dumps that have file locks; such a dump outlives its container.
@@ -43,7 +43,7 @@ package protocol MigrationHost: CheckpointHost {
     /// Reads what the page maps of a dump say that it has, and what it lacks.
     func dumpedMemory(in images: String) throws -> DumpedMemory
     /// Finds out whether a job can come here from another node, and gets its image, by its key when it has one.
-    func prepareArrival(
+    func prepareDestination(
         _ specification: JobSpecification,
         of job: JobID,
         _ facts: MigrationFacts,

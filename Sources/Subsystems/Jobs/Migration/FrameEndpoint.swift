@@ -12,18 +12,18 @@ import Transport
 /// here after all, its container gets it.
 final class FrameEndpoint: Sendable {
     /// Ends this node's part in a container's address, and returns what was held for it.
-    typealias Giver = @Sendable () async throws -> HeldFrames
+    typealias HandOver = @Sendable () async throws -> HeldFrames
 
     private enum Offer {
         /// The job is this node's yet.
-        case coming
-        case open(to: NodeID, Giver)
+        case pending
+        case open(to: NodeID, HandOver)
         case given(to: NodeID, Task<HeldFrames, any Error>)
     }
 
     private let offers = Mutex<[MigrationEndpoint.Key: Offer]>([:])
     /// Who asks waits here for the hand-over, longer than it waits itself.
-    private let waiting = WaitingRoom<MigrationEndpoint.Key>(patience: .seconds(5))
+    private let waiting = KeyedWaiters<MigrationEndpoint.Key>(timeout: .seconds(5))
 
     /// Bytes of frames in one message, about.
     private static let partSize = 256 << 10
@@ -32,14 +32,14 @@ final class FrameEndpoint: Sendable {
     init() {}
 
     /// Takes note that a container with an address is to leave, so that who asks for its frames waits.
-    func expect(_ key: MigrationEndpoint.Key) { offers.withLock { if $0[key] == nil { $0[key] = .coming } } }
+    func expect(_ key: MigrationEndpoint.Key) { offers.withLock { if $0[key] == nil { $0[key] = .pending } } }
 
     /// Gives what is held to one node from now on; the first time counts.
-    func offer(_ key: MigrationEndpoint.Key, to node: NodeID, _ give: @escaping Giver) {
+    func offer(_ key: MigrationEndpoint.Key, to node: NodeID, _ give: @escaping HandOver) {
         offers.withLock { offers in
             switch offers[key] {
             case .open, .given: break
-            case .coming, nil: offers[key] = .open(to: node, give)
+            case .pending, nil: offers[key] = .open(to: node, give)
             }
         }
         waiting.wake(key)
@@ -61,7 +61,7 @@ final class FrameEndpoint: Sendable {
     /// - Throws: `RPCFailure`; `notFound` when it is not that node's to have.
     func send(_ request: MigrationRequest, to node: NodeID, _ sink: (HeldFrames) async throws -> Void) async throws {
         let key = MigrationEndpoint.Key(job: request.job, number: request.number)
-        try await waiting.wait(for: key) { isComing(key) }
+        try await waiting.wait(for: key) { isPending(key) }
         guard let frames = give(key, to: node) else {
             throw RPCFailure(.notFound, "this node holds nothing for job \(request.job) and node \(node)")
         }
@@ -96,8 +96,8 @@ final class FrameEndpoint: Sendable {
         }
     }
 
-    private func isComing(_ key: MigrationEndpoint.Key) -> Bool {
-        offers.withLock { if case .coming = $0[key] { true } else { false } }
+    private func isPending(_ key: MigrationEndpoint.Key) -> Bool {
+        offers.withLock { if case .pending = $0[key] { true } else { false } }
     }
 }
 

@@ -20,7 +20,7 @@ import Telemetry
             return runner.operate(.migrate) { [self] in await decline(number, "\(missing)") }
         }
         if runner.claim == nil,
-            let obstacle = controller.claimRoom(
+            let obstacle = controller.claimResources(
                 for: job,
                 record.specification,
                 memoryLimit: record.memoryLimit,
@@ -36,14 +36,14 @@ import Telemetry
                 // The host names a missing folder itself.
                 do { try await runner.checkMounts(of: record) } catch let fault as MountFault where fault.code == .mountMissing
                 {}
-                try await host.prepareArrival(
+                try await host.prepareDestination(
                     record.specification,
                     of: job,
                     facts,
                     under: newestState.securityContext(of: record)
                 )
             }
-            await runner.offerGivingUp { _ in preparing.cancel() }
+            await runner.onAbort { _ in preparing.cancel() }
             await runner.observeRecord { record in if record?.migration?.number != number { preparing.cancel() } }
             let limit = Task(name: "migration.prepare.limit") {
                 try? await Task.sleep(for: Migration.preparationLimit)
@@ -107,10 +107,10 @@ import Telemetry
                     now: .now
                 ),
                 plan: planned,
-                move: number,
+                migration: number,
                 from: migration.source,
                 ownDump: migration.isRollback ? ContainerKey(job: job, incarnation: migration.incarnation) : nil,
-                voice: voice(of: planned, move: number),
+                proposals: proposals(of: planned, migration: number),
                 host: host,
                 link: controller.link,
                 mayRun: { [fence] in fence.mayRun },
@@ -127,29 +127,29 @@ import Telemetry
                     if let memory { await follow(key, memory, from: migration.source, sent: sent) }
                 }
             )
-            await runner.offerGivingUp { shell.tell(.cancelled(reason: $0)) }
+            await runner.onAbort { shell.send(.cancelled(reason: $0)) }
             let node = node
             await runner.observeRecord { record in
                 guard let migration = record?.migration, migration.number == number, migration.destination == node
                 else {
-                    return shell.tell(.withdrawn(reason: "the migration is over"))
+                    return shell.send(.withdrawn(reason: "the migration is over"))
                 }
-                if let handover = migration.handover { shell.tell(.handedOver(isLazy: handover.isLazy)) }
-                if migration.isSourceLost { shell.tell(.sourceLost) }
+                if let handover = migration.handover { shell.send(.handedOver(isLazy: handover.isLazy)) }
+                if migration.isSourceLost { shell.send(.sourceLost) }
             }
             if case .failed(let reason) = await shell.run() {
                 logger.warning("migration.failed", metadata: ["container": "\(key)", "reason": "\(reason)"])
             } else {
                 logger.info("migration.arrived", metadata: ["container": "\(key)", "from": "\(migration.source)"])
                 for hook in controller.hooks { await hook.running(key, of: record, since: nil, in: runner.hookContext) }
-                await controller.decideNow()
+                await controller.allocateCPUs()
             }
         }
     }
 
-    private func voice(of plan: ContainerPlan, move number: UInt64) -> MigrationDestinationShell.Voice {
+    private func proposals(of plan: ContainerPlan, migration number: UInt64) -> MigrationDestinationShell.Proposals {
         let key = plan.key
-        return MigrationDestinationShell.Voice(
+        return MigrationDestinationShell.Proposals(
             announce: { [self] in
                 let started = Command.job(.started(job: key.job, incarnation: key.incarnation, time: now()))
                 if await report([started]).first?.acceptance != nil { return true }
@@ -160,7 +160,7 @@ import Telemetry
             conclude: { [self] sent in
                 await report([.migration(.migrationDrained(job: key.job, number: number, sent: sent, time: now()))])
             },
-            tell: { [self] reason, hasRun in
+            reportFailure: { [self] reason, hasRun in
                 if hasRun {
                     // What it did in that moment cannot be taken back, so the source's container must not go on either.
                     await report([

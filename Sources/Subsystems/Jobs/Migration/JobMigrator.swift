@@ -20,7 +20,7 @@ import JobModel
         case .prepare, .await:
             // Of an earlier stay; it must be gone before the job comes back.
             if let status {
-                if status.exit == nil { runner.end(status.key, grace: .zero) }
+                if status.exit == nil { runner.stop(status.key, grace: .zero) }
             } else if task == .prepare {
                 if controller.mayBegin { incoming.prepare(record, migration) }
             } else {
@@ -37,13 +37,13 @@ import JobModel
             return true
         case .hold(let incarnation):
             if let status, status.key.incarnation == incarnation, status.exit == nil {
-                outgoing.hold(status.key, move: migration.number, record)
+                outgoing.hold(status.key, migration: migration.number, record)
             }
             return true
         case .receive(let incarnation):
             if let status {
                 if status.key.incarnation != incarnation {
-                    if status.exit == nil { runner.end(status.key, grace: .zero) }
+                    if status.exit == nil { runner.stop(status.key, grace: .zero) }
                 } else if status.exit == nil {
                     // An agent before this one made it and could not tell.
                     let started = Command.job(.started(job: record.id, incarnation: incarnation, time: now()))

@@ -11,14 +11,14 @@ import Transport
 actor MigrationDestinationShell {
     /// What the destination says to the replicated state; each returns when the answer is known, however long that
     /// takes.
-    struct Voice: Sendable {
+    struct Proposals: Sendable {
         /// Says that the container runs; false when it has no right to.
         var announce: @Sendable () async -> Bool
         /// Says that nothing is missing, and how much went across.
         var conclude: @Sendable (ByteCount) async -> Void
         /// Says that nothing of the job is here, and why; and whether it may have run for a moment, so that nobody else
         /// may go on where it was.
-        var tell: @Sendable (_ reason: String, _ hasRun: Bool) async -> Void
+        var reportFailure: @Sendable (_ reason: String, _ hasRun: Bool) async -> Void
     }
 
     private var core: MigrationDestinationOperation
@@ -27,7 +27,7 @@ actor MigrationDestinationShell {
     private let source: NodeID
     /// In a rollback, the container of this node whose dump is restored.
     private let ownDump: ContainerKey?
-    private let voice: Voice
+    private let proposals: Proposals
     private let host: any MigrationHost
     private let link: any MigrationLink
     private let mayRun: @Sendable () -> Bool
@@ -57,10 +57,10 @@ actor MigrationDestinationShell {
     init(
         _ core: MigrationDestinationOperation,
         plan: ContainerPlan,
-        move number: UInt64,
+        migration number: UInt64,
         from source: NodeID,
         ownDump: ContainerKey?,
-        voice: Voice,
+        proposals: Proposals,
         host: any MigrationHost,
         link: any MigrationLink,
         mayRun: @escaping @Sendable () -> Bool,
@@ -73,7 +73,7 @@ actor MigrationDestinationShell {
         self.plan = plan
         self.number = number
         self.source = source
-        self.voice = voice
+        self.proposals = proposals
         self.host = host
         self.link = link
         self.mayRun = mayRun
@@ -83,7 +83,7 @@ actor MigrationDestinationShell {
     }
 
     /// Tells the core something that it has not asked for.
-    nonisolated func tell(_ event: MigrationDestinationEvent) { events.send(event) }
+    nonisolated func send(_ event: MigrationDestinationEvent) { events.send(event) }
 
     /// Runs the destination's side to its end.
     func run() async -> MigrationDestinationOutcome {
@@ -135,17 +135,17 @@ actor MigrationDestinationShell {
                 logger.warning("migration.quota.failed", metadata: ["container": "\(plan.key)", "error": "\(error)"])
             }
         case .announce:
-            say { await $0.announce() ? .accepted : .refused }
+            propose { await $0.announce() ? .accepted : .refused }
         case .conclude:
             let sent = sent
-            say {
+            propose {
                 await $0.conclude(sent)
                 return .accepted
             }
         case .tell(let reason):
             let hasRun = hasRun
-            say {
-                await $0.tell(reason, hasRun)
+            propose {
+                await $0.reportFailure(reason, hasRun)
                 return .accepted
             }
         case .cleanUp:
@@ -252,11 +252,11 @@ actor MigrationDestinationShell {
         events.send(.progressed)
     }
 
-    private func say(_ body: @escaping @Sendable (Voice) async -> MigrationDestinationEvent) {
-        let voice = voice
+    private func propose(_ body: @escaping @Sendable (Proposals) async -> MigrationDestinationEvent) {
+        let proposals = proposals
         step = Task(name: "migration.say") { [events, step] in
             await step?.value
-            events.send(await body(voice))
+            events.send(await body(proposals))
         }
     }
 

@@ -80,7 +80,7 @@ package struct MigrationFacts: Sendable, Equatable {
 
     /// What the dump may take in the destination's memory; of a lazy one that is not known, and seldom much: shared
     /// memory, files and pages of files.
-    var room: ByteCount { (isLazy ? min(memory, Self.lazyMinimum) : memory) + .mebibytes(16) }
+    var requiredSpace: ByteCount { (isLazy ? min(memory, Self.lazyMinimum) : memory) + .mebibytes(16) }
 }
 
 /// Gives the destinations of moves what this node has of jobs that leave it, so fast as it may.
@@ -96,10 +96,10 @@ package final class MigrationEndpoint: Sendable {
     }
 
     /// What is here of a job that leaves.
-    private struct Departure {
+    private struct Outgoing {
         enum Stage {
             /// Its dump is to come, begun or not.
-            case coming
+            case pending
             /// With what is left in a container that was dumped without its memory.
             case open(DumpReader, memory: (any HeldMemory)?)
             /// Nothing is given any more.
@@ -112,16 +112,16 @@ package final class MigrationEndpoint: Sendable {
         /// As in ``MigrationFacts``.
         var width: VCPUCount?
         /// Whether the destination can run the job before its memory is there.
-        var isTakenLazily = false
-        var stage = Stage.coming
+        var destinationSupportsPostCopy = false
+        var stage = Stage.pending
         var whenSent: (@Sendable () async -> Bool)?
     }
 
     /// What is here for the addresses of those jobs.
     let frames = FrameEndpoint()
-    private let departures = Mutex<[JobID: Departure]>([:])
+    private let migrations = Mutex<[JobID: Outgoing]>([:])
     /// Who asks waits here, for the state to name the move and then for its dump.
-    private let waiting: WaitingRoom<Key>
+    private let waiting: KeyedWaiters<Key>
     private let knownWithin: Duration
     private let rate: Mutex<ByteRate>
     private let facts: @Sendable (JobID) -> MigrationFacts
@@ -132,15 +132,15 @@ package final class MigrationEndpoint: Sendable {
     /// `bytesPerSecond` bounds what is given in all, 0 means no bound; `facts` says what a destination asks before
     /// there is a dump.
     ///
-    /// `patience` bounds the wait for a dump; `knownWithin` is how far this node's state may be behind that of a
+    /// `dumpTimeout` bounds the wait for a dump; `knownWithin` is how far this node's state may be behind that of a
     /// destination.
     package init(
         bytesPerSecond: Int64,
-        patience: Duration = .seconds(30),
+        dumpTimeout: Duration = .seconds(30),
         knownWithin: Duration = .seconds(5),
         facts: @escaping @Sendable (JobID) -> MigrationFacts
     ) {
-        waiting = WaitingRoom(patience: patience)
+        waiting = KeyedWaiters(timeout: dumpTimeout)
         self.knownWithin = knownWithin
         rate = Mutex(ByteRate(bytesPerSecond: bytesPerSecond))
         self.facts = facts
@@ -152,19 +152,19 @@ package final class MigrationEndpoint: Sendable {
     /// Takes note of what the state says of a job: its move from here, or nil when it does not leave; `width` is for
     /// its destination.
     func learn(_ migration: Migration?, of job: JobID, width: VCPUCount? = nil) {
-        let (earlier, isNew) = departures.withLock { departures -> (UInt64?, Bool) in
-            let known = departures[job]
+        let (earlier, isNew) = migrations.withLock { migrations -> (UInt64?, Bool) in
+            let known = migrations[job]
             guard let migration else {
                 // What the state has not named yet, whoever holds the container takes back.
-                if known?.destination != nil { departures[job] = nil }
+                if known?.destination != nil { migrations[job] = nil }
                 return (known?.number, false)
             }
             if known?.number == migration.number {
-                departures[job]?.destination = migration.destination
-                departures[job]?.width = width
+                migrations[job]?.destination = migration.destination
+                migrations[job]?.width = width
                 return (nil, known?.destination == nil)
             }
-            departures[job] = Departure(number: migration.number, destination: migration.destination, width: width)
+            migrations[job] = Outgoing(number: migration.number, destination: migration.destination, width: width)
             return (known?.number, true)
         }
         if let earlier { waiting.wake(Key(job: job, number: earlier)) }
@@ -172,28 +172,28 @@ package final class MigrationEndpoint: Sendable {
     }
 
     /// Whether the destination of a move has said that it can run the job before its memory is there.
-    func takesLazily(_ key: Key) -> Bool { departure(key)?.isTakenLazily ?? false }
+    func takesLazily(_ key: Key) -> Bool { outgoing(key)?.destinationSupportsPostCopy ?? false }
 
     /// Gives a dump from now on, and pages of the memory that is not in it.
     ///
     /// The destination restores when the stream ends. `whenSent` runs just before, and can make the stream fail.
     func offer(_ dump: DumpReader, memory: (any HeldMemory)?, _ key: Key, whenSent: (@Sendable () async -> Bool)? = nil)
     {
-        departures.withLock { departures in
-            let number = departures[key.job]?.number ?? 0
+        migrations.withLock { migrations in
+            let number = migrations[key.job]?.number ?? 0
             guard number <= key.number else { return }
-            if number < key.number { departures[key.job] = Departure(number: key.number) }
-            departures[key.job]?.stage = .open(dump, memory: memory)
-            departures[key.job]?.whenSent = whenSent
+            if number < key.number { migrations[key.job] = Outgoing(number: key.number) }
+            migrations[key.job]?.stage = .open(dump, memory: memory)
+            migrations[key.job]?.whenSent = whenSent
         }
         waiting.wake(key)
     }
 
     /// Gives it no more.
     func withdraw(_ key: Key) {
-        departures.withLock { departures in
-            guard let departure = departures[key.job], departure.number == key.number else { return }
-            if departure.destination == nil { departures[key.job] = nil } else { departures[key.job]?.stage = .over }
+        migrations.withLock { migrations in
+            guard let outgoing = migrations[key.job], outgoing.number == key.number else { return }
+            if outgoing.destination == nil { migrations[key.job] = nil } else { migrations[key.job]?.stage = .over }
         }
         waiting.wake(key)
     }
@@ -210,11 +210,11 @@ package final class MigrationEndpoint: Sendable {
             if request.takesLazily { note(lazyTaker: key) }
             var facts = facts(request.job)
             facts.isLazy = facts.isLazy && request.takesLazily
-            facts.width = departure(key)?.width
+            facts.width = outgoing(key)?.width
             return try await sink(MigrationPart(facts: facts))
         }
         let dump = try await dump(key)
-        let whenSent = departure(key)?.whenSent
+        let whenSent = outgoing(key)?.whenSent
         var part = MigrationPart(facts: facts(request.job), files: dump.files, next: request.skip)
         try await sink(part)
         var at = max(0, request.skip)
@@ -225,7 +225,7 @@ package final class MigrationEndpoint: Sendable {
             }
             at = min(at + Self.regionCount, dump.regionCount)
             part = MigrationPart(pieces: pieces, next: at)
-            guard case .open? = departure(key)?.stage else { throw Self.notHere(key) }
+            guard case .open? = outgoing(key)?.stage else { throw Self.notHere(key) }
             try await sink(part)
             let count = pieces.reduce(0) { $0 + $1.stored.count }
             let pause = rate.withLock { $0.pause(after: count, now: .now) }
@@ -242,7 +242,7 @@ package final class MigrationEndpoint: Sendable {
     func pages(_ request: PagesRequest, to node: NodeID) async throws -> [DumpPiece] {
         let key = Key(job: request.job, number: request.number)
         try check(key, node)
-        guard case .open(_, let memory?)? = departure(key)?.stage else {
+        guard case .open(_, let memory?)? = outgoing(key)?.stage else {
             throw RPCFailure(
                 .notFound,
                 "this node has no memory of job \(request.job) for its migration \(request.number)"
@@ -265,35 +265,35 @@ package final class MigrationEndpoint: Sendable {
     }
 
     /// nil when there is no such move, or a later one.
-    private func departure(_ key: Key) -> Departure? {
-        departures.withLock { departures in departures[key.job].flatMap { $0.number == key.number ? $0 : nil } }
+    private func outgoing(_ key: Key) -> Outgoing? {
+        migrations.withLock { migrations in migrations[key.job].flatMap { $0.number == key.number ? $0 : nil } }
     }
 
     /// Whether the state may name the move yet; not when it names a later one.
     private func mayBecomeKnown(_ key: Key) -> Bool {
-        departures.withLock { departures in
-            departures[key.job].map { $0.number < key.number || ($0.number == key.number && $0.destination == nil) }
+        migrations.withLock { migrations in
+            migrations[key.job].map { $0.number < key.number || ($0.number == key.number && $0.destination == nil) }
                 ?? true
         }
     }
 
     private func check(_ key: Key, _ node: NodeID) throws(RPCFailure) {
-        guard departure(key)?.destination == node else {
+        guard outgoing(key)?.destination == node else {
             throw RPCFailure(.notFound, "job \(key.job) does not migrate from here to node \(node)")
         }
     }
 
     private func note(lazyTaker key: Key) {
-        departures.withLock { departures in
-            if departures[key.job]?.number == key.number { departures[key.job]?.isTakenLazily = true }
+        migrations.withLock { migrations in
+            if migrations[key.job]?.number == key.number { migrations[key.job]?.destinationSupportsPostCopy = true }
         }
     }
 
     private func dump(_ key: Key) async throws(RPCFailure) -> DumpReader {
-        try await waiting.wait(for: key) { if case .coming? = departure(key)?.stage { true } else { false } }
-        switch departure(key)?.stage {
+        try await waiting.wait(for: key) { if case .pending? = outgoing(key)?.stage { true } else { false } }
+        switch outgoing(key)?.stage {
         case .open(let dump, _): return dump
-        case .coming:
+        case .pending:
             throw RPCFailure(.unavailable, "job \(key.job) is still being dumped for its migration \(key.number)")
         // To a destination that takes memory later, a dump that is not here is gone for good.
         case .over, nil: throw Self.notHere(key)

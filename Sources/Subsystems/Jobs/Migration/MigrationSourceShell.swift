@@ -22,7 +22,7 @@ actor MigrationSourceShell {
 
     /// What the source says to the replicated state; each returns what is true when the answer to a proposal is known,
     /// however long that takes.
-    struct Voice: Sendable {
+    struct Proposals: Sendable {
         var handOver: @Sendable (Migration.Handover) async -> MigrationVerdict
         /// Ends what an agent before this one may have proposed.
         var settle: @Sendable () async -> MigrationVerdict
@@ -30,7 +30,7 @@ actor MigrationSourceShell {
         var releaseLocks: @Sendable () async -> Bool
         /// Whether a rollback takes the dump over.
         var keepDump: @Sendable () async -> Bool
-        var giveUp: @Sendable (String) async -> Void
+        var abort: @Sendable (String) async -> Void
     }
 
     private enum Event: Sendable {
@@ -40,7 +40,7 @@ actor MigrationSourceShell {
 
     private var core: MigrationSourceOperation
     private let subject: Subject
-    private let voice: Voice
+    private let proposals: Proposals
     private let host: any MigrationHost
     private let endpoint: MigrationEndpoint
     private let logger: Logger
@@ -59,13 +59,13 @@ actor MigrationSourceShell {
     private var lockRelease: Task<Bool, Never>?
     private var outcome: MigrationSourceOutcome?
     /// What was given of the container's network.
-    private var given = HeldFrames()
+    private var handedOverFrames = HeldFrames()
 
     /// `onFreeze` hears when the container stands still and when it runs again.
     init(
         _ core: MigrationSourceOperation,
         of subject: Subject,
-        voice: Voice,
+        proposals: Proposals,
         host: any MigrationHost,
         endpoint: MigrationEndpoint,
         logger: Logger,
@@ -74,7 +74,7 @@ actor MigrationSourceShell {
     ) {
         self.core = core
         self.subject = subject
-        self.voice = voice
+        self.proposals = proposals
         self.host = host
         self.endpoint = endpoint
         self.logger = logger
@@ -82,7 +82,7 @@ actor MigrationSourceShell {
         self.onFreeze = onFreeze
     }
 
-    private var place: MigrationEndpoint.Key {
+    private var endpointKey: MigrationEndpoint.Key {
         MigrationEndpoint.Key(job: subject.key.job, number: core.request.number)
     }
 
@@ -90,7 +90,7 @@ actor MigrationSourceShell {
     nonisolated func containerEnded() { events.send(.core(.containerEnded)) }
 
     /// Tells the core to give up, if that is still possible; the container runs again then.
-    nonisolated func giveUp(_ reason: String) { events.send(.core(.cancelled(reason: reason))) }
+    nonisolated func abort(_ reason: String) { events.send(.core(.cancelled(reason: reason))) }
 
     /// Tells what the state says now.
     nonisolated func stateChanged(_ verdict: MigrationVerdict) { events.send(.state(verdict)) }
@@ -99,7 +99,7 @@ actor MigrationSourceShell {
     nonisolated func destinationRuns() { events.send(.core(.destinationRuns)) }
 
     /// Whether the container would stand still with nobody to thaw it, if the agent ended now.
-    var isUnsafeToLeave: Bool {
+    var blocksAgentExit: Bool {
         switch core.phase {
         case .freezing, .dumping, .capturingLayer, .thawing: true
         // The next agent finds the mark; but memory that the destination still lacks is gone with this one.
@@ -110,12 +110,12 @@ actor MigrationSourceShell {
 
     /// Runs the source's side to its end.
     func run() async -> MigrationSourceOutcome {
-        if core.request.hasAddress { endpoint.frames.expect(place) }
+        if core.request.hasAddress { endpoint.frames.expect(endpointKey) }
         await events.drive(deadline: { await self.core.deadline }) { event in await self.advance(event) }
         // A thaw that comes late must not meet the next move.
         await step?.value
-        endpoint.withdraw(place)
-        _ = await endpoint.frames.withdraw(place)
+        endpoint.withdraw(endpointKey)
+        _ = await endpoint.frames.withdraw(endpointKey)
         return outcome ?? .keptRunning(reason: "the agent stops")
     }
 
@@ -124,7 +124,7 @@ actor MigrationSourceShell {
         case .core(let event): core.receive(event, now: .now)
         case .state(let verdict):
             // Before, only the answer to a proposal counts.
-            if core.phase == .holding { tell(verdict, known: "the migration is over") }
+            if core.phase == .holding { deliver(verdict, known: "the migration is over") }
         case nil: core.tick(now: .now)
         }
         while true {
@@ -134,7 +134,7 @@ actor MigrationSourceShell {
         }
     }
 
-    private func tell(_ verdict: MigrationVerdict, known reason: String) {
+    private func deliver(_ verdict: MigrationVerdict, known reason: String) {
         switch verdict {
         case .handedOver: core.receive(.handedOver, now: .now)
         case .isOurs: core.receive(.isOurs(reason: reason), now: .now)
@@ -160,7 +160,7 @@ actor MigrationSourceShell {
             begin(.freezing) { [self] in
                 try await early.waitUntilReady()
                 try await host.freeze(key)
-                await stoodStill()
+                await didFreeze()
                 let hasLocks = try await host.requireMigratableFiles(of: key, hasOlderNodes: subject.hasOlderNodes)
                 return hasLocks ? .frozenWithLocks : .frozen
             }
@@ -181,23 +181,23 @@ actor MigrationSourceShell {
             let number = core.request.number
             begin(.capturingLayer, then: .marked) { [self] in
                 guard let folders = await folders else { throw CancellationError() }
-                try host.markHeld(folders, move: number)
+                try host.markHeld(folders, migration: number)
             }
         case .serve: serve()
         case .stopServing:
-            endpoint.withdraw(place)
-            given = await endpoint.frames.withdraw(place)
+            endpoint.withdraw(endpointKey)
+            handedOverFrames = await endpoint.frames.withdraw(endpointKey)
         case .offerNetwork:
             if let destination = subject.destination {
-                endpoint.frames.offer(place, to: destination) { [host] in
+                endpoint.frames.offer(endpointKey, to: destination) { [host] in
                     try await host.network?.handOverNetwork(key) ?? HeldFrames()
                 }
             }
-        case .leaveNetwork: endpoint.frames.leave(place)
+        case .leaveNetwork: endpoint.frames.leave(endpointKey)
         case .takeNetworkBack:
             do {
                 try await host.network?.announce(key)
-                try await host.network?.inject(given, into: key)
+                try await host.network?.inject(handedOverFrames, into: key)
             } catch { warn("migration.network.failed", error) }
         case .handOver(let stoodStill):
             let handover = Migration.Handover(
@@ -207,13 +207,13 @@ actor MigrationSourceShell {
                 isLazy: core.request.isLazy,
                 consumed: consumed
             )
-            ask("it was refused") { await $0.handOver(handover) }
-        case .settle: ask("the agent was restarted") { await $0.settle() }
+            propose("it was refused") { await $0.handOver(handover) }
+        case .settle: propose("the agent was restarted") { await $0.settle() }
         case .giveUp(let reason):
-            let voice = voice
+            let proposals = proposals
             step = Task(name: "migration.give-up") { [events, step] in
                 await step?.value
-                await voice.giveUp(reason)
+                await proposals.abort(reason)
                 events.send(.core(.isOurs(reason: reason)))
             }
         case .restoreQuota:
@@ -235,7 +235,7 @@ actor MigrationSourceShell {
             await early.take()?.cancel()
         case .removeWorkFiles:
             dump = nil
-            if await voice.keepDump() { break }
+            if await proposals.keepDump() { break }
             // After a restart of the agent they are known only once they were served.
             if let folders = folders ?? host.heldFolders(key) { await host.removeFolders(folders) }
         case .warn(let text): logger.warning("migration.warning", metadata: ["job": "\(key.job)", "text": "\(text)"])
@@ -262,24 +262,24 @@ actor MigrationSourceShell {
         if dump == nil, let held = host.heldFolders(subject.key) {
             folders = held
             // The memory went with the agent before; whoever asks is to know at once that it cannot be had.
-            if host.lacksMemory(held) { return endpoint.withdraw(place) }
+            if host.lacksMemory(held) { return endpoint.withdraw(endpointKey) }
             do { try open() } catch { warn("migration.dump.unreadable", error) }
         }
         guard let dump else { return }
         guard host.heldDumpsWithLocks().contains(subject.key) else {
-            return endpoint.offer(dump, memory: memory, place)
+            return endpoint.offer(dump, memory: memory, endpointKey)
         }
         // Locks can be released only after the hand-over, which is followed by another `serve`.
         guard core.phase == .holding else { return }
-        endpoint.offer(dump, memory: memory, place) { [weak self] in await self?.releaseLocks() ?? false }
+        endpoint.offer(dump, memory: memory, endpointKey) { [weak self] in await self?.releaseLocks() ?? false }
     }
 
     /// Once, however often the destination asks, and also if it hangs up.
     private func releaseLocks() async -> Bool {
-        let task = lockRelease ?? Task(name: "migration.locks") { [voice] in await voice.releaseLocks() }
+        let task = lockRelease ?? Task(name: "migration.locks") { [proposals] in await proposals.releaseLocks() }
         lockRelease = task
         if await task.value { return true }
-        endpoint.withdraw(place)
+        endpoint.withdraw(endpointKey)
         return false
     }
 
@@ -289,11 +289,11 @@ actor MigrationSourceShell {
         dump = try DumpReader(imagesFolder: folders.images, layerArchive: layer)
     }
 
-    private func ask(_ reason: String, _ body: @escaping @Sendable (Voice) async -> MigrationVerdict) {
-        let voice = voice
+    private func propose(_ reason: String, _ body: @escaping @Sendable (Proposals) async -> MigrationVerdict) {
+        let proposals = proposals
         step = Task(name: "migration.ask") { [events, step] in
             await step?.value
-            switch await body(voice) {
+            switch await body(proposals) {
             case .handedOver: events.send(.core(.handedOver))
             case .isOurs: events.send(.core(.isOurs(reason: reason)))
             case .released: events.send(.core(.released))
@@ -337,7 +337,7 @@ actor MigrationSourceShell {
         return memory
     }
 
-    private func stoodStill() async {
+    private func didFreeze() async {
         frozen = now()
         consumed = host.sample(subject.key)?.cpuTime
         await onFreeze(true)

@@ -23,22 +23,22 @@ import ResourceSamples
         if runner.suspendGPUs(record, key, for: migration) { return }
         // Of now: one that has just arrived had little when it was last looked at.
         let memory = host.sample(key)?.memory ?? runner.container?.recent.last?.memory ?? .zero
-        let place = MigrationEndpoint.Key(job: key.job, number: migration.number)
+        let endpointKey = MigrationEndpoint.Key(job: key.job, number: migration.number)
         let request = MigrationSourceRequest(
             job: key.job,
             number: migration.number,
             incarnation: key.incarnation,
             isLazy: MigrationFacts.isLazy(memory, obstacle: host.lazyRestoreObstacle)
-                && controller.endpoint.takesLazily(place) && !host.holdsLocks(key),
+                && controller.endpoint.takesLazily(endpointKey) && !host.holdsLocks(key),
             hasAddress: record.address != nil,
             expectedBytes: memory
         )
         let core = MigrationSourceOperation(request, limits: settings.checkpointLimits, now: .now)
-        leave(core, key, record, to: migration.destination, host)
+        run(core, key, record, to: migration.destination, host)
     }
 
     /// Goes on with a container that stands still because an agent before this one handed it over, or may have.
-    func hold(_ key: ContainerKey, move number: UInt64, _ record: JobRecord?) {
+    func hold(_ key: ContainerKey, migration number: UInt64, _ record: JobRecord?) {
         // Only a host that migrates can have handed a container over.
         guard let host = host.migration else { return }
         runner.container?.isFrozen = true
@@ -49,10 +49,10 @@ import ResourceSamples
             hasAddress: record?.address != nil
         )
         let core = MigrationSourceOperation(resuming: request, limits: settings.checkpointLimits, now: .now)
-        leave(core, key, record, to: record?.migration.flatMap { $0.number == number ? $0.destination : nil }, host)
+        run(core, key, record, to: record?.migration.flatMap { $0.number == number ? $0.destination : nil }, host)
     }
 
-    private func leave(
+    private func run(
         _ core: MigrationSourceOperation,
         _ key: ContainerKey,
         _ record: JobRecord?,
@@ -72,14 +72,14 @@ import ResourceSamples
                     destination: destination,
                     hasOlderNodes: await !newestState.mayUse(.lockMigration)
                 ),
-                voice: voice(of: key, move: number, host),
+                proposals: proposals(of: key, migration: number, host),
                 host: host,
                 endpoint: controller.endpoint,
                 logger: logger,
                 now: now,
                 onFreeze: { [self] isFrozen in await runner.setFrozen(key, isFrozen, cpuLimit: cpuLimit) }
             )
-            await lend(shell, move: number)
+            await forwardEvents(shell, migration: number)
             switch await shell.run() {
             case .released: logger.info("migration.left", metadata: ["container": "\(key)", "move": "\(number)"])
             case .keptRunning(let reason):
@@ -92,17 +92,17 @@ import ResourceSamples
     }
 
     /// Lets the rest of the controller speak to the source's side of a move.
-    private func lend(_ shell: MigrationSourceShell, move number: UInt64) async {
+    private func forwardEvents(_ shell: MigrationSourceShell, migration number: UInt64) async {
         guard let key = runner.container?.key else { return shell.containerEnded() }
         runner.operation?.containerEnded = { shell.containerEnded() }
-        runner.operation?.isUnsafeToLeave = { await shell.isUnsafeToLeave }
-        await runner.offerGivingUp { shell.giveUp($0) }
+        runner.operation?.blocksAgentExit = { await shell.blocksAgentExit }
+        await runner.onAbort { shell.abort($0) }
         let node = node
         await runner.observeRecord { record in
             let verdict = record?.verdict(on: key.incarnation, at: node, migration: number) ?? .released
             shell.stateChanged(verdict)
             // The leader, a user or the destination has given it up.
-            if verdict == .isOurs || verdict == .released { shell.giveUp("the migration was aborted") }
+            if verdict == .isOurs || verdict == .released { shell.abort("the migration was aborted") }
             if let migration = record?.migration, migration.number == number, migration.phase == .running {
                 shell.destinationRuns()
             }
@@ -110,25 +110,25 @@ import ResourceSamples
         if runner.container?.exit != nil { shell.containerEnded() }
     }
 
-    private func voice(
+    private func proposals(
         of key: ContainerKey,
-        move number: UInt64,
+        migration number: UInt64,
         _ host: any MigrationHost
-    ) -> MigrationSourceShell.Voice {
-        MigrationSourceShell.Voice(
+    ) -> MigrationSourceShell.Proposals {
+        MigrationSourceShell.Proposals(
             handOver: { [self] handover in
                 let command = Command.migration(
                     .handOver(job: key.job, number: number, handover: handover, time: now())
                 )
-                return await judge([command], key, move: number)
+                return await proposeUntilDecided([command], key, migration: number)
             },
             settle: { [self] in
                 let command = Command.job(.adopted(job: key.job, incarnation: key.incarnation, time: now()))
-                return await judge([command], key, move: number)
+                return await proposeUntilDecided([command], key, migration: number)
             },
-            releaseLocks: { [self] in await releaseLocks(of: key, move: number, host) },
+            releaseLocks: { [self] in await releaseLocks(of: key, migration: number, host) },
             keepDump: { [self] in await keepDump(of: key) },
-            giveUp: { [self] reason in
+            abort: { [self] reason in
                 await report([
                     .migration(
                         .abortMigration(job: key.job, number: number, reason: reason, declinedBy: nil, time: now())
@@ -139,7 +139,7 @@ import ResourceSamples
     }
 
     /// Proposes until the outcome is known, and says what is true then.
-    private func judge(_ commands: [Command], _ key: ContainerKey, move number: UInt64) async -> MigrationVerdict {
+    private func proposeUntilDecided(_ commands: [Command], _ key: ContainerKey, migration number: UInt64) async -> MigrationVerdict {
         var commands = commands
         while true {
             let outcomes = await report(commands)
@@ -158,7 +158,7 @@ import ResourceSamples
     // MARK: File locks, which only the end of the container releases
 
     /// Kills the frozen container of a job whose dump has been sent; false when the destination must not restore it.
-    private func releaseLocks(of key: ContainerKey, move number: UInt64, _ host: any MigrationHost) async -> Bool {
+    private func releaseLocks(of key: ContainerKey, migration number: UInt64, _ host: any MigrationHost) async -> Bool {
         guard let folders = host.heldFolders(key) else { return false }
         if await newestState.job(job)?.migration?.releasesLocks != true {
             do {

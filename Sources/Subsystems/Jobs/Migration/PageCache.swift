@@ -18,7 +18,7 @@ struct PageCache: Sendable {
         var pages: [ArraySlice<UInt8>?] = []
         var isRead: [Bool] = []
         var readCount = 0
-        var coming: Fetch?
+        var inFlight: Fetch?
         /// Whether it counts towards `unreadPages`.
         var isReserved = false
     }
@@ -29,9 +29,9 @@ struct PageCache: Sendable {
     /// The size of the batches that are here or coming, and have unread pages.
     private var unreadPages = 0
     /// Batches that were read to their end, oldest first: a process that was forked meanwhile reads them again.
-    private var spent: [Int] = []
-    private var spentPages = 0
-    private var comingCount = 0
+    private var consumed: [Int] = []
+    private var consumedPages = 0
+    private var inFlightCount = 0
     private var exact: (fetch: Fetch, bytes: [UInt8]?)?
 
     /// Batches that are fetched ahead at once.
@@ -72,9 +72,9 @@ struct PageCache: Sendable {
     /// What to fetch for a read that found nothing; nil when that is on its way.
     mutating func demand(_ pages: Range<Int>, of batch: Int, isFault: Bool) -> Fetch? {
         guard exact == nil else { return nil }
-        if let coming = batches[batch].coming, coming.pages.contains(pages.lowerBound) {
+        if let inFlight = batches[batch].inFlight, inFlight.pages.contains(pages.lowerBound) {
             // A fault overtakes a request that the bandwidth limit may hold back.
-            if coming.isUrgent || !isFault { return nil }
+            if inFlight.isUrgent || !isFault { return nil }
         } else if isUnread(pages.lowerBound, of: batch), let fetch = reserve(batch, isUrgent: isFault) {
             return fetch
         }
@@ -85,7 +85,7 @@ struct PageCache: Sendable {
 
     /// What to fetch of the batches that are read next.
     mutating func readAhead(_ next: Range<Int>) -> [Fetch] {
-        next.compactMap { comingCount < Self.requestLimit ? reserve($0, isUrgent: false) : nil }
+        next.compactMap { inFlightCount < Self.requestLimit ? reserve($0, isUrgent: false) : nil }
     }
 
     /// Takes the answer to a fetch.
@@ -99,8 +99,8 @@ struct PageCache: Sendable {
             pages[page] = bytes[index * pageBytes..<(index + 1) * pageBytes]
         }
         batches[fetch.batch].pages = pages
-        batches[fetch.batch].coming = nil
-        comingCount -= 1
+        batches[fetch.batch].inFlight = nil
+        inFlightCount -= 1
         retireIfRead(fetch.batch)
     }
 
@@ -116,22 +116,22 @@ struct PageCache: Sendable {
         else { return nil }
         let fetch = Fetch(batch: batch, pages: (0..<count).filter { isUnread($0, of: batch) }, isUrgent: isUrgent)
         batches[batch].isReserved = true
-        batches[batch].coming = fetch
+        batches[batch].inFlight = fetch
         unreadPages += count
-        comingCount += 1
+        inFlightCount += 1
         return fetch
     }
 
     private mutating func retireIfRead(_ batch: Int) {
         let count = batches[batch].pageCount
-        guard batches[batch].isReserved, batches[batch].coming == nil, batches[batch].readCount == count else { return }
+        guard batches[batch].isReserved, batches[batch].inFlight == nil, batches[batch].readCount == count else { return }
         batches[batch].isReserved = false
         unreadPages -= count
-        spent.append(batch)
-        spentPages += count
-        while spentPages > pageLimit / 4 {
-            let oldest = spent.removeFirst()
-            spentPages -= batches[oldest].pageCount
+        consumed.append(batch)
+        consumedPages += count
+        while consumedPages > pageLimit / 4 {
+            let oldest = consumed.removeFirst()
+            consumedPages -= batches[oldest].pageCount
             batches[oldest].pages = []
         }
     }

@@ -34,7 +34,7 @@ package struct PagesRequest: Sendable, Equatable {
 /// The memory of a container that runs here and still lies, in part, with the node that it came from.
 ///
 /// Knows from the page maps what there is, asks for the next stretches before CRIU does, several at once, and at once
-/// for what a process waits for. A line that is cut is tried again until nothing has come for `patience`; what is
+/// for what a process waits for. A line that is cut is tried again until nothing has come for `timeout`; what is
 /// thrown then ends the container.
 final class RemoteMemory: PageSource {
     /// Pages that are fetched together.
@@ -45,7 +45,7 @@ final class RemoteMemory: PageSource {
     }
 
     /// A run of pages and where in its batch it lies.
-    private struct Place: Sendable {
+    private struct Location: Sendable {
         var run: PageRun
         var batch: Int
         var offset: Int
@@ -57,8 +57,8 @@ final class RemoteMemory: PageSource {
         var tasks: [Int: Task<Void, Never>] = [:]
         var requestCount = 0
         /// For each process, the batch that CRIU's background transfer read last.
-        var fronts: [UInt64: Int] = [:]
-        var lastNews = ContinuousClock.now
+        var readPositions: [UInt64: Int] = [:]
+        var lastReply = ContinuousClock.now
         var sent: ByteCount = .zero
         var failure: RestoreProblem?
     }
@@ -66,40 +66,40 @@ final class RemoteMemory: PageSource {
     let byteCount: ByteCount
     private let job: JobID
     private let number: UInt64
-    private let patience: Duration
+    private let timeout: Duration
     private let fetch: @Sendable (PagesRequest) async throws -> [DumpPiece]
     private let batches: [Batch]
-    private let places: [UInt64: [Place]]
+    private let locations: [UInt64: [Location]]
     private let state: Mutex<State>
-    private let news: ThreadEvent
+    private let replyEvent: ThreadEvent
     private let pageBytes: UInt64
 
-    /// Looks what `memory` lacks; `fetch` asks the source once, and nothing may come for `patience`.
+    /// Looks what `memory` lacks; `fetch` asks the source once, and nothing may come for `timeout`.
     init(
         _ memory: DumpedMemory,
-        of move: (job: JobID, number: UInt64),
-        patience: Duration = .seconds(20),
+        of migration: (job: JobID, number: UInt64),
+        timeout: Duration = .seconds(20),
         fetch: @escaping @Sendable (PagesRequest) async throws -> [DumpPiece]
     ) throws(SystemError) {
-        job = move.job
-        number = move.number
-        self.patience = patience
+        job = migration.job
+        number = migration.number
+        self.timeout = timeout
         self.fetch = fetch
         let pageBytes = memory.pageBytes
         self.pageBytes = pageBytes
         let pageLimit = PagesRequest.byteLimit / pageBytes
         var batches: [Batch] = []
-        var places: [UInt64: [Place]] = [:]
+        var locations: [UInt64: [Location]] = [:]
         for (process, map) in memory.processes.sorted(by: { $0.key < $1.key }) {
             var batch = Batch(process: process, runs: [], byteCount: 0)
             for run in map.runs where !run.flags.contains(.present) {
                 var address = run.address
                 var left = run.pageCount
                 while left > 0 {
-                    let room = pageLimit - UInt64(batch.byteCount) / pageBytes
-                    let part = PageRun(address: address, pageCount: min(left, room))
-                    places[process, default: []].append(
-                        Place(run: part, batch: batches.count, offset: batch.byteCount)
+                    let freePages = pageLimit - UInt64(batch.byteCount) / pageBytes
+                    let part = PageRun(address: address, pageCount: min(left, freePages))
+                    locations[process, default: []].append(
+                        Location(run: part, batch: batches.count, offset: batch.byteCount)
                     )
                     batch.runs.append(part)
                     batch.byteCount += Int(part.pageCount * pageBytes)
@@ -114,11 +114,11 @@ final class RemoteMemory: PageSource {
             if !batch.runs.isEmpty { batches.append(batch) }
         }
         self.batches = batches
-        self.places = places
+        self.locations = locations
         byteCount = .bytes(batches.reduce(0) { $0 + Int64($1.byteCount) })
         let pageCounts = batches.map { $0.byteCount / Int(pageBytes) }
         state = Mutex(State(cache: PageCache(pageCounts: pageCounts, pageBytes: Int(pageBytes))))
-        news = try ThreadEvent()
+        replyEvent = try ThreadEvent()
     }
 
     deinit { close() }
@@ -127,32 +127,32 @@ final class RemoteMemory: PageSource {
     var sentBytes: ByteCount { state.withLock { $0.sent } }
 
     func read(process: UInt64, address: UInt64, pageCount: UInt64, into output: inout [UInt8]) throws -> Int {
-        guard let place = place(of: address, in: process) else {
+        guard let location = location(of: address, in: process) else {
             throw RestoreProblem.unavailable(
                 reason: "the dump of job \(job) says nothing of a page of process \(process) at address \(address)"
             )
         }
-        let skipped = (address - place.run.address) / pageBytes
-        let count = min(pageCount, place.run.pageCount - skipped)
-        let first = place.offset / Int(pageBytes) + Int(skipped)
+        let skipped = (address - location.run.address) / pageBytes
+        let count = min(pageCount, location.run.pageCount - skipped)
+        let first = location.offset / Int(pageBytes) + Int(skipped)
         let pages = first..<first + Int(count)
         // A single page is what a process waits for; the rest is asked for in order.
         let isFault = pageCount == 1
         while true {
             let found: Int = try state.withLock { state in
                 if let failure = state.failure { throw failure }
-                guard let found = state.cache?.read(pages, of: place.batch, into: &output) else {
+                guard let found = state.cache?.read(pages, of: location.batch, into: &output) else {
                     throw RestoreProblem.unavailable(reason: "the memory was closed")
                 }
-                if !isFault { state.fronts[process] = place.batch }
-                if found == 0, let fetch = state.cache?.demand(pages, of: place.batch, isFault: isFault) {
+                if !isFault { state.readPositions[process] = location.batch }
+                if found == 0, let fetch = state.cache?.demand(pages, of: location.batch, isFault: isFault) {
                     start(fetch, &state)
                 }
                 return found
             }
             if found > 0 { return found }
             // Whoever fetches it ends that, well or not, within its patience.
-            _ = news.wait(within: .seconds(5))
+            _ = replyEvent.wait(within: .seconds(5))
         }
     }
 
@@ -164,14 +164,14 @@ final class RemoteMemory: PageSource {
             return Array(state.tasks.values)
         }
         for task in tasks { task.cancel() }
-        news.signal()
+        replyEvent.signal()
     }
 
-    private func place(of address: UInt64, in process: UInt64) -> Place? {
-        guard let places = places[process] else { return nil }
-        let after = places.firstSortedIndex { $0.run.address > address }
+    private func location(of address: UInt64, in process: UInt64) -> Location? {
+        guard let locations = locations[process] else { return nil }
+        let after = locations.firstSortedIndex { $0.run.address > address }
         guard after > 0 else { return nil }
-        let found = places[after - 1]
+        let found = locations[after - 1]
         let within = address - found.run.address
         return within < found.run.pageCount * pageBytes && within % pageBytes == 0 ? found : nil
     }
@@ -180,17 +180,17 @@ final class RemoteMemory: PageSource {
 
     /// Keeps requests under way for what comes next; the processes share 48 batches.
     private func readAhead(in process: UInt64, _ state: inout State) {
-        guard state.failure == nil, let first = places[process]?.first, let last = places[process]?.last else { return }
-        let front = state.fronts[process] ?? first.batch
-        let end = min(last.batch + 1, front + max(2, min(16, 48 / places.count)))
+        guard state.failure == nil, let first = locations[process]?.first, let last = locations[process]?.last else { return }
+        let front = state.readPositions[process] ?? first.batch
+        let end = min(last.batch + 1, front + max(2, min(16, 48 / locations.count)))
         for fetch in state.cache?.readAhead(front..<end) ?? [] { start(fetch, &state) }
     }
 
     private func start(_ fetch: PageCache.Fetch, _ state: inout State) {
-        if state.tasks.isEmpty { state.lastNews = .now }
+        if state.tasks.isEmpty { state.lastReply = .now }
         state.requestCount += 1
         let id = state.requestCount
-        state.tasks[id] = Task(name: "migration.pages") { [weak self] in await self?.bring(fetch, id) }
+        state.tasks[id] = Task(name: "migration.pages") { [weak self] in await self?.fetchWithRetries(fetch, id) }
     }
 
     private func runs(of fetch: PageCache.Fetch) -> [PageRun] {
@@ -207,7 +207,7 @@ final class RemoteMemory: PageSource {
         return runs
     }
 
-    private func bring(_ wanted: PageCache.Fetch, _ id: Int) async {
+    private func fetchWithRetries(_ wanted: PageCache.Fetch, _ id: Int) async {
         let process = batches[wanted.batch].process
         let request = PagesRequest(
             job: job,
@@ -223,14 +223,14 @@ final class RemoteMemory: PageSource {
                 let sent = pieces.reduce(0) { $0 + $1.stored.count }
                 state.withLock { state in
                     state.tasks[id] = nil
-                    state.lastNews = .now
+                    state.lastReply = .now
                     state.sent = state.sent + .bytes(Int64(sent))
                     state.cache?.store(bytes, for: wanted)
                     readAhead(in: process, &state)
                 }
-                return news.signal()
+                return replyEvent.signal()
             } catch {
-                if let problem = judge(error) { return fail(problem) }
+                if let problem = fatalProblem(error) { return fail(problem) }
                 try? await Task.sleep(for: .milliseconds(100))
             }
         }
@@ -238,11 +238,11 @@ final class RemoteMemory: PageSource {
 
     private func fail(_ problem: RestoreProblem) {
         state.withLock { $0.failure = $0.failure ?? problem }
-        news.signal()
+        replyEvent.signal()
     }
 
     /// What a failed request means; nil when it is to be asked again.
-    private func judge(_ error: any Error) -> RestoreProblem? {
+    private func fatalProblem(_ error: any Error) -> RestoreProblem? {
         if let failure = error as? RPCFailure {
             switch failure.code {
             case .unavailable, .deadlineExceeded, .exhausted, .conflict, .cancelled: break
@@ -250,7 +250,7 @@ final class RemoteMemory: PageSource {
                 return .unavailable(reason: failure.message)
             }
         }
-        guard state.withLock({ ContinuousClock.now - $0.lastNews > patience }) else { return nil }
-        return .unavailable(reason: "nothing came from the source for \(patience.text): \(error)")
+        guard state.withLock({ ContinuousClock.now - $0.lastReply > timeout }) else { return nil }
+        return .unavailable(reason: "nothing came from the source for \(timeout.text): \(error)")
     }
 }

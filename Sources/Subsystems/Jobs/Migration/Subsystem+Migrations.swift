@@ -17,8 +17,8 @@ extension Subsystem {
                 },
                 Route(streaming: .migrationFrames) { request, replies in
                     let node = try replies.call.request.callingNode()
-                    let move = MigrationRequest(job: JobID(rawValue: request.job), number: request.number)
-                    try await endpoint.frames.send(move, to: node) { try await replies.send($0.wire) }
+                    let migration = MigrationRequest(job: JobID(rawValue: request.job), number: request.number)
+                    try await endpoint.frames.send(migration, to: node) { try await replies.send($0.wire) }
                 },
                 Route(.migrationPages) { request, call in
                     PagesReply.wire(try await endpoint.pages(PagesRequest(request), to: call.request.callingNode()))

@@ -26,14 +26,14 @@ import Waiting
         var core = MirrorCore(journal, now: now())
         var lastIntent = MirrorCore.Intent?.none
         var lastListing = Timestamp?.none
-        var isTroubled = false
+        var isFailureReported = false
         while core.journal.end == nil {
             let wanted = await intent()
             let before = core.journal
-            var troubles: [String] = []
+            var failures: [String] = []
             if wanted != lastIntent {
                 lastIntent = wanted
-                troubles = await carryOut(core.receive(wanted, now: now()), in: &core)
+                failures = await carryOut(core.receive(wanted, now: now()), in: &core)
             } else {
                 do {
                     let listing = try await mirroring.queue.listing()
@@ -46,14 +46,14 @@ import Waiting
                             traces,
                             await intent()
                         )
-                        troubles = await carryOut(effects, in: &core)
-                        isTroubled = isTroubled && !troubles.isEmpty
+                        failures = await carryOut(effects, in: &core)
+                        isFailureReported = isFailureReported && !failures.isEmpty
                     }
-                } catch { troubles = ["\(error)"] }
+                } catch { failures = ["\(error)"] }
             }
-            if let trouble = troubles.first, !isTroubled {
-                isTroubled = true
-                await problem(trouble)
+            if let failure = failures.first, !isFailureReported {
+                isFailureReported = true
+                await problem(failure)
             }
             // Only the count of attempts must be durable; the rest can mostly be learned again.
             if core.journal != before { await bestEffort("store a mirrored job's journal", of: key) { try await store(core.journal) } }
@@ -68,20 +68,20 @@ import Waiting
 
     /// Returns what went wrong, and will be tried again.
     private func carryOut(_ effects: [MirrorCore.Effect], in core: inout MirrorCore) async -> [String] {
-        var troubles: [String] = []
+        var failures: [String] = []
         for effect in effects {
             switch effect {
             case .submit:
                 let answer = await submit(after: core.journal)
                 core.receive(answer, now: now())
-                if case .failure(let error) = answer, error.kind != .refused { troubles.append(error.description) }
+                if case .failure(let error) = answer, error.kind != .refused { failures.append(error.description) }
             case .cancel(let id):
-                do { try await mirroring.commandTurns.run { try await mirroring.queue.commands.cancel(id) } } catch {
-                    troubles.append("\(error)")
+                do { try await mirroring.commandLock.run { try await mirroring.queue.commands.cancel(id) } } catch {
+                    failures.append("\(error)")
                 }
             }
         }
-        return troubles
+        return failures
     }
 
     private func submit(after journal: MirrorCore.Journal) async -> Result<String, BatchError> {
@@ -90,7 +90,7 @@ import Waiting
         request.options = timeLimit.map { ["--time=\(Int(($0.inSeconds / 60).rounded(.up)))"] } ?? []
         do {
             return .success(
-                try await mirroring.commandTurns.run {
+                try await mirroring.commandLock.run {
                     try await store(journal)
                     return try await mirroring.queue.commands.submit(request)
                 }

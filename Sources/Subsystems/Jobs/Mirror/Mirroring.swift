@@ -11,7 +11,7 @@ package final class Mirroring: Sendable {
     /// Whether new mirrored jobs are taken; those that exist are followed in any case.
     package let isEnabled: Bool
     /// One submission or cancellation at a time, so that an array does not flood the batch system.
-    let commandTurns = AsyncMutex(limit: .max)
+    let commandLock = AsyncMutex(limit: .max)
     /// The incarnations that this agent follows.
     let followed = Mutex<Set<ContainerKey>>([])
     private let root: String

@@ -25,7 +25,7 @@ struct MountedFilesHook: JobHook {
         guard let record = state.job(key.job), record.incarnation == key.incarnation, record.member?.number ?? 0 == 0,
             case let owner = state.attemptOwner(of: record), let warnings = owner.fileWarnings,
             let file = owner.logFile,
-            record.endsForGood(with: exit), context.hasLease, let host = host.fileRollback
+            record.isFinalExit(with: exit), context.hasLease, let host = host.fileRollback
         else { return [] }
         let text = warnings.map { "godwit: warning: \($0)\n" }.joined()
         do {

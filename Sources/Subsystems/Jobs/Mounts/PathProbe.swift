@@ -27,6 +27,8 @@ package final class PathProbe: Sendable {
 
     /// Submissions are checked only while fewer lookups are under way.
     private static let busyCount = 64
+    /// The kernel's `MAXSYMLINKS`.
+    private static let linkLimit = 40
     private static let serverErrors = [ENOTCONN, ECONNABORTED, ESTALE, EIO, EHOSTDOWN, ETIMEDOUT]
 
     private let timeout: Duration
@@ -54,7 +56,7 @@ package final class PathProbe: Sendable {
             if let place = markOverdue(id) { sink.yield(.unresponsive(place: place)) }
         }
         Task(executorPreference: ThreadExecutor.shared) { [self] in
-            let state = look(at: path, as: id)
+            let state = resolve(at: path, as: id)
             lookups.withLock { $0[id] = nil }
             timer.cancel()
             sink.yield(state)
@@ -81,12 +83,12 @@ package final class PathProbe: Sendable {
     }
 
     /// Follows the path name by name, so that a link cannot put the blame on the wrong mount.
-    private func look(at path: String, as id: UInt64) -> PathState {
+    private func resolve(at path: String, as id: UInt64) -> PathState {
         let hung = hungPlaces()
         let expected = expectedMountPoints()
         var rest = path.split(separator: "/")[...]
         var resolved = "/"
-        var linksLeft = 40
+        var linksLeft = Self.linkLimit
         while let name = rest.popFirst(), linksLeft > 0 {
             guard name != "." else { continue }
             let place = name == ".." ? FileSystem.parent(of: resolved) : NodePath("\(resolved)/\(name)").text

@@ -37,6 +37,12 @@ struct LogArchive: Sendable {
         (try? FileSystem.list(logs))?.first.map { Int($0.prefix(while: \.isNumber)) == 1 } ?? true
     }
 
+    /// Jobs whose output is here, sorted.
+    func jobs() throws -> [JobID] {
+        guard FileSystem.exists(folder) else { return [] }
+        return try FileSystem.list(folder).map { JobID(rawValue: $0) }.sorted()
+    }
+
     func incarnations(of job: JobID) -> [Incarnation] {
         ((try? FileSystem.list("\(folder)/\(job)")) ?? []).compactMap { UInt32($0) }.sorted()
             .map(Incarnation.init(rawValue:))

@@ -35,11 +35,11 @@ struct ContainerStatus {
     /// The newest memory limit that the container did not fit into, and what the kernel said.
     var refusedMemory: (limit: ByteCount, problem: String)?
     /// Processes that the kernel ended for want of memory and that the job's story tells of.
-    var toldMemoryKills: UInt64 = 0
+    var reportedOOMKills: UInt64 = 0
     /// When the last of them was told, or the container was first seen.
-    var memoryKillsToldAt = Timestamp.epoch
+    var lastOOMReport = Timestamp.epoch
     /// Tells what is wrong with a limit, and takes a refused one back.
-    var telling: Task<Void, Never>?
+    var pendingReport: Task<Void, Never>?
     /// Whether its health checks have begun.
     var isChecked = false
     /// What the `busy` command of a work space has last said.

@@ -114,10 +114,10 @@ extension JobRunner {
         operation?.containerEnded = { shell.containerEnded() }
         if record.role == .member {
             operation?.recordChanged = {
-                if $0?.openCheckpoint?.generation != open.generation { shell.giveUp("another member has failed") }
+                if $0?.openCheckpoint?.generation != open.generation { shell.abort("another member has failed") }
             }
         }
-        await offerGivingUp { shell.giveUp($0) }
+        await onAbort { shell.abort($0) }
         if container?.key != key || container?.exit != nil { shell.containerEnded() }
         switch await shell.run() {
         case .recorded(let stored):

@@ -72,9 +72,9 @@ extension JobRunner {
         if let sample = host.sample(key) {
             status.recent = [sample]
             // Of those before this agent, the one before has told.
-            status.toldMemoryKills = sample.memoryKills
+            status.reportedOOMKills = sample.memoryKills
         }
-        status.memoryKillsToldAt = now()
+        status.lastOOMReport = now()
         if host.gpuCheckpoints?.hasSuspendedGPUs(key) == true { status.suspendedGPUs = SuspendedGPUs() }
         status.watch = Task(name: "job.exit") {
             let exit = await host.exit(of: key)
@@ -88,7 +88,7 @@ extension JobRunner {
     /// `time` is when it ended; nil: just now.
     func ended(_ key: ContainerKey, _ exit: ContainerExit, at time: Timestamp? = nil) async {
         guard let status = container, status.key == key, status.exit == nil else { return }
-        let exit = status.isStoppedForShutdown && exit == .signalled(number: 9, isOutOfMemory: false) ? .shutdown : exit
+        let exit = status.isStoppedForShutdown && exit == .killed ? .shutdown : exit
         container?.exit = exit
         // First, so that a generation that turned out to be damaged is not restored again.
         await postCopy?.value
@@ -138,7 +138,7 @@ extension JobRunner {
     }
 
     /// Ends a container; its exit is reported by whoever watches it.
-    func end(_ key: ContainerKey, grace: Duration) {
+    func stop(_ key: ContainerKey, grace: Duration) {
         let watch = container?.watch
         operate(.stop) { [self] in
             do {
@@ -162,8 +162,8 @@ extension JobRunner {
     }
 
     /// Kills a container past its time limit: its shim may be gone, of an older release, or held up by a disk.
-    func endIfOverdue() {
+    func killIfOverdue() {
         guard let container, container.exit == nil, operation == nil, let alarm = container.alarm else { return }
-        if now() >= alarm.kill { end(container.key, grace: .zero) }
+        if now() >= alarm.kill { stop(container.key, grace: .zero) }
     }
 }

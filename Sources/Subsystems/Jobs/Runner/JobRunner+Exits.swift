@@ -1,5 +1,6 @@
 import JobModel
 import ClusterState
+import Glibc
 import ResourceSamples
 
 // Why a container ended, as it counts for the job, and what its story says of that.
@@ -12,32 +13,32 @@ extension JobRunner {
     func causeOfEnd(_ exit: ContainerExit, _ last: CgroupSample?) async -> ContainerExit {
         if let cause = await gpuCause(of: exit) { return cause }
         if let cause = container?.killCause,
-            [.signalled(number: 9, isOutOfMemory: false), .exited(code: 137)].contains(exit)
+            [.killed, .exited(code: ContainerExit.killedShellCode)].contains(exit)
         {
             return cause
         }
-        let exit = settled(exit, last, container)
-        guard exit == .signalled(number: 9, isOutOfMemory: false), let last, last.isMachineOutOfMemory,
+        let exit = applyingOOMKills(exit, last, container)
+        guard exit == .killed, let last, last.isMachineOutOfMemory,
             filledNode(last, before: container?.recent.last),
             let record = await newestState.job(job), record.memoryLimit == nil, record.openCheckpoint?.stops != true
         else { return exit }
-        return .signalled(number: 9, isOutOfMemory: true)
+        return .signalled(number: SIGKILL, isOutOfMemory: true)
     }
 
     /// An end with what the kernel's count of processes that it killed for want of memory has to do with it.
     ///
     /// The count is of the whole container: a kill that is told for a minute is no reason for an end by another signal,
     /// or by the same. A shell that waited for the killed process reports 128 + 9.
-    private func settled(_ exit: ContainerExit, _ last: CgroupSample?, _ status: ContainerStatus?) -> ContainerExit {
+    private func applyingOOMKills(_ exit: ContainerExit, _ last: CgroupSample?, _ status: ContainerStatus?) -> ContainerExit {
         let isRecent =
             if let last, let status {
-                last.memoryKills > status.toldMemoryKills || now() - status.memoryKillsToldAt < .seconds(60)
+                last.memoryKills > status.reportedOOMKills || now() - status.lastOOMReport < .seconds(60)
             } else { true }
         return switch exit {
-        case .exited(code: 137) where isRecent && last.map { $0.memoryKills > 0 } ?? false:
-            .signalled(number: 9, isOutOfMemory: last?.isMachineOutOfMemory != true)
+        case .exited(code: ContainerExit.killedShellCode) where isRecent && last.map { $0.memoryKills > 0 } ?? false:
+            .signalled(number: SIGKILL, isOutOfMemory: last?.isMachineOutOfMemory != true)
         case .signalled(let number, isOutOfMemory: true):
-            .signalled(number: number, isOutOfMemory: number == 9 && isRecent)
+            .signalled(number: number, isOutOfMemory: number == SIGKILL && isRecent)
         default: exit
         }
     }
@@ -59,14 +60,19 @@ extension JobRunner {
         // One sample ago: if the container ends with them, its exit says more.
         let sample = status.recent[status.recent.count - 2]
         guard sample.memoryKills > 0, let warning = hookContext.memoryWarning(state.job(job), sample) else { return }
-        container?.telling = Task(name: "job.note") {
-            await status.telling?.value
+        container?.pendingReport = Task(name: "job.note") {
+            await status.pendingReport?.value
             await report([.job(.note([warning]))])
         }
     }
 }
 
 extension ContainerExit {
+    /// An end by SIGKILL that is not blamed on the job's memory use.
+    static var killed: ContainerExit { .signalled(number: SIGKILL, isOutOfMemory: false) }
+    /// The exit code of a shell whose child was ended by SIGKILL.
+    fileprivate static let killedShellCode = 128 + SIGKILL
+
     /// How a container ended, for people; empty when it has not.
     package var sentence: String {
         switch self {

@@ -38,7 +38,7 @@ extension JobRunner {
             try await gpus.suspendGPUs(of: key, for: record.specification, memoryLimit: record.memoryLimit)
         }
         operation?.containerEnded = { suspending.cancel() }
-        await offerGivingUp { _ in suspending.cancel() }
+        await onAbort { _ in suspending.cancel() }
         do {
             let memory = try await suspending.value
             let duration: Duration = .now - began
@@ -63,7 +63,7 @@ extension JobRunner {
             container?.suspendedGPUs?.migration != number
         else { return false }
         operate(.migrate) { [self] in
-            operation?.isUnsafeToLeave = { true }
+            operation?.blocksAgentExit = { true }
             guard let reason = await suspendGPUs(record, key).failure else {
                 container?.suspendedGPUs?.migration = number
                 return

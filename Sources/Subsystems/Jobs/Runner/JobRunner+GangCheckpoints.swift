@@ -43,7 +43,7 @@ extension JobRunner {
         // Before the report, which waits for a leader.
         await bestEffort("unlock the network", of: key) { try await host.network?.unlockNetwork(key) }
         let isLate = ContinuousClock.now >= deadline
-        let reason = isLate ? await latecomers() : "it was interrupted before the dump"
+        let reason = isLate ? await barrierTimeoutReason() : "it was interrupted before the dump"
         await checkpointFailed(generation, reason, isInterrupted: !isLate)
         return false
     }
@@ -61,7 +61,7 @@ extension JobRunner {
         return false
     }
 
-    private func latecomers() async -> String {
+    private func barrierTimeoutReason() async -> String {
         let state = await newestState
         let members = state.job(job)?.parent.map { state.members(of: $0) } ?? []
         let late = members.first { $0.barrier == nil }?.node.map { "node \($0)" } ?? "the other members"
@@ -114,7 +114,7 @@ extension JobRunner {
         until isMet: (JobRecord) -> Bool
     ) async -> JobRecord? {
         let (records, sink) = AsyncStream<JobRecord?>.makeStream(bufferingPolicy: .bufferingNewest(1))
-        await offerGivingUp { _ in sink.finish() }
+        await onAbort { _ in sink.finish() }
         let following = Task(name: "gang.barrier") {
             if let command, await report([command]).first?.acceptance == nil { return sink.finish() }
             guard !Task.isCancelled else { return }

@@ -28,7 +28,7 @@ extension JobRunner {
         let metadata: Logger.Metadata = ["container": "\(status.key)"]
         do { try host.freezeForLease(status.key) } catch {
             logger.error("container.freeze.failed", metadata: metadata.merging(["error": "\(error)"]) { $1 })
-            if operation == nil { end(status.key, grace: .zero) }
+            if operation == nil { stop(status.key, grace: .zero) }
             return
         }
         guard status.leaseExpired == nil else { return }
@@ -46,7 +46,7 @@ extension JobRunner {
         guard record.migration == nil, operation?.kind != .migrate else { return }
         // CRIU cannot finish in a frozen cgroup, and a dump across a thaw would be inconsistent.
         if let operation, operation.kind == .checkpoint {
-            operation.giveUp?("the node's lease expired")
+            operation.abort?("the node's lease expired")
         }
         do { try host.thawAfterLease(key) } catch {
             return logger.error("container.thaw.failed", metadata: ["container": "\(key)", "error": "\(error)"])

@@ -10,49 +10,49 @@ extension JobRunner {
     /// What could not be written is tried again whenever the job is looked at. A memory limit that the job does not fit
     /// into is taken back instead: it would end the job at its next start.
     func applyLimits(_ record: JobRecord) {
-        guard let news = writeLimits(record) else { return }
-        container?.telling = Task(name: "job.note") { await tell(news) }
+        guard let failure = writeLimits(record) else { return }
+        container?.pendingReport = Task(name: "job.note") { await reportFailure(failure) }
     }
 
     /// What is to be told of a limit that was refused.
-    private struct LimitNews: Sendable {
+    private struct LimitFailure: Sendable {
         var warning: Decision
         /// The memory limit that was refused, and what gives the job back the one before.
         var refused: (limit: ByteCount, undo: Resize)?
     }
 
     /// Writes what differs; returns what is news about it, nil when all is well or was told before.
-    private func writeLimits(_ record: JobRecord) -> LimitNews? {
+    private func writeLimits(_ record: JobRecord) -> LimitFailure? {
         guard let status = container, status.exit == nil else { return nil }
         var refused: ByteCount?
         let problem = writeLimits(record, status, refused: &refused)
         container?.limitsProblem = problem
         guard let problem, problem != status.limitsProblem else { return nil }
         logger.warning("container.limits.failed", metadata: ["container": "\(status.key)", "error": "\(problem)"])
-        var news = LimitNews(warning: JobEvent.limitNotApplied(problem).decision(for: record.id, at: now()))
+        var failure = LimitFailure(warning: JobEvent.limitNotApplied(problem).decision(for: record.id, at: now()))
         if let refused {
             let before = status.memoryLimit ?? record.specification.resources.memory
             // Zero: none, as the job says.
             let undo = Resize(job: record.id, memory: before ?? .zero, by: UserID(rawValue: node.rawValue), time: now())
             // After a restore it may not be known which limit holds; the job fits into a smaller one still less.
             let isLarger = before.map { $0 > refused } ?? true
-            guard status.memoryLimit != nil || isLarger else { return news }
-            news.refused = (refused, undo)
+            guard status.memoryLimit != nil || isLarger else { return failure }
+            failure.refused = (refused, undo)
             let event = JobEvent.memoryLimitRefused(refused, keeping: before, problem)
-            news.warning = event.decision(for: record.id, at: now())
+            failure.warning = event.decision(for: record.id, at: now())
         }
-        return news
+        return failure
     }
 
-    private func tell(_ news: LimitNews) async {
-        var commands: [Command] = [.job(.note([news.warning]))]
+    private func reportFailure(_ failure: LimitFailure) async {
+        var commands: [Command] = [.job(.note([failure.warning]))]
         // Somebody may have chosen another limit meanwhile.
-        if let (limit, undo) = news.refused, await newestState.job(undo.job)?.memoryLimit == limit {
+        if let (limit, undo) = failure.refused, await newestState.job(undo.job)?.memoryLimit == limit {
             commands.append(.job(.requestResize(undo)))
         }
         let outcomes = await report(commands)
         // The next refusal is news again, whatever it says; not so that of a limit which stays, and is tried again.
-        if news.refused != nil, outcomes.last?.refusal == nil { container?.limitsProblem = nil }
+        if failure.refused != nil, outcomes.last?.refusal == nil { container?.limitsProblem = nil }
     }
 
     /// Writes each limit by itself, so that one that is refused does not keep the other back; returns the first

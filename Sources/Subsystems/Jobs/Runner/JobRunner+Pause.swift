@@ -13,11 +13,11 @@ extension JobRunner {
         else { return false }
         let key = status.key
         let wanted = record.isToBeFrozen
-        let isTold = (record.frozen != nil) == wanted
+        let isReported = (record.frozen != nil) == wanted
         let isDone = status.isPaused == wanted
-        guard !isTold || !isDone else { return false }
+        guard !isReported || !isDone else { return false }
         operate(.pause) { [self] in
-            guard !isTold, isDone || !wanted else { return await setPaused(wanted, of: key) }
+            guard !isReported, isDone || !wanted else { return await setPaused(wanted, of: key) }
             await report([.steer(.frozen(job: key.job, incarnation: key.incarnation, isFrozen: wanted, time: now()))])
         }
         return true

@@ -98,7 +98,7 @@ extension JobRunner {
 
     /// The container's CPU time if the ledger needs it: when history is due, or its objective was just granted.
     func ledgerReading(_ record: JobRecord, isDue: Bool) -> LedgerReading? {
-        guard isDue || isGrantNews(record), let container, container.exit == nil,
+        guard isDue || isNewlyGranted(record), let container, container.exit == nil,
             let reading = container.recent.last?.cpuTime, record.incarnationStarted != nil,
             reading > record.ledger.current
         else { return nil }
@@ -106,7 +106,7 @@ extension JobRunner {
     }
 
     /// Whether a job has just consumed what its objective grants: told at once, since the moment counts.
-    private func isGrantNews(_ record: JobRecord) -> Bool {
+    private func isNewlyGranted(_ record: JobRecord) -> Bool {
         guard case .cpuTime(let amount, _) = record.specification.objective, consumed(record) >= amount else {
             return false
         }

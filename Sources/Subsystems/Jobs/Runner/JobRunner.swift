@@ -31,11 +31,11 @@ import Waiting
         /// Hears that the container ended, while a checkpoint is being taken.
         var containerEnded: (@Sendable () -> Void)?
         /// Ends it early, with the reason, where that is possible.
-        var giveUp: (@Sendable (String) -> Void)?
+        var abort: (@Sendable (String) -> Void)?
         /// Hears of each change of the job's record.
         var recordChanged: (@Sendable (JobRecord?) -> Void)?
         /// Whether a container would stand still with nobody to thaw it if the agent ended now.
-        var isUnsafeToLeave: (@Sendable () async -> Bool)?
+        var blocksAgentExit: (@Sendable () async -> Bool)?
     }
 
     let job: JobID
@@ -110,7 +110,7 @@ import Waiting
         if let operation {
             operation.recordChanged?(record)
             // A stop does not wait for an image or a checkpoint.
-            if record?.state == .stopping { operation.giveUp?("the job is being stopped") }
+            if record?.state == .stopping { operation.abort?("the job is being stopped") }
             return
         }
         migrator.outgoing.dropUnneededDump(record)
@@ -129,7 +129,7 @@ import Waiting
         }
         claim = nil
         width = nil
-        if let container { end(container.key, grace: .zero) }
+        if let container { stop(container.key, grace: .zero) }
     }
 
     private func carryOut(_ record: JobRecord, _ state: ClusterState) {
@@ -146,7 +146,7 @@ import Waiting
         guard controller.isHere(record) else {
             // The job belongs to another node now, so its container here must not run.
             if let status {
-                if status.exit == nil { end(status.key, grace: .zero) }
+                if status.exit == nil { stop(status.key, grace: .zero) }
             } else {
                 claim = nil
             }
@@ -157,24 +157,24 @@ import Waiting
         }
         switch record.task {
         case .none:
-            if let status, status.exit == nil { end(status.key, grace: .zero) }
+            if let status, status.exit == nil { stop(status.key, grace: .zero) }
             if record.state.isFinal { forgetRuntimeStatus(record) }
         case .wait:
             if let status {
-                if status.exit == nil { end(status.key, grace: .zero) }
+                if status.exit == nil { stop(status.key, grace: .zero) }
             } else {
-                controller.beginIfRoom(record, state)
+                controller.beginIfFits(record, state)
             }
         case .start(let incarnation):
             if let status {
                 // An older incarnation must be gone before the next one starts.
-                if status.exit == nil { end(status.key, grace: .zero) }
+                if status.exit == nil { stop(status.key, grace: .zero) }
             } else if controller.mayBegin {
                 driver(for: record).start(record, ContainerKey(job: record.id, incarnation: incarnation))
             }
         case .restore(let incarnation, let generation):
             if let status {
-                if status.exit == nil { end(status.key, grace: .zero) }
+                if status.exit == nil { stop(status.key, grace: .zero) }
             } else if controller.mayBegin {
                 restorer.restore(record, ContainerKey(job: record.id, incarnation: incarnation), from: generation)
             }
@@ -197,7 +197,7 @@ import Waiting
             guard let status, status.key.incarnation == incarnation else {
                 return reportLost(ContainerKey(job: record.id, incarnation: incarnation))
             }
-            if status.exit == nil { end(status.key, grace: grace) }
+            if status.exit == nil { stop(status.key, grace: grace) }
         }
     }
 
@@ -212,10 +212,10 @@ import Waiting
     }
 
     /// Lets the operation be ended early; at once if the job or the agent is stopping already.
-    func offerGivingUp(_ giveUp: @escaping @Sendable (String) -> Void) async {
-        operation?.giveUp = giveUp
-        if controller.isStopping, operation?.kind == .checkpoint { return giveUp(NodeController.stopReason) }
-        if await newestState.job(job)?.state == .stopping { giveUp("the job is being stopped") }
+    func onAbort(_ abort: @escaping @Sendable (String) -> Void) async {
+        operation?.abort = abort
+        if controller.isStopping, operation?.kind == .checkpoint { return abort(NodeController.stopReason) }
+        if await newestState.job(job)?.state == .stopping { abort("the job is being stopped") }
     }
 
     /// Passes the job's record to the current operation, now and after each change.
@@ -227,7 +227,7 @@ import Waiting
     /// Tracks a container that runs before all its memory is loaded, and calls `arrived` with the result.
     func followPostCopy(_ key: ContainerKey, then arrived: @escaping @Sendable (PostCopyResult?) async -> Void) {
         metrics.restoresLazy.increment()
-        postCopy = Task(name: "job.memory") { await arrived(await host.checkpoints?.memoryArrival(of: key)) }
+        postCopy = Task(name: "job.memory") { await arrived(await host.checkpoints?.waitForPostCopy(of: key)) }
     }
 
     /// Adds an event to the job's history.

@@ -61,19 +61,19 @@ extension SystemContainerHost: GPUCheckpointHost {
             GPUSnapshot(of: processes, on: try await gpuSamples(indexes), driver: gpus.inventory.driverVersion)
         }
         var suspension = GPUSuspension(snapshot: try await measure(), processes: [], helper: helper.process)
-        var hasRoom = false
+        var hasReservedMemory = false
         let transition = GPUTransition(processes, to: .suspended, timeouts: gpuTimeouts(suspension))
         try await helper.carryOut(transition, isMember: { try group.processes().contains($0) }) { request in
             if case .lock(let process, _) = request {
                 suspension.processes?.append(process)
                 try suspension.write(to: file)
-            } else if case .checkpoint = request, !hasRoom {
+            } else if case .checkpoint = request, !hasReservedMemory {
                 // Again, now that the job can allocate no more.
                 suspension.snapshot = try await measure()
                 try suspension.write(to: file)
                 try requireHostMemory(for: suspension)
                 if let memoryLimit { try group.setMemoryLimit(memoryLimit + suspension.hostMemory) }
-                hasRoom = true
+                hasReservedMemory = true
             }
         }
         return suspension.snapshot.memory

@@ -16,7 +16,7 @@ extension SystemContainerHost: MigrationHost {
     private static let lazyName = "lazy"
 
     /// Containers that may have been handed over, with their moves.
-    func heldMoves() -> [ContainerID: UInt64] {
+    func heldMigrations() -> [ContainerID: UInt64] {
         var found: [ContainerID: UInt64] = [:]
         for name in (try? FileSystem.list(scratch)) ?? [] where name.hasSuffix(Self.migrationSuffix) {
             let id = ContainerID(rawValue: String(name.dropLast(Self.migrationSuffix.count)))
@@ -79,8 +79,8 @@ extension SystemContainerHost: MigrationHost {
         FileSystem.exists("\(folders.root)/\(Self.lazyName)")
     }
 
-    package func markHeld(_ folders: CheckpointFolders, move: UInt64) throws {
-        try FileSystem.writeAtomically("\(move)\n", to: "\(folders.root)/\(Self.markName)", mode: 0o600)
+    package func markHeld(_ folders: CheckpointFolders, migration: UInt64) throws {
+        try FileSystem.writeAtomically("\(migration)\n", to: "\(folders.root)/\(Self.markName)", mode: 0o600)
     }
 
     package func heldFolders(_ key: ContainerKey) -> CheckpointFolders? {
@@ -89,7 +89,7 @@ extension SystemContainerHost: MigrationHost {
     }
 
     package func heldDumpsWithLocks() -> [ContainerKey] {
-        heldMoves().keys.compactMap(\.parts).map { ContainerKey(job: $0.job, incarnation: $0.incarnation) }
+        heldMigrations().keys.compactMap(\.parts).map { ContainerKey(job: $0.job, incarnation: $0.incarnation) }
             .filter { key in heldFolders(key).map { ContainerRuntime.hasLocks(images: $0.images) } ?? false }
     }
 
@@ -125,7 +125,7 @@ extension SystemContainerHost: MigrationHost {
         )
     }
 
-    package func prepareArrival(
+    package func prepareDestination(
         _ specification: JobSpecification,
         of job: JobID,
         _ facts: MigrationFacts,
@@ -144,10 +144,10 @@ extension SystemContainerHost: MigrationHost {
             )
         }
         let space = try FileSystem.space(at: scratch).available
-        guard facts.room <= space else {
+        guard facts.requiredSpace <= space else {
             throw ContainerError(
                 .diskFull,
-                "The job uses \(facts.memory) of memory, \(scratch) has space for \(space), and \(facts.room) are needed for the migration.",
+                "The job uses \(facts.memory) of memory, \(scratch) has space for \(space), and \(facts.requiredSpace) are needed for the migration.",
                 remedy: "Free memory, or give checkpoints.tmpfs more space."
             )
         }

@@ -136,10 +136,10 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     }
 
     package func adopt() async throws -> [FoundContainer] {
-        let held = heldMoves()
+        let held = heldMigrations()
         let adopted = try await runtime.adopt(holding: Set(held.keys))
-        let standing = adopted.filter { if case .running = $0.state { held[$0.id] != nil } else { false } }
-        let kept = Set((standing.map(\.id) + heldDumpsWithLocks().map(ownID)).map { "\($0)\(Self.migrationSuffix)" })
+        let frozen = adopted.filter { if case .running = $0.state { held[$0.id] != nil } else { false } }
+        let kept = Set((frozen.map(\.id) + heldDumpsWithLocks().map(ownID)).map { "\($0)\(Self.migrationSuffix)" })
         // What a dump or restore left in memory belongs to an agent that is gone; and now that the runtime has adopted,
         // those that went on without their agent are over, too. Only what was handed over, or may have been, is still
         // wanted.
@@ -157,10 +157,10 @@ package final class SystemContainerHost: ContainerHost, LogSource {
             }
             switch container.state {
             case .running:
-                try remember(key)
+                try openCounters(key)
                 let devices = container.devices
                 if let number = held[container.id] {
-                    found.append(FoundContainer(key: key, state: .running, devices: devices, heldMove: number))
+                    found.append(FoundContainer(key: key, state: .running, devices: devices, heldMigration: number))
                     continue
                 }
                 // The runtime thaws what one of its own checkpoints froze; this also ends a freeze that had just begun.
@@ -168,7 +168,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
                 found.append(FoundContainer(key: key, state: .running, devices: devices))
             case .exited(let exit):
                 // Its cgroup is still there, and with it the CPU time that it used.
-                try remember(key)
+                try openCounters(key)
                 let isMachineOutOfMemory = sample(key)?.isMachineOutOfMemory ?? false
                 let end = Self.exit(exit, isMachineOutOfMemory: isMachineOutOfMemory)
                 found.append(FoundContainer(key: key, state: .ended(end), endedAt: exit.endedAt))
@@ -194,7 +194,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         var request = try await startRequest(plan, image: image)
         request.tracking = try await tracking(of: plan, images: nil)
         try await start(request)
-        try remember(plan.key)
+        try openCounters(plan.key)
     }
 
     func start(_ request: StartRequest) async throws {
@@ -274,7 +274,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
             request.tracking = tracking
             request.earlierOutput = earlierOutput(of: plan, images: folder)
             do { _ = try await runtime.start(request) } catch let error as ContainerError { throw error.restoreProblem }
-            return try remember(plan.key)
+            return try openCounters(plan.key)
         }
         try FileSystem.move("\(folder)/\(Self.specificationName)", to: "\(root)/container.json")
         var request = Containers.RestoreRequest(
@@ -308,7 +308,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
             if pages != nil, error.code == .timedOut { throw RestoreProblem.refused(reason: "\(error)") }
             throw error.restoreProblem
         }
-        try remember(plan.key)
+        try openCounters(plan.key)
     }
 
     /// Whether a container whose restore failed may have run all the same.
@@ -318,7 +318,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     package var lazyRestoreObstacle: String? { runtime.lazyRestoreObstacle }
 
     /// Waits until a container's post-copy has ended; nil if it has none.
-    package func memoryArrival(of key: ContainerKey) async -> PostCopyResult? {
+    package func waitForPostCopy(of key: ContainerKey) async -> PostCopyResult? {
         guard let arrival = runtime.postCopyServer(of: id(key)) else { return nil }
         let pageWait = await runtime.pageWait(of: id(key))
         let (result, duration) = await arrival.end()
@@ -422,7 +422,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
 
     var jobsWithContainers: [JobID] { open.withLock { $0.keys.map(\.job) } }
 
-    private func remember(_ key: ContainerKey) throws {
+    private func openCounters(_ key: ContainerKey) throws {
         if let container = try counters(of: id(key)) { open.withLock { $0[key] = container } }
     }
 

@@ -5,39 +5,39 @@ import Transport
 ///
 /// Who makes it come changes its own state first and then wakes the key; who waits takes a place and then looks again
 /// whether it is to come. So nobody sleeps through it, and neither holds the other's lock.
-final class WaitingRoom<Key: Hashable & Sendable>: Sendable {
-    private struct Places {
+final class KeyedWaiters<Key: Hashable & Sendable>: Sendable {
+    private struct State {
         var wakers: [Key: [UInt64: AsyncStream<Void>.Continuation]] = [:]
         var count = 0
         var last: UInt64 = 0
     }
 
-    private let patience: Duration
+    private let timeout: Duration
     private let limit: Int
-    private let places = Mutex(Places())
+    private let state = Mutex(State())
 
-    /// Nobody waits longer than `patience`, and no more than `limit` at once.
-    init(patience: Duration, limit: Int = 256) {
-        self.patience = patience
+    /// Nobody waits longer than `timeout`, and no more than `limit` at once.
+    init(timeout: Duration, limit: Int = 256) {
+        self.timeout = timeout
         self.limit = limit
     }
 
     /// How many wait now.
-    var count: Int { places.withLock { $0.count } }
+    var count: Int { state.withLock { $0.count } }
 
     /// Waits until the key is woken, the patience, a shorter limit or the task has ended; not at all when nothing is to
     /// come.
     ///
     /// - Throws: `RPCFailure` with code `exhausted` when too many wait already.
-    func wait(for key: Key, within limit: Duration? = nil, while isToCome: () -> Bool) async throws(RPCFailure) {
-        guard isToCome() else { return }
+    func wait(for key: Key, within limit: Duration? = nil, while isPending: () -> Bool) async throws(RPCFailure) {
+        guard isPending() else { return }
         let (wakes, waker) = AsyncStream<Void>.makeStream()
-        guard let place = take(key, waker) else {
+        guard let id = register(key, waker) else {
             throw RPCFailure(.exhausted, "\(self.limit) calls wait here for migrations already; try again")
         }
-        defer { leave(key, place) }
-        guard isToCome() else { return }
-        let bound = min(patience, limit ?? patience)
+        defer { unregister(key, id) }
+        guard isPending() else { return }
+        let bound = min(timeout, limit ?? timeout)
         let timer = Task(name: "migration.patience") {
             try? await Task.sleep(for: bound)
             waker.finish()
@@ -48,26 +48,26 @@ final class WaitingRoom<Key: Hashable & Sendable>: Sendable {
 
     /// Wakes all who wait for the key.
     func wake(_ key: Key) {
-        let wakers = places.withLock { $0.wakers[key] ?? [:] }
+        let wakers = state.withLock { $0.wakers[key] ?? [:] }
         for waker in wakers.values { waker.finish() }
     }
 
     /// nil when there is no place left.
-    private func take(_ key: Key, _ waker: AsyncStream<Void>.Continuation) -> UInt64? {
-        places.withLock { places in
-            guard places.count < limit else { return nil }
-            places.count += 1
-            places.last += 1
-            places.wakers[key, default: [:]][places.last] = waker
-            return places.last
+    private func register(_ key: Key, _ waker: AsyncStream<Void>.Continuation) -> UInt64? {
+        state.withLock { state in
+            guard state.count < limit else { return nil }
+            state.count += 1
+            state.last += 1
+            state.wakers[key, default: [:]][state.last] = waker
+            return state.last
         }
     }
 
-    private func leave(_ key: Key, _ place: UInt64) {
-        places.withLock { places in
-            places.count -= 1
-            places.wakers[key]?[place] = nil
-            if places.wakers[key]?.isEmpty == true { places.wakers[key] = nil }
+    private func unregister(_ key: Key, _ id: UInt64) {
+        state.withLock { state in
+            state.count -= 1
+            state.wakers[key]?[id] = nil
+            if state.wakers[key]?.isEmpty == true { state.wakers[key] = nil }
         }
     }
 }

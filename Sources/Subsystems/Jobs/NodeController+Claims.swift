@@ -30,7 +30,7 @@ extension NodeController {
                 !specification.execution.isExternallyManaged,
                 // Only the applied assignment says which GPUs it has.
                 specification.resources.gpus == 0 || state.node(node)?.gpuDevices == nil,
-                claimRoom(
+                claimResources(
                     for: job,
                     specification,
                     memoryLimit: record.map(\.memoryLimit) ?? specification.resources.memory
@@ -38,7 +38,7 @@ extension NodeController {
             else { continue }
             // Keeps the claim while the record does not show the start yet.
             runner(for: job).operation = .init(kind: .report)
-            batch.append(beginning(job, specification, at: time))
+            batch.append(beginCommand(job, specification, at: time))
             begun.append(job)
             if let record { leases += leasing(after: record, state) }
         }
@@ -56,14 +56,14 @@ extension NodeController {
         guard state.jobCount(in: .queued) > 0 || state.count(of: .startingGangs) > 0 else { return }
         for record in state.jobs(in: .on(node)) where record.state == .queued {
             let runner = runners[record.id]
-            if runner?.operation == nil, runner?.container == nil { beginIfRoom(record, state) }
+            if runner?.operation == nil, runner?.container == nil { beginIfFits(record, state) }
         }
     }
 
     /// Begins a queued job when the node has room for it, and says why it waits when not.
     ///
     /// What has been said already is not said again: each pass comes by here, and the end of each operation begins one.
-    func beginIfRoom(_ record: JobRecord, _ state: ClusterState) {
+    func beginIfFits(_ record: JobRecord, _ state: ClusterState) {
         guard mayBegin, !record.isOnHold, record.assignedNode == node else { return }
         let moment = now()
         if let notBefore = record.notBefore, moment < notBefore { return }
@@ -72,14 +72,14 @@ extension NodeController {
             let isFreeSoon = containers.contains {
                 $0.exit != nil && state.job($0.key.job)?.state.mayHaveContainer != true
             }
-            if !isFreeSoon { tell(record, waitsFor: obstacle) }
+            if !isFreeSoon { report(record, waitsFor: obstacle) }
             return
         }
         claim(record)
         let runner = runner(for: record.id)
         let lease = leasing(after: record, state)
         runner.operate(.report) { [self] in
-            let outcomes = await runner.report([beginning(record.id, record.specification, at: moment)] + lease)
+            let outcomes = await runner.report([beginCommand(record.id, record.specification, at: moment)] + lease)
             guard outcomes.first?.refusal != nil else { return }
             // Somebody was faster, and this node's state will soon say so.
             runner.claim = nil
@@ -88,7 +88,7 @@ extension NodeController {
     }
 
     /// Puts into a job's story why it waits, unless that is known.
-    func tell(_ record: JobRecord, waitsFor wait: (reason: Reason, message: String)) {
+    func report(_ record: JobRecord, waitsFor wait: (reason: Reason, message: String)) {
         guard !record.reports(wait.reason, message: wait.message) else { return }
         let runner = runner(for: record.id)
         runner.operate(.report) { [self] in
@@ -98,7 +98,7 @@ extension NodeController {
 
     /// Why a queued job does not begin now; nil when it does.
     func obstacle(toBeginning record: JobRecord, _ state: ClusterState) -> (reason: Reason, message: String)? {
-        if let obstacle = roomObstacle(
+        if let obstacle = resourceShortage(
             record.specification,
             memoryLimit: record.memoryLimit,
             gpus: record.gpus(on: node)
@@ -121,20 +121,20 @@ extension NodeController {
     }
 
     /// What begins a job on this node.
-    private func beginning(_ job: JobID, _ specification: JobSpecification, at time: Timestamp) -> Command {
+    private func beginCommand(_ job: JobID, _ specification: JobSpecification, at time: Timestamp) -> Command {
         .job(.begin(job: job, node: node, time: time, network: specification.network == nil ? nil : settings.network))
     }
 
     /// Promises a job what it asks for, or says why that cannot be.
     ///
     /// The promise is made before anything is written, so that two jobs that come at once do not get the same room.
-    func claimRoom(
+    func claimResources(
         for job: JobID,
         _ specification: JobSpecification,
         memoryLimit: ByteCount?,
         gpus: GPUAllocation? = nil
     ) -> String? {
-        if let obstacle = roomObstacle(specification, memoryLimit: memoryLimit, gpus: gpus) { return obstacle.message }
+        if let obstacle = resourceShortage(specification, memoryLimit: memoryLimit, gpus: gpus) { return obstacle.message }
         claim(job, specification, memoryLimit: memoryLimit, gpus: gpus)
         return nil
     }
@@ -165,7 +165,7 @@ extension NodeController {
     }
 
     /// Why a job cannot begin now; nil when it can.
-    private func roomObstacle(
+    private func resourceShortage(
         _ specification: JobSpecification,
         memoryLimit: ByteCount?,
         gpus allocation: GPUAllocation?
@@ -183,20 +183,20 @@ extension NodeController {
             let others = claims.count == 1 ? "1 job has a container" : "\(claims.count) jobs have containers"
             return (Reason(.nodeJobLimit, node: node), "Waits: \(others) here, and `limits.containers` allows no more.")
         }
-        let promised = claims.reduce(ByteCount.zero) { $0 + $1.memory }
+        let claimed = claims.reduce(ByteCount.zero) { $0 + $1.memory }
         let wanted = memoryLimit ?? .zero
-        guard promised + wanted <= settings.memory else {
+        guard claimed + wanted <= settings.memory else {
             return (
                 Reason(.insufficientMemory, node: node, numbers: ["neededBytes": Double(wanted.rawValue)]),
-                "Waits for memory: it asks for \(wanted), and \(promised) of \(settings.memory) are promised to other jobs."
+                "Waits for memory: it asks for \(wanted), and \(claimed) of \(settings.memory) are promised to other jobs."
             )
         }
         if let wanted = specification.container.disk, let total = settings.disk {
-            let promised = claims.reduce(ByteCount.zero) { $0 + ($1.disk ?? .zero) }
-            guard promised + wanted <= total else {
+            let claimed = claims.reduce(ByteCount.zero) { $0 + ($1.disk ?? .zero) }
+            guard claimed + wanted <= total else {
                 return (
                     Reason(.insufficientDisk, node: node, numbers: ["neededBytes": Double(wanted.rawValue)]),
-                    "Waits for disk: it asks for \(wanted), and \(promised) of \(total) are promised to other jobs."
+                    "Waits for disk: it asks for \(wanted), and \(claimed) of \(total) are promised to other jobs."
                 )
             }
         }
@@ -212,7 +212,7 @@ extension NodeController {
     }
 
     /// Why a job can never run on a standalone agent; nil when it can, and in a cluster, where it waits for a node.
-    package func impossibility(_ specification: JobSpecification) async -> String? {
+    package func reasonItCannotRun(_ specification: JobSpecification) async -> String? {
         let state = await newestState
         guard state.isStandalone else { return nil }
         if specification.isMirrored {

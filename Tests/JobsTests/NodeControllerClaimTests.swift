@@ -9,7 +9,7 @@ import Testing
 
 /// A job waits while the node has no room for it, says why, and starts when there is.
 @Suite(.timeLimit(.minutes(5)))
-struct NodeControllerRoomTests {
+struct NodeControllerClaimTests {
     static func asking(_ name: String, memory: Int64 = 0, gpus: Int = 0) -> JobSpecification {
         Bench.specification(name) { specification in
             if memory > 0 { specification.resources.memory = .gibibytes(memory) }
@@ -70,7 +70,7 @@ struct NodeControllerRoomTests {
 
     @Test func aNodeWithoutABridgeCanNeverRunAJobWithAnAddress() async throws {
         let bench = try await Bench.started()
-        #expect(await bench.controller.impossibility(Self.own("own"))?.contains("set network.bridge") == true)
+        #expect(await bench.controller.reasonItCannotRun(Self.own("own"))?.contains("set network.bridge") == true)
         let id = try await bench.submit(Self.own("own"))
         try await bench.until(id, "it says why") { $0.message.contains("no bridge") }
         #expect(bench.host.running.isEmpty)
@@ -80,7 +80,7 @@ struct NodeControllerRoomTests {
     @Test func aJobWithAnAddressWaitsForANetworkThatWasJustEnabled() async throws {
         let bench = try await Bench.started()
         try await bench.propose(.network(.setNetwork(NetworkSettings(), by: Bench.user, time: bench.time.now)))
-        #expect(await bench.controller.impossibility(Self.own("own")) == nil)
+        #expect(await bench.controller.reasonItCannotRun(Self.own("own")) == nil)
         await bench.stop()
     }
 
@@ -269,13 +269,13 @@ struct NodeControllerRoomTests {
     @Test func whatCanNeverRunHereIsSaidBefore() async throws {
         let bench = try await Bench.started { $0.devices = [0] }
         let controller = bench.controller
-        #expect(await controller.impossibility(Self.asking("fits", memory: 4, gpus: 1)) == nil)
+        #expect(await controller.reasonItCannotRun(Self.asking("fits", memory: 4, gpus: 1)) == nil)
         #expect(
-            await controller.impossibility(Self.asking("wide", memory: 5))
+            await controller.reasonItCannotRun(Self.asking("wide", memory: 5))
                 == "it asks for 5 GiB of memory, and the node has 4 GiB for jobs; ask for less"
         )
         #expect(
-            await controller.impossibility(Self.asking("many", gpus: 2))
+            await controller.reasonItCannotRun(Self.asking("many", gpus: 2))
                 == "it asks for 2 GPUs, and the node has 1; `godwit node show` lists them"
         )
         await bench.stop()
