@@ -17,4 +17,9 @@ extension ClusterState {
 
     /// The records that a run of a schedule is copied from: the schedule, or the jobs of its workflow.
     package func templates(of schedule: JobRecord) -> [JobRecord] { jobTable.templates(of: schedule) }
+
+    /// The templates whose copies can start as soon as a run begins, because they wait for no other step.
+    package func initialTemplates(of schedule: JobRecord) -> [JobRecord] {
+        templates(of: schedule).filter { !$0.role.isTemplate || $0.mayQueueChildren }
+    }
 }

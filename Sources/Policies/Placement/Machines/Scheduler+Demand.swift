@@ -19,7 +19,7 @@ extension Scheduler {
         for schedule in state.jobs(in: .scheduled) where schedule.nextRunNeedsCapacity {
             guard let due = schedule.flow?.schedule?.due, due <= end else { continue }
             // Of a workflow, the jobs that begin it.
-            for job in state.templates(of: schedule) where !job.role.isTemplate || job.mayQueueChildren {
+            for job in state.initialTemplates(of: schedule) {
                 var entry = makeEntry(for: job)
                 entry.array = nil
                 entry.deadline = .infinity

@@ -44,7 +44,7 @@ package struct Flow: Sendable, Codable, Equatable {
 
     // A field that is missing here is not stored.
     private enum CodingKeys: String, CodingKey {
-        case parent, index, isThrottled, variables, awaited, tasks, block, steps, templates, role.isTemplate, isSkipped
+        case parent, index, isThrottled, variables, awaited, tasks, block, steps, templates, isTemplate, isSkipped
         case service, instance, function, call, member, memberNodes
         case schedule = "turns"
     }
