@@ -1,9 +1,9 @@
 package import ControlMessages
 
 extension WireJobListRequest {
-    /// Hands over page after page, a short one first; the next is asked for while one is dealt with.
+    /// Delivers the pages in order, a short one first, and prefetches the next.
     ///
-    /// An agent that knows no pages gives one.
+    /// An agent without pagination returns a single page.
     package func forEachPage(
         asking ask: @escaping @Sendable (Self) async throws -> WireJobListReply,
         _ receive: (WireJobListReply) throws -> Void

@@ -2,22 +2,22 @@ package import ControlMessages
 import TLS
 
 extension Method<WireAccessShowRequest, WireAccessReply> {
-    /// What administrators allow.
+    /// The security settings.
     package static let accessShow = Self(.accessShow, place: .leaderElseHere, right: .user(.read), repeated: { $0 })
 }
 
 extension Method<WireAccessGatesRequest, WireAccessReply> {
-    /// Closes gates, or opens them again.
+    /// Turns security settings on or off.
     package static let accessGates = Self(.accessGates, place: .leader, right: .user(.admin), since: 8)
 }
 
 extension Method<WireAccessPathRequest, WireAccessReply> {
-    /// Allows jobs a path of the nodes, or takes that back.
+    /// Allows jobs to use a host path, or revokes that.
     package static let accessPath = Self(.accessPath, place: .leader, right: .user(.admin), since: 8)
 }
 
 extension Method<WireAccessAccountRequest, WireAccessReply> {
-    /// Says which account a user's name stands for.
+    /// Maps a user to a Unix user.
     package static let accessAccount = Self(.accessAccount, place: .leader, right: .user(.admin), since: 8)
 }
 
@@ -32,7 +32,7 @@ extension Method<WireAccessAddressRequest, WireAccessReply> {
 }
 
 extension Method<WireAccessScriptsRequest, WireAccessReply> {
-    /// Says where files run that name no image.
+    /// Sets where jobs without an image run.
     package static let accessScripts = Self(.accessScripts, place: .leader, right: .user(.admin), since: 9)
 }
 

@@ -24,7 +24,7 @@ extension Method<WireCheckpointShowRequest, WireCheckpointShowReply> {
 }
 
 extension Method<WireCheckpointVerifyRequest, WireCheckpointVerifyReply> {
-    /// Has every copy of a checkpoint read; the agent that is asked asks the holders.
+    /// Verifies every copy of a checkpoint on its holder.
     package static let checkpointVerify = Self(
         .checkpointVerify,
         place: .here,
@@ -35,7 +35,7 @@ extension Method<WireCheckpointVerifyRequest, WireCheckpointVerifyReply> {
 }
 
 extension Method<WireCheckpointExportRequest, WireCheckpointExportReply> {
-    /// A checkpoint as a tar; it takes a voter to open it.
+    /// Exports a checkpoint as a tar archive; only a voter can decrypt it.
     package static let checkpointExport = Self(
         .checkpointExport,
         place: .leaderElseHere,
@@ -46,7 +46,7 @@ extension Method<WireCheckpointExportRequest, WireCheckpointExportReply> {
 }
 
 extension Method<WireCheckpointImportRequest, WireCheckpointImportReply> {
-    /// One piece of a tar; all go to one leader, and with the last every region is checked, sealed and written.
+    /// Uploads one chunk of an archive to the leader; after the last, every region is verified, encrypted and written.
     package static let checkpointImport = Self(
         .checkpointImport,
         place: .leader,

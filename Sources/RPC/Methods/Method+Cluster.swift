@@ -7,7 +7,7 @@ extension Method<WireEchoRequest, WireEchoReply> {
 }
 
 extension Method<WireStatusRequest, WireStatusReply> {
-    /// How the cluster is, in a few numbers.
+    /// A summary of the cluster's health.
     package static let status = Self(.status, place: .here, right: .user(.read))
 }
 

@@ -2,7 +2,7 @@ package import ControlMessages
 import TLS
 
 extension Method<WireJobRestartRequest, WireJobRestartReply> {
-    /// Runs again what has ended.
+    /// Restarts jobs that have ended.
     package static let jobRestart = Self(.jobRestart, place: .leader, right: .user(.submit), on: .ownJob, since: 9)
 }
 

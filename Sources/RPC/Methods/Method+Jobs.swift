@@ -54,7 +54,7 @@ extension Method<WireJobWatchRequest, WireJobWatchReply> {
 }
 
 extension Method<WireJobExplainRequest, WireJobExplainReply> {
-    /// A job's story: its decisions and samples.
+    /// A job's history: its decisions and samples.
     package static let jobExplain = Self(
         .jobExplain,
         place: .jobsNode(elseHere: true),
@@ -125,9 +125,9 @@ extension Method<WireJobMigrateRequest, WireJobMigrateReply> {
 }
 
 extension Method<WireJobCancelRequest, WireJobCancelReply> {
-    /// Ends a job; answered when it has ended, which may take all of its grace.
+    /// Cancels a job and replies when it has ended, which may take its whole grace period.
     ///
-    /// When that is the job's own and longer than 30 s, the answer after that time is `stopping`.
+    /// If the job's own grace period is longer than 30 s, the reply after that time is `stopping`.
     package static let jobCancel = Self(
         .jobCancel,
         place: .leader,
@@ -138,7 +138,7 @@ extension Method<WireJobCancelRequest, WireJobCancelReply> {
 }
 
 extension WireJobSubmitRequest {
-    /// The submission with a key, by which the cluster knows it again (`Submission.idempotencyKey`).
+    /// The submission with an idempotency key (`Submission.idempotencyKey`).
     fileprivate var withKey: Self {
         guard idempotencyKey.isEmpty else { return self }
         var submission = self

@@ -2,12 +2,12 @@ package import ControlMessages
 import TLS
 
 extension Method<WireSiteRule, WireSiteRule> {
-    /// Adds a rule to the network; it goes before all others.
+    /// Adds a firewall rule ahead of all others.
     package static let siteRuleAdd = Self(.siteRuleAdd, place: .leader, right: .user(.admin), since: 9)
 }
 
 extension Method<WireSiteListRequest, WireSiteRuleListReply> {
-    /// Who may talk to whom.
+    /// Lists the firewall rules.
     package static let siteRuleList = Self(
         .siteRuleList,
         place: .leaderElseHere,
@@ -18,17 +18,17 @@ extension Method<WireSiteListRequest, WireSiteRuleListReply> {
 }
 
 extension Method<WireSiteRule, WireSiteRuleListReply> {
-    /// Removes a rule by its number, and tells the rest.
+    /// Removes a firewall rule by its number, and returns the remaining ones.
     package static let siteRuleRemove = Self(.siteRuleRemove, place: .leader, right: .user(.admin), since: 9)
 }
 
 extension Method<WireGuest, WireGuestAddReply> {
-    /// Lets a public key into the network.
+    /// Adds a VPN client by its public key.
     package static let guestAdd = Self(.guestAdd, place: .leader, right: .user(.admin), since: 9)
 }
 
 extension Method<WireSiteListRequest, WireGuestListReply> {
-    /// The machines without an agent that are let in.
+    /// Lists the VPN clients.
     package static let guestList = Self(
         .guestList,
         place: .leaderElseHere,
@@ -39,6 +39,6 @@ extension Method<WireSiteListRequest, WireGuestListReply> {
 }
 
 extension Method<WireGuest, WireGuestListReply> {
-    /// Removes a guest by its name, and tells the rest.
+    /// Removes a VPN client by its name, and returns the remaining ones.
     package static let guestRemove = Self(.guestRemove, place: .leader, right: .user(.admin), since: 9)
 }

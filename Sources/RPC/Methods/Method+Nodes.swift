@@ -19,7 +19,7 @@ extension Method<WireNodeShowRequest, WireNodeShowReply> {
 }
 
 extension Method<WireNodeCordonRequest, WireNodeCordonReply> {
-    /// Lets a node take no new jobs; those that it has run on.
+    /// Cordons a node: it gets no new jobs, and its jobs keep running.
     package static let nodeCordon = Self(
         .nodeCordon,
         place: .leader,
@@ -30,7 +30,7 @@ extension Method<WireNodeCordonRequest, WireNodeCordonReply> {
 }
 
 extension Method<WireNodeDrainRequest, WireNodeDrainReply> {
-    /// Lets a node hand over its jobs; answered when that is decided, not when the last job has left.
+    /// Drains a node; replies when the drain has started, not when the last job has left.
     package static let nodeDrain = Self(
         .nodeDrain,
         place: .leader,
@@ -52,14 +52,14 @@ extension Method<WireNodeUndrainRequest, WireNodeUndrainReply> {
 }
 
 extension Method<WireNodeRemoveRequest, WireNodeRemoveReply> {
-    /// Takes a node out for good that does not come back.
+    /// Permanently removes a node that will not return.
     package static let nodeRemove = Self(.nodeRemove, place: .leader, right: .user(.submit), on: .ownNode)
 }
 
 extension Method<WireNodeLeaveRequest, WireNodeLeaveReply> {
-    /// Lets a node leave for good.
+    /// Makes a node leave the cluster gracefully.
     ///
-    /// Only its own agent can: it hands over the lead, waits until the others go on without its vote, and ends.
+    /// Its own agent does this: it transfers leadership, waits until its vote is no longer needed, and exits.
     package static let nodeLeave = Self(
         .nodeLeave,
         place: .namedNode(elseHere: false),

@@ -22,7 +22,7 @@ extension Method<WireQueueReserveRequest, WireSharesReply> {
 }
 
 extension Method<WireNodeLabelRequest, WireNodeLabelReply> {
-    /// Gives a node labels, or takes them.
+    /// Adds or removes a node's labels.
     package static let nodeLabel = Self(.nodeLabel, place: .leader, right: .user(.admin), on: .node, since: 9)
 }
 

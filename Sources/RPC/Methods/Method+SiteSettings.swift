@@ -2,6 +2,6 @@ package import ControlMessages
 import TLS
 
 extension Method<WireSiteSetRequest, WireSiteSetReply> {
-    /// Sets how long a site's jobs go on when it is cut off, or the limit of one of its links.
+    /// Sets a site's partition timeout, or the bandwidth limit of one of its links.
     package static let siteSet = Self(.siteSet, place: .leader, right: .user(.admin), since: 8)
 }

@@ -2,7 +2,7 @@ package import ControlMessages
 import TLS
 
 extension Method<WireKeyringListRequest, WireKeyringListReply> {
-    /// The keys that gossip is sealed with, without their secrets.
+    /// The gossip encryption keys, without their secrets.
     package static let keyringList = Self(.keyringList, place: .leaderElseHere, right: .user(.admin), repeated: { $0 })
 }
 
@@ -22,7 +22,7 @@ extension Method<WireCertificateRevokeRequest, WireCertificateRevokeReply> {
 }
 
 extension Method<WireRevocationListRequest, WireRevocationListReply> {
-    /// What is refused although its authority vouches for it.
+    /// Lists the revocations.
     package static let revocationList = Self(
         .revocationList,
         place: .leaderElseHere,
@@ -32,16 +32,16 @@ extension Method<WireRevocationListRequest, WireRevocationListReply> {
 }
 
 extension Method<WireAuthorityAddRequest, WireAuthorityAddReply> {
-    /// Trusts an authority besides those in the agents' identity files.
+    /// Trusts a CA in addition to those in the agents' identity files.
     package static let authorityAdd = Self(.authorityAdd, place: .leader, right: .user(.admin))
 }
 
 extension Method<WireAuthorityRemoveRequest, WireAuthorityRemoveReply> {
-    /// Trusts an authority no longer, and shuts out whom it vouches for.
+    /// Stops trusting a CA and the certificates that it has issued.
     package static let authorityRemove = Self(.authorityRemove, place: .leader, right: .user(.admin))
 }
 
 extension Method<WireAuthorityListRequest, WireAuthorityListReply> {
-    /// Every authority that is trusted.
+    /// Lists the trusted CAs.
     package static let authorityList = Self(.authorityList, place: .leaderElseHere, right: .user(.read))
 }

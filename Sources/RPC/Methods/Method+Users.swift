@@ -91,7 +91,7 @@ extension Method<WireUserShowRequest, WireUserReply> {
 }
 
 extension Method<WireUserDisableRequest, WireUserReply> {
-    /// Shuts a user out, or lets the user in again.
+    /// Disables or enables a user.
     package static let userDisable = Self(.userDisable, place: .leader, right: .user(.admin), since: 10)
 }
 

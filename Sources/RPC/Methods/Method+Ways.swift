@@ -12,7 +12,7 @@ extension Method<WireSiteShowRequest, WireSiteShowReply> {
 }
 
 extension Method<WireSiteTraceRequest, WireSiteTraceReply> {
-    /// The way between two nodes, from the one at which it begins.
+    /// Traces the route between two nodes, from the first.
     package static let siteTrace = Self(
         .siteTrace,
         place: .namedNode(elseHere: false),

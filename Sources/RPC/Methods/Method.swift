@@ -18,7 +18,7 @@ package struct Method<Request: Message, Reply: Message>: Sendable {
     package let facts: MethodFacts
     /// How long a caller waits for the one answer, unless it says otherwise.
     package let timeout: @Sendable (Request) -> Duration
-    /// Filled in by the link and checked before the route answers; nil when any history may ask.
+    /// Set by the link and checked before the handler runs; nil if any lineage may call.
     package let lineage: LineageField?
     private let repeated: (@Sendable (Request) -> Request)?
 
@@ -87,7 +87,7 @@ package struct Method<Request: Message, Reply: Message>: Sendable {
         )
     }
 
-    /// A request as a client sends it: signed if it may be passed on, and before that made safe to repeat.
+    /// Encodes a request for a client: makes it idempotent, and then signs it if it may be forwarded.
     package func payload(_ request: Request, signedBy signer: any Signer) throws -> ByteBuffer {
         guard facts.place != .here else { return ByteBuffer(message: request) }
         return try SignedRequest.sign(

@@ -2,7 +2,7 @@ package import ControlMessages
 package import TLS
 package import Transport
 
-/// A ``Method`` without the types of its messages, for those who handle all methods alike.
+/// A type-erased ``Method``.
 package struct MethodFacts: Sendable {
     package let number: WireMethod
     package let place: MethodPlace
@@ -15,9 +15,9 @@ package struct MethodFacts: Sendable {
     package let since: Int?
     /// The job or node that a request names.
     package let subject: @Sendable (RPCRequest) -> MethodSubject
-    /// A request as it may be asked twice with the effect of once; nil when twice could do harm.
+    /// The idempotent form of a request; nil if it is not safe to repeat.
     package let repeated: @Sendable (RPCRequest) -> RPCRequest?
-    /// Whether a request is answered for as long as somebody listens.
+    /// Whether a request streams until its caller disconnects.
     package let isEndless: @Sendable (RPCRequest) -> Bool
 }
 
@@ -25,10 +25,9 @@ package struct MethodFacts: Sendable {
 package enum MethodPlace: Sendable, Equatable {
     /// By whichever agent is asked.
     case here
-    /// By the leader and by nobody else: what changes the cluster.
+    /// Only by the leader; used for writes.
     case leader
-    /// By the leader, so that everybody sees what was changed before; without one by whichever agent is asked, from
-    /// what it has.
+    /// By the leader, for an up-to-date read; without a leader, from the local state of the agent that was asked.
     case leaderElseHere
     /// By the node that holds the job that the request names, because what it asks for is only there.
     ///
@@ -41,7 +40,7 @@ package enum MethodPlace: Sendable, Equatable {
 
 /// Who may call a method.
 package enum MethodRight: Sendable, Equatable {
-    /// Users whose right satisfies this role; a node has `read`.
+    /// Users with at least this role; a node has `read`.
     case user(UserRight)
     /// Agents only, with the certificate of a node.
     case node
@@ -49,7 +48,7 @@ package enum MethodRight: Sendable, Equatable {
     case newcomer
 }
 
-/// What a method is about, and so what it asks of its caller beside the right.
+/// The resource that a method concerns, which determines its authorization checks beyond the role.
 package enum MethodScope: Sendable, Equatable {
     case cluster
     case node
@@ -76,11 +75,11 @@ package enum MethodScope: Sendable, Equatable {
 
 /// What a user's call does to the cluster.
 package enum MethodEffect: Sendable, Equatable {
-    /// Nothing that the audit would tell.
+    /// A read, which is not audited.
     case view
-    /// An act that the leader carries out; its commands are recorded as the user's.
+    /// An operation that the leader executes; its commands are audited as the user's.
     case act
-    /// An act that the leader records and hands on to the node that must carry it out: "Asked to VERB SUBJECT."
+    /// An operation that the leader audits ("Asked to VERB SUBJECT.") and forwards to the node that executes it.
     case handedOn(verb: String)
 }
 
@@ -95,18 +94,18 @@ package enum MethodFlow: Sendable, Equatable {
     case bothWays
 }
 
-/// What a connection between two agents carries.
+/// The class of traffic on a connection between two agents.
 ///
-/// Several connections, because a follower that reads a long log for a user must not make Raft wait, and a checkpoint
-/// neither of them.
+/// Separate connections avoid head-of-line blocking: a long log must not delay Raft, and a checkpoint must delay
+/// neither.
 package enum MethodLane: Sendable, Hashable, CaseIterable {
-    /// What agents ask for themselves.
+    /// The agents' own requests.
     case cluster
-    /// What they pass on for users.
+    /// Requests that are forwarded for users.
     case users
     /// Copies of checkpoints.
     case copies
-    /// Jobs that stand still until they have moved.
+    /// Live migrations, whose jobs are frozen meanwhile.
     case migrations
 }
 

@@ -2,19 +2,19 @@ package import NIO
 package import SwiftProtobuf
 package import Transport
 
-/// A method and what answers it.
+/// A method and its handler.
 package struct Route: Sendable {
-    /// Throws when a request is of another history of the cluster than the agent's.
+    /// Throws if a request is from another cluster lineage.
     package typealias LineageCheck = (UInt64) throws -> Void
 
     package let method: MethodFacts
     /// Reads the request and answers it.
     package let answer: @Sendable (RPCCall, LineageCheck) async throws -> Void
-    /// The same on the event loop; nil for a route that needs a task.
+    /// A synchronous handler for the event loop; nil if the route needs a task.
     package var atOnce: (@Sendable (RPCRequest, LineageCheck) throws -> ByteBuffer)?
-    /// Whether what `atOnce` gave may wait for other answers that leave with it.
+    /// Whether the reply of `atOnce` may be deferred and batched with others.
     package var mayWait: @Sendable (RPCRequest) -> Bool = { _ in false }
-    /// Takes out of the one reply what its caller may not see, whichever agent has answered: an older one does not.
+    /// Redacts what the caller may not see from a unary reply, because an older agent that answered does not.
     package var review: (@Sendable (ByteBuffer, RPCRequest) async throws -> ByteBuffer)?
 }
 
@@ -75,7 +75,7 @@ extension Route {
 package struct Replies<Reply: Message>: Sendable {
     package let call: RPCCall
 
-    /// Returns when the caller has room for the reply; throws `CancellationError` when nobody reads any more.
+    /// Sends a reply, with backpressure; throws `CancellationError` if the caller has gone.
     package func send(_ reply: Reply) async throws { try await call.send(reply) }
 }
 

@@ -1,6 +1,6 @@
 import COpenSSL
 
-/// AES-256-GCM under one key (NIST SP 800-38D): keeps short messages secret and whole.
+/// Authenticated encryption of short messages with AES-256-GCM under one key (NIST SP 800-38D).
 ///
 /// Owns libcrypto's contexts with the expanded key, so that a message costs no key schedule. Not for two threads at
 /// once. The caller promises that no nonce is used twice under a key.
@@ -10,7 +10,7 @@ package final class AuthenticatedCipher {
     package static let keyByteCount = 32
     /// Bytes of a nonce.
     package static let nonceByteCount = 12
-    /// Bytes that a sealed message is longer than the message.
+    /// Bytes of the authentication tag.
     package static let tagByteCount = 16
 
     private let sealing: OpaquePointer
@@ -91,7 +91,7 @@ package final class AuthenticatedCipher {
     }
 }
 
-/// Keys from keys.
+/// Key derivation.
 package enum KeyDerivation {
     /// The first 32 bytes of HKDF-Expand with SHA-256 (RFC 5869, section 2.3).
     ///

@@ -14,7 +14,7 @@ package final class Certificate: @unchecked Sendable {
     /// Takes over one reference.
     init(owning pointer: OpaquePointer) { unsafe self.pointer = pointer }
 
-    /// Takes a reference of its own to what libssl lends; nil when it lends nothing.
+    /// Retains a certificate that libssl owns; nil for a null pointer.
     init?(borrowing pointer: OpaquePointer?) {
         guard let pointer = unsafe pointer, unsafe X509_up_ref(pointer) == 1 else { return nil }
         unsafe self.pointer = pointer
@@ -41,7 +41,7 @@ package final class Certificate: @unchecked Sendable {
     /// Last moment at which it is valid.
     package var notAfter: Timestamp { unsafe timestamp(X509_get0_notAfter(pointer)) }
 
-    /// Whether it may sign others.
+    /// Whether it is a CA certificate.
     package var isAuthority: Bool { unsafe X509_check_ca(pointer) == 1 }
 
     /// SHA-256 over the DER form, as hexadecimal pairs with colons between.
@@ -88,10 +88,10 @@ package final class Certificate: @unchecked Sendable {
     /// The fingerprint without colons: 64 digits, as the replicated state has it.
     package var fingerprintDigits: String { fingerprint.filter { $0 != ":" } }
 
-    /// Whether it vouches for itself, as an authority at the end of a chain does.
+    /// Whether it is a self-issued root CA.
     var isRoot: Bool { isAuthority && subject == issuer }
 
-    /// The cluster that an authority's certificate is for, from its URI name; also that of a delegate.
+    /// The cluster in the URI name of a root or intermediate CA.
     package var authorityCluster: ClusterID? {
         guard isAuthority, let uri = try? uriName else { return nil }
         guard let parts = URLParts(uri, scheme: "spiffe")?.segments else { return nil }
@@ -99,7 +99,7 @@ package final class Certificate: @unchecked Sendable {
         return ClusterID(rawValue: parts[0])
     }
 
-    /// What an authority below another may vouch for; nil for any other certificate.
+    /// The scope of an intermediate CA; nil for any other certificate.
     package var delegation: Delegation? {
         guard isAuthority, let uri = try? uriName else { return nil }
         return Delegation(uri: uri)

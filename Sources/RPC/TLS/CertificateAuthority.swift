@@ -2,11 +2,11 @@ import COpenSSL
 import CShims
 package import ClusterModel
 
-/// A cluster's certificate authority: makes the certificates by which nodes and users are known.
+/// A cluster's certificate authority (CA), which issues the certificates of nodes and users.
 ///
-/// Keys are ECDSA on P-256. The private key is in `ca.key`, mode 0600, and is needed only to issue. Agents never see
-/// it; an agent that renews certificates is given a `delegate`, whose word counts for nodes only and can be taken back
-/// by revoking its serial number.
+/// Keys are ECDSA on P-256. The private key is in `ca.key`, mode 0600, and agents never see it. An agent that renews
+/// certificates gets an intermediate CA (`delegate`), which is valid only for nodes and can be revoked by its serial
+/// number.
 package struct CertificateAuthority: Sendable {
     /// Ten years.
     package static let defaultLifetime = Duration.seconds(3650 * 86_400)
@@ -20,14 +20,14 @@ package struct CertificateAuthority: Sendable {
 
     package let cluster: ClusterID
     package let certificate: Certificate
-    /// Those above a delegate, the one that vouches for itself last; empty for an authority of its own.
+    /// The issuers of an intermediate CA, the root last; empty for a root CA.
     let above: [Certificate]
     let key: PrivateKey
 
-    /// The authority at the end of the chains that it makes.
+    /// The root CA of the chains that it issues.
     package var root: Certificate { above.last ?? certificate }
 
-    /// What it may vouch for; nil: everybody of its cluster.
+    /// Its scope; nil if it may issue for any identity of its cluster.
     package var delegation: Delegation? { above.isEmpty ? nil : certificate.delegation }
 
     /// Makes a new authority for a cluster.
@@ -45,7 +45,7 @@ package struct CertificateAuthority: Sendable {
             notBefore: now - clockTolerance,
             notAfter: now + lifetime,
             extensions: [
-                // One delegate may stand between it and the certificates of nodes.
+                // Allows one intermediate CA.
                 (NID_basic_constraints, "critical,CA:TRUE,pathlen:1"),
                 (NID_key_usage, "critical,keyCertSign,cRLSign"),
                 (NID_subject_key_identifier, "hash"),
@@ -55,8 +55,7 @@ package struct CertificateAuthority: Sendable {
         return CertificateAuthority(cluster: cluster, certificate: certificate, above: [], key: key)
     }
 
-    /// Makes an authority below this one that vouches for nodes only, of one site or of all: what an agent may be
-    /// given, so that it renews certificates.
+    /// Issues an intermediate CA with which an agent renews the certificates of nodes, of one site or of all.
     ///
     /// It never outlives this one.
     ///
@@ -300,7 +299,7 @@ package struct CertificateAuthority: Sendable {
     }
 }
 
-/// What a certificate shall say, before it is signed.
+/// The content of a certificate before it is signed.
 struct CertificateDraft {
     var subject: [(kind: Int32, text: String)]
     var notBefore: Timestamp
@@ -355,7 +354,7 @@ struct CertificateDraft {
 }
 
 extension Certificate {
-    /// Whether the key is the one that the certificate speaks of.
+    /// Whether the private key belongs to this certificate.
     func matches(_ key: PrivateKey) -> Bool {
         defer { ERR_clear_error() }
         return unsafe X509_check_private_key(pointer, key.pointer) == 1

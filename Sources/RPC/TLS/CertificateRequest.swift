@@ -115,7 +115,7 @@ package struct PendingCertificate: Sendable {
         let kept = keyFile.flatMap { try? PEMContents(SecretFile.read($0, isSecret: true, missingHint: "")).key }
         key = try kept ?? PrivateKey.random()
         if let keyFile, kept == nil {
-            // What a crash left half written was never asked with.
+            // A key that a crash left half written was never used in a request.
             _ = unsafe unlink(keyFile)
             try SecretFile.create(keyFile, mode: 0o600, Array(key.pem.utf8), replaceHint: "remove it")
         }
@@ -183,7 +183,7 @@ package struct PendingCertificate: Sendable {
 }
 
 extension Certificate {
-    /// The one of these authorities at which its chain ends, whatever the time is; nil when none is.
+    /// The CA among these at which its chain ends, ignoring validity periods; nil if there is none.
     func authority(among authorities: [Certificate], through chain: [Certificate]) -> Certificate? {
         LibSSL.enter()
         let between = unsafe chain.map { unsafe Optional($0.pointer) }
@@ -205,6 +205,6 @@ extension Certificate {
         return authorities.first { unsafe $0.pointer == found }
     }
 
-    /// How many authorities may stand between it and the certificate of a node or user.
+    /// The path length constraint: how many intermediate CAs may follow it.
     var authoritiesBelow: Int { unsafe Int(X509_get_pathlen(pointer)) }
 }

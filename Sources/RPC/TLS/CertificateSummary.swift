@@ -1,14 +1,11 @@
 package import ClusterModel
 
-/// What a certificate says, without the certificate: whose it is, and from when until when.
+/// A certificate's identity, validity period and issuer.
 package struct CertificateSummary: Sendable, Hashable {
     package let identity: PeerIdentity
     /// Hexadecimal, lower case.
     package let serial: String
-    /// When it was made.
-    ///
-    /// An authority lets certificates begin a little early (`CertificateAuthority.clockTolerance`), which is taken back
-    /// here.
+    /// When it was issued, without the backdating by `CertificateAuthority.clockTolerance`.
     package let issued: Timestamp
     /// Last moment at which it is valid.
     package let notAfter: Timestamp
@@ -18,7 +15,7 @@ package struct CertificateSummary: Sendable, Hashable {
     package let authority: String
     /// The serial number of the certificate above it in that chain.
     package let issuerSerial: String
-    /// What that one may vouch for, when it is a delegate.
+    /// The issuer's scope, if it is an intermediate CA.
     package let delegation: Delegation?
     /// Of the registered key of a user; nil for any other certificate.
     package internal(set) var keyHash: String?
@@ -53,8 +50,7 @@ package struct CertificateSummary: Sendable, Hashable {
         case expired
     }
 
-    /// Half-way through its life a certificate is to be renewed: as much time is left to do it as has passed without
-    /// need.
+    /// Renewal is due halfway through the certificate's lifetime.
     package func renewal(at now: Timestamp) -> Renewal {
         if now > notAfter { return .expired }
         return now - issued > (notAfter - issued) / 2 ? .due : .notDue
@@ -80,7 +76,7 @@ package struct CertificateSummary: Sendable, Hashable {
 }
 
 extension Certificate {
-    /// Whose the certificate is, and from when until when.
+    /// The certificate's identity and validity period.
     ///
     /// - Throws: `TLSError` with code `identityInvalid`.
     package var summary: CertificateSummary {
@@ -89,7 +85,7 @@ extension Certificate {
         }
     }
 
-    /// The same with what a handshake has verified above it.
+    /// The summary, including the issuer and root that a handshake has verified.
     func summary(issuer: Certificate?, anchor: Certificate?) throws -> CertificateSummary {
         CertificateSummary(
             identity: try identity,

@@ -1,14 +1,13 @@
 package import ClusterModel
 
-/// What an authority below the cluster's own may vouch for: nodes, of one site or of all, and never users.
+/// The scope of an intermediate CA: the nodes of one site or of all sites, and never users.
 ///
-/// It is the URI name of the delegate's certificate, `spiffe://CLUSTER/delegate` or
-/// `spiffe://CLUSTER/site/SITE/delegate`, and every handshake holds the delegate to it.
+/// The scope is the URI name of its certificate, `spiffe://CLUSTER/delegate` or `spiffe://CLUSTER/site/SITE/delegate`,
+/// and every handshake enforces it.
 package struct Delegation: Sendable, Hashable {
     /// Nil: nodes of every site.
     package let site: SiteID?
 
-    /// Takes the value as it is.
     package init(site: SiteID?) { self.site = site }
 
     /// Reads a URI name; nil when it is not that of a delegate.
@@ -28,7 +27,7 @@ package struct Delegation: Sendable, Hashable {
         site.map { "spiffe://\(cluster)/site/\($0)/delegate" } ?? "spiffe://\(cluster)/delegate"
     }
 
-    /// Whether a delegate may vouch for an identity.
+    /// Whether the intermediate CA may issue for an identity.
     package func allows(_ identity: PeerIdentity) -> Bool {
         guard let site = identity.place?.site else { return false }
         return self.site == nil || self.site == site

@@ -1,4 +1,4 @@
-/// All that a node or user needs to be believed: its private key, its certificate and the authorities it trusts.
+/// The credentials of a node or user: a private key, its certificate, and the trusted CAs.
 ///
 /// It is one PEM file, so that an administrator has one thing to copy: key first, then the certificate, then the
 /// authorities'.
@@ -8,7 +8,7 @@ package struct IdentityBundle: Sendable {
     package let certificate: Certificate
     /// Authorities whose certificates are accepted from others; at least one.
     package let authorities: [Certificate]
-    /// The delegates between the certificate and its authority, which are shown with it; usually none.
+    /// The intermediate CAs that are presented with the certificate; usually none.
     package let chain: [Certificate]
     let key: PrivateKey
 
@@ -66,7 +66,7 @@ package struct IdentityBundle: Sendable {
         )
     }
 
-    /// The authority of this bundle that vouches for its certificate; nil when none does.
+    /// The CA of this bundle at which its certificate's chain ends, if any.
     package var ownAuthority: Certificate? { certificate.authority(among: authorities, through: chain) }
 
     /// The same bundle, which trusts these authorities as well.
@@ -103,7 +103,7 @@ package struct IdentityBundle: Sendable {
         }
     }
 
-    /// Puts the bundle in the place of an existing file at once: a reader sees the old one or the new one.
+    /// Atomically replaces an existing bundle file.
     ///
     /// The file keeps its owner and gets mode 0600. A bundle of another identity is never replaced, but for that of the
     /// newcomer that has become this node.

@@ -20,7 +20,7 @@ enum LibSSL {
         forgetErrors()
     }
 
-    /// Empties this thread's error queue; to look is cheaper than to clear its sixteen places.
+    /// Empties this thread's error queue; checking first is cheaper than clearing its sixteen slots.
     static func forgetErrors() {
         if ERR_peek_error() != 0 { ERR_clear_error() }
     }

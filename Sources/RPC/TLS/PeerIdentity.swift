@@ -54,7 +54,7 @@ package enum UserRight: String, Sendable {
 /// - `spiffe://CLUSTER/invitation/ID`, OU `invitee`
 package enum PeerIdentity: Sendable, Hashable, CustomStringConvertible {
     case node(cluster: ClusterID, site: SiteID, node: NodeID, role: NodeRole)
-    /// A node that a user has brought, and that may speak only of that user's jobs; its name begins with the owner's.
+    /// A node that a user owns, with access only to that user's jobs; its name begins with the owner's.
     case owned(cluster: ClusterID, site: SiteID, node: NodeID)
     case user(cluster: ClusterID, user: UserID, right: UserRight)
     /// A machine that was just started, and may only ask for the certificate of its node.
@@ -62,7 +62,7 @@ package enum PeerIdentity: Sendable, Hashable, CustomStringConvertible {
     /// The holder of an invitation, who may only ask for the certificate that it grants.
     case invitee(cluster: ClusterID, invitation: InvitationID)
 
-    /// What stands for an owned node where the role of other nodes does: in certificates and invitations.
+    /// The role name of an owned node in certificates and invitations.
     package static let ownedUnit = "owned"
 
     /// The cluster that the certificate belongs to.
@@ -116,9 +116,9 @@ package enum PeerIdentity: Sendable, Hashable, CustomStringConvertible {
         }
     }
 
-    /// The right that the identity has on the control plane.
+    /// The identity's role on the control plane.
     ///
-    /// A node may look, since it holds the replicated state anyway; an owned node, newcomer or invitee has none.
+    /// A node may read, since it holds the replicated state anyway; an owned node, newcomer or invitee has no role.
     package var right: UserRight? {
         switch self {
         case .node: .read
@@ -165,7 +165,7 @@ package enum PeerIdentity: Sendable, Hashable, CustomStringConvertible {
 
     /// The node that a URI names; nil when it names none.
     package static func node(inURI uri: String) -> NodeID? {
-        // Asked of every revocation at each change, and most are of users.
+        // Fast path: this runs for every revocation at each change, and most revocations are of users.
         guard uri.utf8.count(where: { $0 == UInt8(ascii: "/") }) == 6 else { return nil }
         // The role is no part of the name.
         return (try? PeerIdentity(uri: uri, organizationalUnit: NodeRole.worker.rawValue))?.node

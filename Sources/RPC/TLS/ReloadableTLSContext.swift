@@ -1,10 +1,10 @@
 import Glibc
 import Synchronization
 
-/// Both ends of an agent's connections, made from its identity file and made anew when that file changes.
+/// An agent's client and server TLS contexts, which are reloaded when its identity file changes.
 ///
-/// An administrator renews a certificate by replacing the file; the agent calls `reloadIfChanged` now and then. A file
-/// that cannot be used changes nothing: the agent goes on with what it has and says so.
+/// An administrator renews a certificate by replacing the file, and the agent polls with `reloadIfChanged`. If the file
+/// is invalid, the agent keeps its current identity and reports a problem.
 package final class ReloadableTLSContext: Sendable {
     /// The identity file.
     package let path: String
@@ -35,7 +35,7 @@ package final class ReloadableTLSContext: Sendable {
         trusting authorities: [Certificate] = [],
         revocations: RevocationList = RevocationList()
     ) throws {
-        // Before the content: a change in between is then seen as one, not missed.
+        // Taken before the file is read, so that a change in between is not missed.
         let stamp = FileStamp(path)
         let bundle = try IdentityBundle.load(path)
         self.path = path
@@ -53,14 +53,14 @@ package final class ReloadableTLSContext: Sendable {
         )
     }
 
-    /// Who we are.
+    /// This agent's identity.
     package var identity: PeerIdentity { server.identity }
     /// The certificate that new connections show.
     package var certificate: CertificateSummary { state.withLock(\.summary) }
     /// Why the file as it is now is not used, with the remedy; nil when it is.
     package var problem: String? { state.withLock(\.problem) }
 
-    /// Takes the file over when it has changed since it was looked at last; costs one `stat(2)` when not.
+    /// Reloads the file if it has changed; otherwise costs one `stat(2)`.
     ///
     /// - Returns: whether new connections show another certificate or trust other authorities than before.
     /// - Throws: `TLSError` once for each change of the file that cannot be used; `problem` tells it as long as it
@@ -127,7 +127,7 @@ package final class ReloadableTLSContext: Sendable {
         }
     }
 
-    /// The server's end last: who is let in by it must be able to be called.
+    /// Updates the server context last, so that every peer that it admits can also be called.
     private func use(_ bundle: IdentityBundle, _ authorities: [Certificate]) throws {
         try client.use(bundle, trusting: authorities)
         try server.use(bundle, trusting: authorities)

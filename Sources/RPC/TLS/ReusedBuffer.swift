@@ -1,10 +1,10 @@
 package import NIO
 
-/// The memory of a connection's last message, kept for its next: for small ones, allocating costs more than filling.
+/// Reuses the buffer of a connection's last message, because allocating a small one costs more than filling it.
 ///
-/// Whoever still holds the last message keeps it unchanged; the next gets new memory then.
+/// If the last message is still referenced, copy-on-write gives the next one new memory.
 package struct ReusedBuffer {
-    /// Bytes; what is larger is not kept, so that a connection at rest holds little.
+    /// Larger buffers are not kept, so that an idle connection holds little memory.
     package static var capacityLimit: Int { 2048 }
 
     private var last: ByteBuffer?

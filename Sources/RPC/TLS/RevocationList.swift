@@ -2,7 +2,7 @@ import COpenSSL
 package import ClusterModel
 import Synchronization
 
-/// What is refused although its authority vouches for it.
+/// A revoked certificate or identity.
 package enum Revocation: Sendable, Hashable {
     /// One certificate, by its serial number in hexadecimal.
     case serial(String)
@@ -22,7 +22,7 @@ package enum Revocation: Sendable, Hashable {
         self = .serial(Self.canonical(digits))
     }
 
-    /// Whether an agent can fall under it; a serial number does not say whose it is.
+    /// Whether it could apply to a node; a serial number does not reveal its owner.
     package var mayConcernNode: Bool {
         guard case .identity(let uri, _) = self else { return true }
         return PeerIdentity.node(inURI: uri) != nil
@@ -45,7 +45,7 @@ package enum Revocation: Sendable, Hashable {
     }
 }
 
-/// What handshakes must know of users who have no certificate from a CA, or must not use theirs.
+/// The registered keys and disabled users that handshakes consult.
 package struct RegisteredUsers: Sendable, Equatable {
     /// How long the connection of somebody who comes to log in may stay open.
     static let visitLimit = Duration.seconds(60)
@@ -61,17 +61,17 @@ package struct RegisteredUsers: Sendable, Equatable {
     package init() {}
 }
 
-/// The revocations that handshakes consult; shared by all contexts of an agent.
+/// The revocations that handshakes consult; shared by all TLS contexts of an agent.
 ///
-/// An agent fills it from the replicated state whenever that changes. Connections that are open already are the
-/// business of who holds them: `revokes(_:)` says which to close.
+/// The agent updates it from the replicated state. Owners of open connections use `revokes(_:)` to find those that they
+/// must close.
 package final class RevocationList: Sendable {
     struct Contents: Equatable {
         var serials: Set<String> = []
         var identities: [String: Timestamp] = [:]
-        /// Fingerprints of authorities that vouch for the nodes of one site and for nobody else.
+        /// Fingerprints of CAs that are trusted only for the nodes of one site.
         var sites: [String: SiteID] = [:]
-        /// Fingerprints of authorities that vouch for nobody, although an identity file may hold them.
+        /// Fingerprints of CAs that are no longer trusted, even if an identity file contains them.
         var removed: Set<String> = []
         /// The site of each node of the cluster.
         var nodes: [NodeID: SiteID] = [:]
@@ -82,13 +82,13 @@ package final class RevocationList: Sendable {
     }
     private let contents = Mutex(Contents())
 
-    /// All that its answers depend on.
+    /// A snapshot of the list.
     var current: Contents { contents.withLock { $0 } }
 
     /// Refuses nothing.
     package init() {}
 
-    /// Refuses exactly these from now on.
+    /// Replaces all revocations.
     package func replace(with revocations: some Sequence<Revocation>) {
         var fresh = Contents()
         for revocation in revocations {
@@ -110,16 +110,16 @@ package final class RevocationList: Sendable {
     /// Changes with the revocations that may concern nodes; 0 when there are none.
     package var digest: UInt64 { contents.withLock(\.digest) }
 
-    /// Lets each of these authorities, named by the digits of its fingerprint, vouch for the nodes of one site only.
+    /// Restricts CAs, by fingerprint, to the nodes of one site each, and distrusts those in `removed`.
     ///
-    /// Those in `removed` vouch for nobody. The ones of an earlier call are forgotten.
+    /// This replaces the previous call's settings.
     package func bind(authorities sites: [String: SiteID], removed: Set<String> = []) {
         contents.withLock { ($0.sites, $0.removed) = (sites, removed) }
     }
 
-    /// Says of which site each node is.
+    /// Sets each node's site.
     ///
-    /// Agents know each other by name alone, so who vouches for one site must not use the names of another's nodes.
+    /// Agents identify each other by name, so one site's CA must not issue for the node names of another site.
     package func bind(nodes: [NodeID: SiteID]) { contents.withLock { $0.nodes = nodes } }
 
     /// Lets the holders of these invitations, named by the hashes of their keys, finish a handshake.
@@ -161,10 +161,10 @@ package final class RevocationList: Sendable {
         return summary
     }
 
-    /// The only site that an authority vouches for; nil when it is not bound to one.
+    /// The site to which a CA is restricted, if any.
     package func site(of authority: String) -> SiteID? { contents.withLock { $0.sites[authority] } }
 
-    /// Whether an authority may vouch for an identity, itself or through a delegate.
+    /// Whether a CA may issue for an identity, directly or through an intermediate.
     ///
     /// `authority` is the digits of its fingerprint.
     package func allows(_ identity: PeerIdentity, of authority: String, through delegation: Delegation? = nil) -> Bool {
@@ -176,15 +176,15 @@ package final class RevocationList: Sendable {
         }
     }
 
-    /// Whether those above it in its chain may vouch for a peer's certificate.
+    /// Whether the CAs in a peer's chain may issue its certificate.
     func allows(_ certificate: Certificate, issuer: Certificate, anchor: Certificate) -> Bool {
         // Who it is for is checked when the handshake is over; nobody is let in without an identity.
         guard let identity = try? certificate.identity else { return true }
         let isBound = contents.withLock { !$0.sites.isEmpty || !$0.removed.isEmpty }
         let authority = isBound ? anchor.fingerprintDigits : ""
         if unsafe X509_cmp(issuer.pointer, anchor.pointer) == 0 { return allows(identity, of: authority) }
-        // A limit of the path does not count what a delegate issues under its own name (RFC 5280, section 4.2.1.9), so
-        // only a delegation that the authority itself has signed says anything.
+        // The path length constraint does not count self-issued certificates (RFC 5280, section 4.2.1.9), so only a
+        // delegation that the root itself has signed is valid.
         guard let delegation = issuer.delegation,
             unsafe X509_verify(issuer.pointer, X509_get0_pubkey(anchor.pointer)) == 1
         else { return false }

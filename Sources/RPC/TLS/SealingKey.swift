@@ -1,6 +1,6 @@
 import COpenSSL
 
-/// A key pair for which anybody can seal a short message that only its owner opens.
+/// A key pair for public-key encryption of short messages.
 ///
 /// X25519 (RFC 7748) with a key that is drawn for each message, HKDF with SHA-256 (RFC 5869) and AES-256-GCM.
 package struct SealingKey: Sendable, CustomReflectable {
@@ -11,7 +11,7 @@ package struct SealingKey: Sendable, CustomReflectable {
     package let publicKey: [UInt8]
     private let secret: [UInt8]
 
-    /// Shows no children.
+    /// Hides the key from reflection.
     package var customMirror: Mirror { Mirror(self, children: []) }
 
     /// Makes the pair of `byteCount` random bytes.
@@ -41,7 +41,7 @@ package struct SealingKey: Sendable, CustomReflectable {
         return SealedMessage.open(Array(box.dropFirst(Self.byteCount)), under: key, purpose: purpose)
     }
 
-    /// The key that the owner of `other` gets from this public key and the same salt.
+    /// Derives the shared key with the owner of the public key `other`.
     package func agree(with other: [UInt8], salt: [UInt8]) throws(TLSError) -> [UInt8] {
         LibSSL.enter()
         let own = unsafe EVP_PKEY_new_raw_private_key(NID_X25519, nil, secret, secret.count)

@@ -50,7 +50,7 @@ enum SecretFile {
         close(descriptor)
     }
 
-    /// Replaces a file at once; it must exist, and keeps its owner.
+    /// Atomically replaces an existing file, and keeps its owner.
     ///
     /// The bytes are on disk when the call returns.
     static func replace(_ path: String, mode: mode_t, _ bytes: [UInt8]) throws {
@@ -59,7 +59,7 @@ enum SecretFile {
         let fresh = "\(path).\(getpid()).new"
         try create(fresh, mode: mode, bytes, replaceHint: "it is left from an interrupted renewal: remove it")
         do {
-            // Root renews what belongs to others; anybody else can only own it already.
+            // Root may renew other users' files; any other user already owns the file.
             let user = geteuid()
             let group = getegid()
             if status.st_uid != user || status.st_gid != group {
@@ -106,7 +106,7 @@ enum SecretFile {
                 "\(path) is \(status.st_size) bytes long, too large for keys and certificates; name another file"
             )
         }
-        // Room for the file and for seeing its end; clearing the most that a file may have costs the CLI's start a
+        // One byte more than the file, to detect its end; zeroing a buffer of the maximum size would cost the CLI a
         // millisecond.
         var bytes = [UInt8](repeating: 0, count: Int(status.st_size) + 1)
         var filled = 0

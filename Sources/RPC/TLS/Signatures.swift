@@ -2,7 +2,7 @@ import COpenSSL
 import ClusterModel
 import Synchronization
 
-/// Proof that the holder of a certificate wrote a message, for somebody at whom its connection does not end.
+/// A signature with its certificate chain, which authenticates a forwarded message.
 package struct Signature: Sendable {
     /// In PEM: the signer's certificate, then those between it and its authority.
     package var certificates: [UInt8]
@@ -23,7 +23,7 @@ package struct Signature: Sendable {
 
 /// Makes signatures in one name, and checks those of others.
 package protocol Signer: Sendable {
-    /// In whose name it signs.
+    /// The identity that signs.
     var identity: PeerIdentity { get }
 
     /// Signs a message; throws `TLSError`.
@@ -67,7 +67,7 @@ extension TLSContext: Signer {
         return signer
     }
 
-    /// Judges a client's chain with the store, the bounds and the callback of a handshake, so the two cannot differ.
+    /// Verifies a client's chain with the same store, limits and callback as a handshake, so the two cannot differ.
     private func requireTrusted(_ chain: [Certificate]) throws {
         let connection = try unsafe makeConnection()
         let (check, others) = unsafe (X509_STORE_CTX_new(), OPENSSL_sk_new_null())
@@ -96,7 +96,7 @@ extension TLSContext: Signer {
     }
 }
 
-/// The certificates of recent signatures: to read and to judge them costs libcrypto more than the signature.
+/// Caches the chains of recent signers, because parsing and verifying one costs more than checking the signature.
 final class KnownSigners: Sendable {
     private struct Trusted {
         var chain: [Certificate]

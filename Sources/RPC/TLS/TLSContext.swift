@@ -8,16 +8,16 @@ package enum TLSRole: Sendable {
     case server
 }
 
-/// One end's settings for all its connections: TLS 1.3 only, certificates on both sides, no tickets, no session cache.
+/// The TLS settings of a client or server: mutual TLS 1.3 only, without tickets or a session cache.
 ///
 /// No host name is checked: the identity in the peer's certificate is, by whoever uses the connection. Certificate, key
 /// and trusted authorities can be exchanged while connections are open (`use`): those that are made later have the new
 /// ones.
 package final class TLSContext: Sendable {
     package let role: TLSRole
-    /// Who we are; stays the same when the certificate is exchanged.
+    /// Our identity, which stays the same when the certificate is replaced.
     package let identity: PeerIdentity
-    /// Whom no handshake lets in, whatever the authorities say.
+    /// The certificates that handshakes reject.
     package let revocations: RevocationList
     let settings: Mutex<LibSSLContext>
 
@@ -34,9 +34,9 @@ package final class TLSContext: Sendable {
         settings = Mutex(try LibSSLContext(role, bundle, authorities, revocations))
     }
 
-    /// Spares libcrypto the names by which programs before version 3 found ciphers: a fifth of its start.
+    /// Skips the registration of legacy cipher names, which takes a fifth of libcrypto's startup time.
     ///
-    /// Before its first use, in a process where nothing else uses libcrypto.
+    /// Call it before the first use of libcrypto, in a process where nothing else uses that library.
     package static func forgoLegacyCiphers() {
         OPENSSL_init_crypto(LibSSL.options | UInt64(OPENSSL_INIT_NO_ADD_ALL_CIPHERS), nil)
     }
@@ -74,7 +74,7 @@ final class LibSSLContext: @unchecked Sendable {
     let bundle: IdentityBundle
     /// What goes with a signature: the certificate and those between it and its authority, in PEM.
     let certificates: [UInt8]
-    /// Kept here, so that no verdict outlives the authorities by which it was found.
+    /// Kept here, so that cached results are dropped when the trusted CAs change.
     let signers = KnownSigners()
 
     init(
@@ -130,7 +130,7 @@ private func isRevoked(
     _ anchor: OpaquePointer?
 ) -> Int32 {
     guard let list = unsafe list, let certificate = unsafe Certificate(borrowing: certificate) else {
-        // What cannot be asked about is not believed.
+        // Fail closed.
         return 1
     }
     let revocations = unsafe Unmanaged<RevocationList>.fromOpaque(list).takeUnretainedValue()

@@ -6,7 +6,7 @@ package import ClusterModel
 ///
 /// `message` is a sentence for people: what failed, why, and what to do next.
 package struct TLSError: Error, Sendable, Equatable, CustomStringConvertible {
-    /// What a program can tell apart.
+    /// The machine-readable cause.
     package enum Code: String, Sendable {
         /// The certificate does not say who it is for.
         case identityInvalid
@@ -26,7 +26,7 @@ package struct TLSError: Error, Sendable, Equatable, CustomStringConvertible {
         case notTLS
         /// The handshake was not finished in time.
         case handshakeTimedOut
-        /// The connection ended without the closing message, so something may be missing.
+        /// The connection ended without `close_notify`, so data may be missing.
         case truncated
         /// A file cannot be used.
         case file

@@ -38,7 +38,7 @@ package final class TLSHandler: ChannelDuplexHandler {
         case open
         /// Refused; what still arrives is thrown away until the peer closes.
         case lingering
-        /// Our closing message is out, or there is nothing to say it to.
+        /// We have sent `close_notify`, or the channel is gone.
         case closed
     }
 
@@ -231,7 +231,7 @@ package final class TLSHandler: ChannelDuplexHandler {
         if result == 1 {
             timeout.cancel()
             state = .open
-            // Certificates and key shares are behind us; the connection keeps no room for more of them.
+            // The handshake is over, so its large buffer is freed.
             unsafe godwit_window_discard(window)
             context.fireUserInboundEventTriggered(completion())
             if pending != nil { flush(context: context) }
@@ -447,7 +447,7 @@ package final class TLSHandler: ChannelDuplexHandler {
         context.fireErrorCaught(error)
     }
 
-    /// Lets the peer read the alert before the line is cut.
+    /// Lets the peer read the alert before the connection is closed.
     private func linger(_ context: ChannelHandlerContext) {
         sendSpill(context)
         guard context.channel.isActive else { return }

@@ -5,7 +5,7 @@ import SwiftProtobuf
 import TLS
 import WireFormat
 
-/// What becomes of a call's answer.
+/// The destination of a call's replies.
 enum ClientReceiver: Sendable {
     /// Exactly one message.
     case unary(@Sendable (Result<ByteBuffer, RPCFailure>) -> Void)
@@ -26,7 +26,7 @@ enum ClientEvent: Sendable {
     case close
 }
 
-/// What both sides said when a connection was made.
+/// The result of the hello exchange on a new connection.
 struct ClientGreeting: Sendable {
     let peer: PeerIdentity
     let certificate: CertificateSummary?

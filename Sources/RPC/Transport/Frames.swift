@@ -99,7 +99,7 @@ extension RPCFailure {
 /// Cuts a stream of bytes into frames.
 struct FrameReader {
     private var buffer = ByteBuffer()
-    /// Largest payload accepted; raised once the peer is believed.
+    /// The largest accepted payload; raised once the peer is authenticated.
     var payloadLimit: Int
 
     init(payloadLimit: Int) { self.payloadLimit = payloadLimit }

@@ -3,7 +3,7 @@ package import NIOHTTP1
 package import TLS
 
 extension HTTPListener {
-    /// What a client asks for.
+    /// An HTTP request.
     package struct Request: Sendable {
         package var method = HTTPMethod.GET
         /// The path and the query as they were sent.
@@ -49,7 +49,7 @@ extension HTTPListener {
         case connectionClosed
     }
 
-    /// What a request is answered.
+    /// An HTTP response.
     package struct Response: Sendable {
         /// Sends one piece of a body, and returns when the socket has taken it.
         package typealias Writer = @Sendable (ByteBuffer) async throws -> Void

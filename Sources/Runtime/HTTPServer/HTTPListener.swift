@@ -15,7 +15,7 @@ package struct HTTPListener: Service {
         case server(@Sendable () -> ServerCertificate)
     }
 
-    /// What a client may use up.
+    /// Limits on the resources that clients can use.
     package struct Limits: Sendable {
         /// Other methods are refused; nil leaves that to the function that responds.
         package var methods: [HTTPMethod]? = [.GET, .HEAD]
@@ -25,7 +25,7 @@ package struct HTTPListener: Service {
         package var headerBytes = 32 << 10
         /// From the connection until the headers of its first request are complete.
         package var firstRequest = TimeAmount.seconds(10)
-        /// The same from the end of a response.
+        /// The time from the end of a response until the headers of the next request are complete.
         package var idle = TimeAmount.minutes(5)
         /// The longest pause in sending a body, or in reading a response.
         package var stall = TimeAmount.seconds(30)
@@ -73,7 +73,7 @@ package struct HTTPListener: Service {
         try? await listener.close()
     }
 
-    /// Begins to answer; the channel's address says where, also for port 0.
+    /// Starts listening; the channel's local address has the actual port, also for port 0.
     package func listen() async throws -> any Channel {
         let bootstrap = ServerBootstrap(group: group)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)

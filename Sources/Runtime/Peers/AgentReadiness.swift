@@ -2,10 +2,10 @@ import Synchronization
 package import TLS
 import Transport
 
-/// Keeps users out until the agent knows what runs on its node and what the cluster has decided.
+/// Rejects users' requests until the agent has adopted its containers and caught up with the cluster.
 package final class AgentReadiness: Sendable {
     private let isOpen = Mutex(false)
-    /// What may keep it from its cluster, one sentence each.
+    /// Possible reasons why the agent cannot reach its cluster, one sentence each.
     private let problems: @Sendable () -> [String]
 
     private let refuses: @Sendable (CertificateSummary) -> Bool
@@ -19,7 +19,7 @@ package final class AgentReadiness: Sendable {
         self.refuses = refuses
     }
 
-    /// Lets a user's call in, to be answered or passed on: the leader may take this agent's word for the caller.
+    /// Admits a user's call; also needed before forwarding, because the leader may trust this agent's authentication.
     func admit(_ request: RPCRequest) throws {
         guard request.peer.node == nil else { return }
         try requireOpen()

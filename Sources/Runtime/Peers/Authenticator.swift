@@ -6,29 +6,29 @@ package import Replication
 package import TLS
 package import Transport
 
-/// Why an agent believes that a call is of the identity that it names.
+/// How the caller of a request was authenticated.
 package enum CallEvidence: Sendable, Equatable {
-    /// The caller's own connection ends here.
+    /// By mutual TLS with this agent.
     case connection
     /// Another agent passed it on with the caller's signature.
     case signature(ActStamp, through: NodeID)
-    /// Another agent says so.
+    /// By the unsigned assertion of the forwarding agent.
     case word(of: NodeID)
-    /// A voter hands on an act that it has checked and recorded as the leader.
+    /// By a voter that has already checked and audited the operation as the leader.
     case recorded
 }
 
-/// Decides whose call another agent passes on, and leaves the acts of users in the replicated record.
+/// Authenticates forwarded calls, and writes users' operations to the audit log.
 package protocol Authenticating: Sendable {
-    /// Whether all agents bring every act to the leader first.
+    /// Whether all agents send every audited operation to the leader first.
     var recordsActs: Bool { get async }
 
-    /// Refuses a request of an owned node whose owner may have none now.
+    /// Refuses a request from an owned node whose owner is no longer allowed to own nodes.
     func admit(owned request: RPCRequest) async throws
 
-    /// Who counts as the caller of a request that `sender` passed on, and why; throws `RPCFailure` when nobody does.
+    /// Authenticates the caller of a request that `sender` forwarded, or throws `RPCFailure`.
     ///
-    /// `isForHolder`: it was sent here to be answered, not because this agent leads.
+    /// `isForHolder` means that it was sent here because this node has its subject, not because it leads.
     func caller(
         of request: RPCRequest,
         _ method: MethodFacts,
@@ -39,7 +39,7 @@ package protocol Authenticating: Sendable {
     /// A request as it may be passed on to a node; throws `RPCFailure` when that node would show its caller too much.
     func forwardable(_ request: RPCRequest, _ method: MethodFacts, to node: NodeID) async throws -> RPCRequest
 
-    /// Runs what the leader does for an act, so that it is recorded, and done once for each signature.
+    /// Runs an operation on the leader, so that it is audited and each signature takes effect only once.
     func record(
         _ request: RPCRequest,
         _ method: MethodFacts,
@@ -92,7 +92,7 @@ package struct Authenticator: Authenticating {
         let agent = NodeID(rawValue: sender.commonName)
         if named == sender { return (named, .connection) }
         if sender.owner != nil {
-            // Its word never counts, and another's signature must be of no use to it.
+            // An owned node's assertions are never trusted, and it must not be able to replay another user's signature.
             guard named.node == nil, named.mayCall(sender) else {
                 throw RPCFailure(.forbidden, "node \(agent) passes on only its owner's requests", wasNotBegun: true)
             }
@@ -109,12 +109,12 @@ package struct Authenticator: Authenticating {
             return (named, .signature(try stamp(of: request), through: agent))
         } catch {
             let isOpen = await !replica.state.access.isClosed(.unsignedActs)
-            // Where a word will do, so does a signature that cannot be checked: the agent could have left it out.
+            // Where an assertion suffices, so does an unverifiable signature: the agent could have omitted it.
             if isOpen, !error.isFinal { return (named, .word(of: agent)) }
             guard method.right == .user(.read), method.scope != .output, !error.isFinal else {
                 throw RPCFailure(.forbidden, "node \(agent) passed this on for \(named) without proof: \(error.text)")
             }
-            // Private work is not shown on a worker's word. The agent that the user asked answers instead.
+            // A worker's assertion does not unlock private work. The agent that the user asked answers instead.
             if await replica.state.visibility(for: named.viewer).isRestricted {
                 throw RPCFailure(
                     .forbidden,
@@ -122,7 +122,7 @@ package struct Authenticator: Authenticating {
                     wasNotBegun: true
                 )
             }
-            // No more than that agent may see itself.
+            // The caller gets no more access than the forwarding agent has.
             guard case .user(let cluster, let user, let right) = named else { return (sender, .connection) }
             let common = UserRight(right.permissions.intersection(.read))
             return (.user(cluster: cluster, user: user, right: common), .word(of: agent))
@@ -150,11 +150,11 @@ package struct Authenticator: Authenticating {
         )
     }
 
-    /// Why a request proves nothing.
+    /// Why a forwarded request could not be authenticated.
     private struct Doubt: Error {
-        /// With the remedy.
+        /// The reason and the remedy.
         let text: String
-        /// Whether no word makes up for it.
+        /// Whether the request is refused even where the forwarding agent's assertion would suffice.
         var isFinal = false
     }
 
@@ -251,7 +251,7 @@ package struct Authenticator: Authenticating {
 }
 
 extension PeerIdentity {
-    /// Who this is to the security setting `privacy`.
+    /// This identity as the `privacy` setting sees it.
     package var viewer: Viewer {
         if case .user(_, let user, let right) = self {
             return Viewer(user: user, seesAll: right.permissions.contains(.viewAll))
@@ -262,7 +262,7 @@ extension PeerIdentity {
 }
 
 extension RPCRequest {
-    /// The same request of the same user, with another right.
+    /// The same request of the same user, with another role.
     fileprivate func with(_ right: UserRight) -> RPCRequest {
         guard case .user(let cluster, let user, _) = peer else { return self }
         let caller = PeerIdentity.user(cluster: cluster, user: user, right: right)

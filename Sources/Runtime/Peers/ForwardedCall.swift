@@ -7,7 +7,7 @@ import SwiftProtobuf
 import TLS
 import Transport
 
-/// A call that is passed on for whoever asked.
+/// A call that an agent forwards on behalf of its caller.
 struct ForwardedCall: Sendable {
     /// What the receiver must be to answer it.
     enum Target: Sendable, Equatable {
@@ -19,17 +19,17 @@ struct ForwardedCall: Sendable {
 
     /// The original request, with the identity of whoever asked.
     var request: RPCRequest
-    /// That of the original method.
+    /// The streaming mode of the original method.
     var flow: MethodFlow
     var target: Target
-    /// When whoever asked stops waiting.
+    /// The original caller's deadline.
     var deadline: ContinuousClock.Instant?
     /// The requests after the first, of a call that streams both ways.
     var further = RPCIncoming()
 }
 
 extension ForwardedCall {
-    /// The call as it travels; its time limit is that of the carrying call.
+    /// The wire message; the timeout travels with the enclosing call.
     var wire: WireForwardRequest {
         .with { forward in
             forward.method = UInt32(request.method.rawValue)

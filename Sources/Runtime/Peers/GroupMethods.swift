@@ -33,14 +33,14 @@ extension Method<WireJoinRequest, WireJoinReply> {
 }
 
 extension Method<WirePeerPing, WirePeerPong> {
-    /// Asks how an agent stands.
+    /// Asks an agent for its Raft status.
     static let peerPing = Self(.peerPing, place: .here, right: .node, on: .caller, lane: .cluster)
 }
 
 extension PeerLink {
-    /// Asks a node to put commands, at least one, into the replicated log.
+    /// Asks a node to append one or more commands to the replicated log.
     ///
-    /// After a failure that was begun it is not known whether they are in it.
+    /// After a failure without `wasNotBegun`, it is unknown whether they were appended.
     func propose(_ commands: [[UInt8]], to node: NodeID, timeout: Duration) async throws -> ProposeAnswer {
         precondition(!commands.isEmpty, "a request without commands asks for a lease")
         let request = WireProposeRequest.with { $0.commands = commands.map { Data($0) } }
@@ -50,18 +50,18 @@ extension PeerLink {
         )
     }
 
-    /// Asks the leader to renew this node's right to run containers, and confirms a revision of the sites' times.
+    /// Asks the leader to renew this node's lease, and confirms a revision of the sites' partition timeouts.
     ///
-    /// With a `pause` it says that its next request comes so much later than usual.
+    /// `pause` announces by how much the next request will be delayed.
     ///
-    /// - Returns: the end of the leader's log, which must be applied before the right counts; nil when it is not given.
+    /// - Returns: the leader's last log index, which must be applied before the lease is valid; nil if it is refused.
     package func renewRightToRun(
         from leader: NodeID,
         keeping revision: UInt64 = 0,
         pause: Duration = .zero,
         timeout: Duration
     ) async throws -> LogIndex? {
-        // Every release understands a proposal without commands so.
+        // Every release treats a proposal without commands as a lease request.
         let request = WireProposeRequest.with {
             $0.siteRevision = revision
             $0.pauseMilliseconds = UInt32(pause / .milliseconds(1))
@@ -85,7 +85,7 @@ extension PeerLink {
         return pong.voterAddresses.compactMap { try? PeerAddress($0) }
     }
 
-    /// The same with whatever agent is at an address.
+    /// Announces this agent's address to an agent that is known only by its address.
     package func announce(_ own: PeerAddress, at other: PeerAddress, timeout: Duration) async throws -> [PeerAddress] {
         let method = Method.peerPing
         let payload = ByteBuffer(message: WirePeerPing.with { $0.address = own.text() })
@@ -93,7 +93,7 @@ extension PeerLink {
         return pong.voterAddresses.compactMap { try? PeerAddress($0) }
     }
 
-    /// Asks a node how it stands.
+    /// Asks a node for its Raft status.
     package func ping(_ node: NodeID, timeout: Duration) async throws -> PeerRuntimeStatus {
         try await PeerRuntimeStatus(call(.peerPing, .with { $0.member = member.rawValue }, on: node, timeout: timeout))
     }

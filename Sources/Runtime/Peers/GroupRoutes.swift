@@ -9,20 +9,18 @@ import SwiftProtobuf
 package import TLS
 import Transport
 
-/// What an agent does with what the other members of its group ask it.
+/// Handles requests from the other members of the Raft group.
 package protocol PeerDelegate: Sendable {
-    /// Takes in Raft messages, in order; called on an event loop, so it must hand them on and never wait.
+    /// Receives Raft messages in order; called on an event loop, so it must not block.
     ///
-    /// They were acknowledged when it returns, so what it keeps them in needs a bound; what is beyond it may be
-    /// dropped. The sender is believed to be this member. That each message says the same is for the receiver to check,
-    /// who reads them.
+    /// Returning acknowledges the messages, so the receiver needs a bounded queue and may drop the excess. `member` is
+    /// authenticated; the receiver must check that each message names it as the sender.
     func receive(_ messages: [[UInt8]], from member: RaftMemberID)
 
-    /// Puts a node's commands into the replicated log if this agent leads; throws when they are not that node's to say.
+    /// Appends a node's commands to the log if this agent leads; throws if that node may not propose them.
     func propose(_ commands: [[UInt8]], of identity: PeerIdentity) async throws -> ProposeAnswer
 
-    /// Renews a node's right to run containers, once this agent has made sure that it leads; gives the end of its log,
-    /// or nil.
+    /// Confirms leadership and renews a node's lease; returns the last log index, or nil if the lease is refused.
     func renewRightToRun(of node: NodeID, keeping revision: UInt64, pause: Duration) async -> LogIndex?
 
     /// Makes an agent a member; only called while this agent leads, as far as it knows.
@@ -33,7 +31,7 @@ package protocol PeerDelegate: Sendable {
     /// Whether a node's member was taken out of the cluster for good; called on an event loop, so it must not wait.
     func hasLeft(_ node: NodeID, member: RaftMemberID) -> Bool
 
-    /// How this agent stands; called on an event loop, so it must not wait.
+    /// This agent's Raft status; called on an event loop, so it must not block.
     func runtimeStatus() -> PeerRuntimeStatus
 }
 
@@ -57,7 +55,7 @@ package struct GroupRoutes: Sendable {
     /// Raft messages and pings are answered in the order in which they arrive, without a task.
     package var routes: [Route] {
         var raft = Route(atOnce: .raft, deliver)
-        // Receipts only bound what is under way; behind a large delivery the next one may be waiting.
+        // Acknowledgements serve only flow control and can be deferred, unless a large delivery holds up the next.
         raft.mayWait = { $0.payload.readableBytes <= PeerSettings.patientByteLimit }
         return [
             raft,
@@ -91,7 +89,7 @@ package struct GroupRoutes: Sendable {
                     + "folder of node \(node), and it joins as a new member"
             )
         }
-        // Most deliveries tell none, and the words of an error are dear.
+        // Most deliveries carry no address, and building a parse error is expensive.
         let address = delivery.fromAddress.isEmpty ? nil : try? PeerAddress(delivery.fromAddress)
         directory.learn(node, member: member, address: address, from: .contact)
         heard(node)

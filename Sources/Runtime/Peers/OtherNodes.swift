@@ -9,25 +9,25 @@ import Synchronization
 import TLS
 package import Transport
 
-/// Asks other agents what only they know, so that a user gets the whole answer from whichever agent was asked.
+/// Gathers node-local information from other agents, so that any agent can give a user a complete answer.
 ///
-/// A question goes out in this node's name. By that the other agent knows that it is asked for itself, and asks nobody
-/// in turn. Each question ends after `timeout`, and one answer to a user asks `limit` agents at most.
+/// Requests carry this node's identity, which tells the receiver to answer for itself without fanning out. Each request
+/// ends after `timeout`, and one user request reaches at most `limit` agents.
 package final class OtherNodes: Sendable {
     /// The most agents that are asked for one answer: a connection to each costs both sides a handshake.
     package static let limit = 128
-    /// How long a node's report is used again: however many people watch, it is asked twice a second.
+    /// How long a node's report is cached, so that it is asked at most twice a second however many users watch.
     private static let freshness: Duration = .milliseconds(500)
-    /// How long a node that did not report is not asked again: else each list would wait for it.
+    /// How long an unresponsive node is skipped, so that not every listing waits for it.
     private static let pause: Duration = .seconds(2)
 
-    /// How a node answered when it was asked how it is.
+    /// The result of asking a node for its status.
     package struct Word: Sendable {
         /// Why it does not answer; nil when it does.
         package var silence: RPCFailure?
-        /// What it says of itself; nil when it does not answer, or is only just starting.
+        /// Nil if the node does not answer, or is still starting.
         package var status: WireStatusReply?
-        /// Why it says nothing of itself.
+        /// Why a reachable node returned no status.
         package var reserve: RPCFailure?
         /// Whether it answers but is in no Raft group, as after the loss of its state.
         package var isOutsideGroup = false
@@ -45,7 +45,7 @@ package final class OtherNodes: Sendable {
         asker = .node(cluster: node.cluster, site: node.site, node: node.node, role: node.role)
     }
 
-    /// Asks a node a question that has one answer.
+    /// Makes a unary call to a node.
     package func ask<Request, Reply>(
         _ method: Method<Request, Reply>,
         _ question: Request,
@@ -59,7 +59,7 @@ package final class OtherNodes: Sendable {
         return try method.reply(bytes)
     }
 
-    /// Passes every message of a node's answer on, for as long as there are any.
+    /// Makes a streaming call to a node, and passes on each reply.
     package func listen<Request, Reply>(
         _ method: Method<Request, Reply>,
         _ question: Request,
@@ -88,7 +88,7 @@ package final class OtherNodes: Sendable {
         }
     }
 
-    /// Those of some nodes that do not answer, with the reason of each.
+    /// The nodes that do not answer, each with its error.
     package func silent(among nodes: [NodeID]) async -> [NodeID: RPCFailure] {
         await gather(nodes) { [self] node in await silence(of: node) }.compactMapValues(\.self)
     }
@@ -99,7 +99,7 @@ package final class OtherNodes: Sendable {
         return if case .failure(let failure) = pong { failure } else { nil }
     }
 
-    /// How nodes are: whether each answers, and what is wrong there.
+    /// Asks nodes for their status and problems.
     package func words(of nodes: [NodeID]) async -> [NodeID: Word] {
         await gather(nodes) { [self] node in
             async let pong = result { try await self.link.ping(node, timeout: self.timeout) }
@@ -127,8 +127,7 @@ package final class OtherNodes: Sendable {
         }
     }
 
-    /// What nodes report of themselves and of the jobs that they have, and perhaps others do; nothing of one that does
-    /// not answer.
+    /// The nodes' reports on themselves and their jobs; unresponsive nodes are left out.
     package func reports(of nodes: [NodeID]) async -> [NodeID: WireNodeShowReply] {
         let now = ContinuousClock.now
         let fresh = seen.withLock { seen in
@@ -148,7 +147,7 @@ package final class OtherNodes: Sendable {
     }
 }
 
-/// Keeps the answer of a call until it is known what becomes of it.
+/// Buffers a call's reply until the router has decided whether to send it.
 package final class HeldReply: RPCSink {
     private let reply = Mutex<ByteBuffer?>(nil)
 

@@ -10,32 +10,30 @@ import Synchronization
 import TLS
 import Transport
 
-/// The bounds of what agents send each other.
+/// Limits and timeouts for traffic between agents.
 package struct PeerSettings: Sendable {
     /// Raft messages that wait for one peer.
     var queueLimits = (count: 1024, byteCount: 8 << 20)
     /// Messages of one delivery, in bytes; a larger message goes alone.
     var deliveryByteLimit = 512 << 10
-    /// Deliveries to one peer that are not acknowledged yet; so many round trips overlap.
+    /// The limit on unacknowledged deliveries to one peer.
     ///
-    /// Twice what an agent acknowledges together.
+    /// It is twice the number that an agent acknowledges in one batch.
     var deliveriesInFlight = 16
-    /// Once a peer has taken a delivery, only one in so many tells our address again, in case it has forgotten.
+    /// After the first accepted delivery, our address is repeated only at this interval, in case the peer has lost it.
     static let deliveriesPerAddress = 16
     /// Larger deliveries are acknowledged at once.
     static let patientByteLimit = 16 << 10
-    /// Bytes of them.
+    /// The limit on unacknowledged bytes to one peer.
     var bytesInFlight = 4 << 20
-    /// The pause after the first failure to connect; it doubles with each further one, and half of it is drawn at
-    /// random.
+    /// The delay after the first failure to connect; it doubles with each further one, and half of it is jitter.
     var firstRetryDelay = Duration.milliseconds(50)
-    /// The longest pause.
     var longestRetryDelay = Duration.seconds(2)
     /// Time for the TCP connection, and again for the handshake.
     var connectTimeout = TimeAmount.seconds(2)
     /// A peer that owes answers and is silent for twice as long is given up.
     var lifeCheckInterval = TimeAmount.seconds(2)
-    /// The credit of relayed bulk, which is paced: enough for 1 Gbit/s at a round trip of 16 ms.
+    /// The flow-control window of relayed bulk transfers: enough for 1 Gbit/s at a round trip of 16 ms.
     static let relayedWindowBytes = 4 << 20
 
     init() {}
@@ -46,7 +44,7 @@ struct PeerContext: Sendable {
     /// This agent's node.
     let own: NodeID
     let directory: PeerDirectory
-    /// Our Raft log.
+    /// This agent's Raft member ID.
     let member: RaftMemberID
     let tls: @Sendable () throws -> TLSContext
     let software: String
@@ -54,14 +52,14 @@ struct PeerContext: Sendable {
     let settings: PeerSettings
     let counters: PeerCounters
     let now: @Sendable () -> ContinuousClock.Instant
-    /// A number in 0..<1.
+    /// Returns a random number in 0..<1.
     let chance: @Sendable () -> Double
     let observe: @Sendable (PeerEvent) -> Void
-    /// Nil when addresses are all there is.
+    /// Nil if peers are reached only directly.
     let ways: (any PeerWays)?
 }
 
-/// The one connection to a node on a lane: made when it is needed, kept, made again.
+/// The connection to one node on one lane; it is opened on demand, kept open, and reopened with backoff.
 final class PeerConnection: Sendable {
     let node: NodeID
     private let lane: MethodLane
@@ -72,19 +70,19 @@ final class PeerConnection: Sendable {
         case connecting(Task<Void, Never>)
         case open(RPCClient, since: ContinuousClock.Instant)
         case backingOff(until: ContinuousClock.Instant, RPCFailure)
-        /// For good: the node has left, or the agent stops.
+        /// Closed permanently: the node has left, or the agent is stopping.
         case ended
     }
 
     private struct State {
         var phase = Phase.idle
-        /// Counts attempts to connect; what an earlier connection tells late changes nothing.
+        /// Numbers the connection attempts, so that late events of an earlier one are ignored.
         var attempt: UInt64 = 0
-        /// Attempts that failed since the last connection that was of use.
+        /// Failed attempts since the last stable connection.
         var failureCount = 0
         var queue: PeerMessageQueue
         var inFlight = (count: 0, byteCount: 0)
-        /// Deliveries in a row that were taken on this connection.
+        /// Consecutive deliveries that the peer has accepted on this connection.
         var takenCount = 0
         var hasReportedRefusal = false
         var waiters: [UInt64: CheckedContinuation<RPCClient, any Error>] = [:]
@@ -123,7 +121,7 @@ final class PeerConnection: Sendable {
         }
     }
 
-    /// Sends what waits, as far as the acknowledgements allow.
+    /// Sends queued messages up to the in-flight limits.
     ///
     /// The lock is held while a delivery is handed to the connection, so that deliveries keep their order.
     private func deliver(_ state: inout State) {
@@ -192,7 +190,7 @@ final class PeerConnection: Sendable {
         state.withLock { if case .open(let client, _) = $0.phase { client } else { nil } }
     }
 
-    /// Connects unless there is a connection, or none is to be had at the moment.
+    /// Starts connecting, unless already connected or backing off.
     func prepare() {
         state.withLock { state in
             switch state.phase {
@@ -203,7 +201,7 @@ final class PeerConnection: Sendable {
         }
     }
 
-    /// The connection, made if need be; throws `RPCFailure`, always as not begun.
+    /// Returns the client, connecting if necessary; throws `RPCFailure` with `wasNotBegun` set.
     func client(within timeout: Duration?) async throws -> RPCClient {
         let (client, waiter) = state.withLock { state -> (RPCClient?, UInt64) in
             if case .open(let client, _) = state.phase { return (client, 0) }
@@ -266,7 +264,7 @@ final class PeerConnection: Sendable {
         )
     }
 
-    /// Makes a connection and makes sure whom it leads to.
+    /// Connects, and verifies the peer's identity.
     @concurrent
     private func connected(_ failureCount: Int) async throws(RPCFailure) -> RPCClient {
         do {
@@ -291,7 +289,7 @@ final class PeerConnection: Sendable {
             defer { state.waiters = [:] }
             return state.waiters.sorted { $0.key < $1.key }.map(\.value)
         }
-        // Ended meanwhile: the client closes when it is let go.
+        // Closed in the meantime; releasing the client closes it.
         guard let waiters else { return }
         context.observe(.connected(node))
         for waiter in waiters { waiter.resume(returning: client) }
@@ -315,10 +313,10 @@ final class PeerConnection: Sendable {
     }
 
     private func closed(_ attempt: UInt64) {
-        // The client is let go outside of the lock: its end may answer calls.
+        // The client is released outside the lock, because closing it may run completion handlers.
         let client = state.withLock { state -> RPCClient? in
             guard state.attempt == attempt, case .open(let client, let since) = state.phase else { return nil }
-            // A connection that lasted was of use; one that is closed again and again is treated like one that fails.
+            // Only a stable connection resets the backoff; one that keeps closing counts as failing.
             if since.duration(to: context.now()) >= context.settings.longestRetryDelay {
                 state.failureCount = 0
                 state.phase = .idle
@@ -340,7 +338,7 @@ final class PeerConnection: Sendable {
         state.phase = .backingOff(until: context.now() + delay * (0.5 + context.chance() / 2), failure)
     }
 
-    /// Ends the pause soon: the node was heard, so it may be reached as well.
+    /// Shortens the backoff: the node has contacted us, so it is probably reachable.
     func heard() {
         state.withLock { state in
             guard case .backingOff(let end, let failure) = state.phase else { return }
@@ -351,7 +349,7 @@ final class PeerConnection: Sendable {
         }
     }
 
-    /// Gives up the pause or the attempt that knew no way.
+    /// Abandons the current backoff or attempt, because a route has appeared.
     func foundWay() {
         state.withLock { state in
             state.failureCount = 0
@@ -377,7 +375,7 @@ final class PeerConnection: Sendable {
         }
         switch phase {
         case .open(let client, _): await client.close()
-        // It may take seconds, and what comes of it is thrown away.
+        // The attempt may take seconds, and its result would be discarded.
         case .connecting(let task): task.cancel()
         case .idle, .backingOff, .ended: break
         }
@@ -385,7 +383,7 @@ final class PeerConnection: Sendable {
 }
 
 extension RPCFailure {
-    /// The failure of a call that was not begun.
+    /// This failure, marked as safe to retry.
     var notBegun: RPCFailure {
         var failure = self
         failure.wasNotBegun = true

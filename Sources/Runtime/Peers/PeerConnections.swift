@@ -9,7 +9,7 @@ import Synchronization
 package import TLS
 package import Transport
 
-/// What is worth a log line about the connections to other agents.
+/// An event on a connection to another agent that is worth logging.
 package enum PeerEvent: Sendable {
     /// A connection was made, or the node takes Raft messages again after it refused some.
     case connected(NodeID)
@@ -19,19 +19,19 @@ package enum PeerEvent: Sendable {
     case unreachable(NodeID, RPCFailure)
     /// The node answers, and takes no Raft messages from us; told once for a connection.
     case refused(NodeID, RPCFailure)
-    /// A certificate, the node's or ours, is in the way of a connection; told for the first attempts only.
+    /// The node's certificate or ours was rejected; reported for the first attempts only.
     case certificateRefused(NodeID, RPCFailure)
 }
 
-/// Which nodes take no Raft messages from this agent, or no connection because of a certificate, and why: for people.
+/// Tracks which nodes reject this agent's Raft messages or certificate, for `godwit status`.
 package final class PeerRefusals: Sendable {
-    /// Who is not asked again may have let this agent in long since: so long a refusal is told.
+    /// How long a refusal is reported; a node that is not contacted again may accept this agent by then.
     private static let life = Duration.seconds(60)
     private let refusals = Mutex<[NodeID: (problem: Problem, at: ContinuousClock.Instant)]>([:])
 
     package init() {}
 
-    /// Takes note of what happened; a new connection may be welcome again.
+    /// Records an event; a new connection clears the refusal.
     package func note(_ event: PeerEvent) {
         refusals.withLock { refusals in
             switch event {
@@ -45,7 +45,7 @@ package final class PeerRefusals: Sendable {
         }
     }
 
-    /// Says nothing more about a node that has left.
+    /// Drops the entry of a node that has left.
     package func forget(_ node: NodeID) { refusals.withLock { $0[node] = nil } }
 
     private static func problem(with node: NodeID, _ what: String, _ failure: RPCFailure) -> Problem {
@@ -64,11 +64,11 @@ package final class PeerRefusals: Sendable {
     }
 }
 
-/// What the connections to other agents have done since the agent began.
+/// Counters of the connections to other agents since this agent started.
 struct PeerStatistics: Sendable, Equatable {
     /// Raft messages that arrived.
     var messagesSent: UInt64 = 0
-    /// Raft messages that made room for newer ones.
+    /// Raft messages that were dropped from a full queue.
     var messagesDropped: UInt64 = 0
     /// Raft messages for members that could not be reached, or that nobody knows.
     var messagesUnreachable: UInt64 = 0
@@ -80,9 +80,9 @@ struct PeerStatistics: Sendable, Equatable {
     var failedConnections: UInt64 = 0
 }
 
-/// Counts from any thread.
+/// Thread-safe counters.
 final class PeerCounters: Sendable {
-    /// One number that only grows.
+    /// A monotonic counter.
     final class Counter: Sendable {
         private let number = Atomic<UInt64>(0)
         var value: UInt64 { number.load(ordering: .relaxed) }
@@ -99,7 +99,7 @@ final class PeerCounters: Sendable {
     let connected = Counter()
     let failed = Counter()
 
-    /// All numbers now.
+    /// The current values.
     var statistics: PeerStatistics {
         PeerStatistics(
             messagesSent: sent.value,
@@ -113,11 +113,10 @@ final class PeerCounters: Sendable {
     }
 }
 
-/// The connections of this agent to all others.
+/// This agent's connection pool for all other agents.
 ///
-/// At most one connection to a node for what agents ask, one for what they pass on for users, and one for copies of
-/// checkpoints; made when something is to be said, kept open, made again after a pause that grows with each failure.
-/// Nothing is sent before the certificate at the other end has shown the node that was wanted.
+/// There is at most one connection per node and lane. It is opened on demand, kept open, and reopened with exponential
+/// backoff. Nothing is sent until the peer's certificate has proved that it is the intended node.
 package final class PeerConnections: PeerLink {
     /// This agent's node: it has no connection to itself.
     let node: NodeID
@@ -127,13 +126,13 @@ package final class PeerConnections: PeerLink {
         let node: NodeID
         let lane: MethodLane
     }
-    /// Nil after the end.
+    /// Nil after shutdown.
     private let connections = Mutex<[Key: PeerConnection]?>([:])
 
-    /// Prepares to connect; nothing is connected yet.
+    /// Creates the pool without connecting.
     ///
-    /// `tls` gives the context of a client with the node's present certificate, each time one is needed. `generator`
-    /// draws the pauses between attempts. `observe` may be called on an event loop and must not wait.
+    /// `tls` returns a client context with the node's current certificate. `generator` supplies the backoff's jitter.
+    /// `observe` may be called on an event loop and must not block.
     package init(
         node: NodeID,
         member: RaftMemberID,
@@ -174,7 +173,7 @@ package final class PeerConnections: PeerLink {
         return connections.withLock { connections in
             let key = Key(node: node, lane: lane)
             if let connection = connections?[key] { return connection }
-            // Names come from users too: only nodes that somebody told of, which are bounded, get a connection.
+            // Users supply node names too. Only known nodes get an entry, which keeps the pool bounded.
             guard connections != nil, context.isBehindLinks(node) || !context.directory.addresses(of: node).isEmpty
             else { return nil }
             let connection = PeerConnection(node, lane: lane, context)
@@ -183,7 +182,7 @@ package final class PeerConnections: PeerLink {
         }
     }
 
-    /// The connection to a node, made if need be; throws `RPCFailure`, always as not begun.
+    /// Returns the client for a node, connecting if necessary; throws `RPCFailure` with `wasNotBegun` set.
     func client(of node: NodeID, _ lane: MethodLane, within timeout: Duration?) async throws -> RPCClient {
         guard let connection = connection(to: node, lane) else {
             let why =
@@ -220,7 +219,7 @@ package final class PeerConnections: PeerLink {
         }
     }
 
-    /// Takes note that a way leads to a node that had none.
+    /// Retries at once, because a route to the node has appeared.
     package func foundWay(to node: NodeID) {
         for lane in MethodLane.allCases {
             connections.withLock { $0?[Key(node: node, lane: lane)] }?.foundWay()
@@ -245,7 +244,7 @@ package final class PeerConnections: PeerLink {
         at address: PeerAddress,
         until deadline: ContinuousClock.Instant
     ) async throws -> ByteBuffer {
-        // Whoever answers there: its name is not known yet, its certificate is one of this cluster.
+        // The peer's name is not known yet; any node certificate of this cluster is accepted.
         let client = try await context.connect(to: address)
         do {
             if client.peer.node == node {
@@ -295,8 +294,7 @@ package final class PeerConnections: PeerLink {
 
     // MARK: End
 
-    /// Closes the connections to peers whose certificates fulfil the condition; whoever needs one connects anew, and
-    /// the handshake judges.
+    /// Closes the connections to peers whose certificates match, so that the next handshake verifies them again.
     ///
     /// - Returns: how many there were.
     package func disconnect(where condition: (CertificateSummary) -> Bool) async -> Int {

@@ -8,7 +8,7 @@ extension PeerContext {
     /// Whether a node is reached over links, and needs no address.
     func isBehindLinks(_ node: NodeID) -> Bool { directory.uplinks[node] != nil || ways?.ownedLinks.isOwned == true }
 
-    /// Makes a connection to a node; each `turn` tries the next address that is told of it.
+    /// Connects to a node; `turn` rotates through its known addresses.
     func connect(to node: NodeID, turn: Int = 0, isBulk: Bool = false) async throws -> RPCClient {
         let addresses = isBehindLinks(node) ? [] : directory.addresses(of: node)
         let address = addresses.isEmpty ? nil : addresses[turn % addresses.count]
@@ -73,7 +73,7 @@ extension PeerContext {
         }
     }
 
-    /// How clients of agents behave towards each other.
+    /// The RPC client settings for connections between agents.
     private var clientConfiguration: RPCClientConfiguration {
         var limits = RPCLimits.client
         limits.handshakeTimeout = settings.connectTimeout

@@ -3,15 +3,14 @@ package import ClusterModel
 package import Raft
 import Synchronization
 
-/// Where the other agents are, and which member of the Raft group each one is.
+/// The addresses and Raft member IDs of the other agents.
 ///
-/// Several sources tell, and none of them is always right or always there: the replicated node records, the answer to
-/// joining, and agents that call. All their addresses are kept, the most reliable source first; a wrong one
-/// does no harm, because a connection is only used after its certificate has shown the node that was wanted. Which
-/// member belongs to which node decides who may speak for a member, so a member that a reliable source gave to one node
-/// is never given to another by a lesser one.
+/// There are three sources, none of which is always correct or available: the replicated node records, the join reply,
+/// and incoming calls. All their addresses are kept, ordered by reliability. A wrong address is harmless, because the
+/// peer's certificate is verified before a connection is used. The mapping from member to node decides who may send
+/// messages as that member, so a less reliable source never overrides it.
 package final class PeerDirectory: Sendable {
-    /// Who tells, from the most reliable on.
+    /// The sources of information, the most reliable first.
     package enum Source: Int, Sendable, Comparable, CaseIterable {
         /// The replicated node records.
         case replicated
@@ -49,15 +48,15 @@ package final class PeerDirectory: Sendable {
         }
     }
 
-    /// The most nodes; further ones are not taken in.
+    /// Nodes beyond this limit are ignored.
     let nodeLimit: Int
     private let state = Mutex(State())
 
     package init(nodeLimit: Int = 4096) { self.nodeLimit = nodeLimit }
 
-    /// Which history of the cluster this agent takes part in; nil when it has no log yet and has not been told.
+    /// The cluster lineage that this agent belongs to; nil until it has a log or has joined.
     ///
-    /// What agents of another history say about the log is refused (`ClusterState.lineage`).
+    /// Raft traffic from agents of another lineage is refused (`ClusterState.lineage`).
     package var lineage: UInt64? {
         get { state.withLock(\.lineage) }
         set { state.withLock { $0.lineage = newValue } }
@@ -75,9 +74,9 @@ package final class PeerDirectory: Sendable {
         set { state.withLock { $0.uplinks = newValue } }
     }
 
-    /// Takes in what a source says of a node; what it said before is replaced, nil keeps it.
+    /// Updates a source's entry for a node; a nil argument keeps the old value.
     ///
-    /// - Returns: false when it was not taken in: the directory is full, or the member belongs to another node.
+    /// - Returns: false if the directory is full, or the member belongs to another node.
     @discardableResult
     package func learn(
         _ node: NodeID,
@@ -87,7 +86,7 @@ package final class PeerDirectory: Sendable {
     ) -> Bool {
         state.withLock { state in
             let known = state.claims[node]?[source]
-            // The usual case: nothing new, told with every delivery.
+            // Fast path: every delivery repeats what is already known.
             if let known, member == nil || known.member == member, address == nil || known.address == address {
                 return true
             }
@@ -102,7 +101,7 @@ package final class PeerDirectory: Sendable {
         }
     }
 
-    /// Takes in all that a source knows: what it said before and does not say now is forgotten.
+    /// Replaces all entries of a source.
     package func replace(with entries: [PeerMember], from source: Source) {
         state.withLock { state in
             for node in state.claims.keys { state.claims[node]?[source] = nil }
@@ -123,17 +122,17 @@ package final class PeerDirectory: Sendable {
         }
     }
 
-    /// The node that has this Raft log.
+    /// The node with this Raft member ID.
     package func node(of member: RaftMemberID) -> NodeID? { state.withLock { $0.nodes[member]?.node } }
 
-    /// The Raft log that the node has now, by the most reliable source.
+    /// The node's current Raft member ID, according to the most reliable source.
     func member(of node: NodeID) -> RaftMemberID? {
         state.withLock { state in
             state.claims[node]?.sorted { $0.key < $1.key }.lazy.compactMap(\.value.member).first
         }
     }
 
-    /// Every address that is told of the node, the most reliable first, each once.
+    /// The node's known addresses without duplicates, the most reliable first.
     package func addresses(of node: NodeID) -> [PeerAddress] {
         state.withLock { state in
             var addresses: [PeerAddress] = []
@@ -144,6 +143,6 @@ package final class PeerDirectory: Sendable {
         }
     }
 
-    /// Every node without an owner that somebody told of, by name.
+    /// All known nodes except owned ones, sorted by name.
     package var nodes: [NodeID] { state.withLock { $0.claims.keys.sorted() } }
 }

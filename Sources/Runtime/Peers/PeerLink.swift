@@ -6,21 +6,20 @@ package import Raft
 import SwiftProtobuf
 package import Transport
 
-/// How this agent talks to the others; it knows no method but by its declaration.
+/// The transport for calls to other agents.
 ///
-/// `PeerConnections` does it over TLS; the tests have a network in memory. What the link throws is an `RPCFailure`; its
-/// `wasNotBegun` says that the other agent has done nothing, so that the request may be sent again or elsewhere.
+/// `PeerConnections` implements it over TLS, and tests use an in-memory network. It throws `RPCFailure`, whose
+/// `wasNotBegun` means that the peer has done nothing, so the request is safe to retry.
 package protocol PeerLink: Sendable {
     /// This agent's member of the Raft group.
     var member: RaftMemberID { get }
 
-    /// The history of the cluster that this agent takes part in; 0 before it has joined one.
+    /// The cluster lineage that this agent belongs to; 0 before it has joined.
     var lineage: UInt64 { get }
 
-    /// Sends Raft messages to a member, in order, and forgets them.
+    /// Sends Raft messages to a member in order, without waiting.
     ///
-    /// Never waits. Messages are lost when the member cannot be reached, the oldest ones when too many wait: Raft
-    /// repeats what matters.
+    /// Messages are dropped if the member is unreachable or the queue is full; Raft retransmits what it needs.
     func send(_ messages: [[UInt8]], to member: RaftMemberID)
 
     /// Connects to a member if there is no connection, so that the first message need not wait for it.
@@ -34,7 +33,7 @@ package protocol PeerLink: Sendable {
         until deadline: ContinuousClock.Instant?
     ) async throws -> ByteBuffer
 
-    /// The same with whatever agent of the cluster is at an address, for one who knows no names yet.
+    /// Calls an agent that is known only by its address.
     ///
     /// The request is signed, since that agent may pass it on.
     func call(
@@ -67,7 +66,7 @@ package protocol PeerLink: Sendable {
         answering sink: any RPCSink
     ) async throws
 
-    /// Takes note that a node has called us, so that it is soon tried again if it could not be reached.
+    /// Shortens the reconnect backoff for a node that has called us.
     func heard(from node: NodeID)
 
     /// Closes the connections to a node that has left; a later request connects anew.

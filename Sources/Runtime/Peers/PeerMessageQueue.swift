@@ -1,8 +1,8 @@
-/// Raft messages that wait for their turn to one peer; bounded, the oldest make room for the newest.
+/// A bounded queue of Raft messages to one peer, which drops the oldest when it is full.
 ///
-/// The oldest go because Raft's newer messages say more: an append that is lost shows in the answer to the next.
+/// Newer messages supersede older ones: the reply to the next append reveals a lost one.
 struct PeerMessageQueue: Sendable {
-    /// Most messages, and most bytes unless there is one message only.
+    /// A single message may exceed the byte limit.
     let limits: (count: Int, byteCount: Int)
     private var messages: [[UInt8]] = []
     private var first = 0
@@ -20,7 +20,7 @@ struct PeerMessageQueue: Sendable {
         var dropped = 0
         while count > limits.count || (byteCount > limits.byteCount && count > 1) {
             byteCount -= messages[first].count
-            // Frees its memory; the place goes with the others.
+            // Frees the message now; its slot is removed later.
             messages[first] = []
             first += 1
             dropped += 1

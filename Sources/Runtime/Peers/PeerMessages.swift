@@ -9,30 +9,30 @@ import Transport
 
 // What agents ask each other, as values; `proto/peer.proto` says what each field promises.
 
-/// What became of proposed commands.
+/// The reply to a forwarded proposal.
 package enum ProposeAnswer: Sendable, Equatable {
-    /// They stand in the leader's log, the last one at `index`; what they bring about is known when that is applied.
+    /// The commands are in the leader's log, the last at `index`; their outcomes are known once that is applied.
     case appended(term: UInt64, index: UInt64)
-    /// Nothing was proposed; whom to ask, if that is known.
+    /// Nothing was appended; names the leader if it is known.
     case notLeader(leader: NodeID?, address: PeerAddress?)
 }
 
-/// An agent that wants to become a member of the cluster.
+/// An agent's request to join the cluster.
 ///
-/// Node, site and role are not among it: they are what its certificate says.
+/// Its node name, site and role come from its certificate.
 package struct JoinRequest: Sendable, Equatable {
-    /// The most labels, and the longest, in bytes.
+    /// The limits on the number of labels and on the bytes of each.
     static let labelLimits = (count: 64, byteCount: 256)
 
     /// Where the others reach it.
     package var address: PeerAddress
     package var member: RaftMemberID
-    /// What it has for jobs.
+    /// The CPU capacity for jobs.
     package var capacity: VCPUCount
     package var memory: ByteCount
-    /// GPUs.
+    /// The number of GPUs.
     package var deviceCount: Int
-    /// Of the agent.
+    /// The agent's release.
     package var version: String
     /// The newest version of the state that it knows.
     package var speaks = ClusterState.newestVersion
@@ -74,16 +74,16 @@ package struct PeerMember: Sendable, Equatable {
     }
 }
 
-/// What an agent is told that has become a member.
+/// The reply to a successful join.
 package struct JoinAnswer: Sendable, Equatable {
-    /// The new one included; at most `Raft.Membership.memberLimit`.
+    /// All members including the new one; at most `Raft.Membership.memberLimit`.
     package var members: [PeerMember]
     package var leader: NodeID?
     /// Keys of the gossip, opaque.
     package var keyring: [UInt8]
     /// Log index of the entry that made it a member.
     package var index: UInt64
-    /// The history that it takes part in from now on; see `ClusterState.lineage`.
+    /// The cluster lineage that it has joined; see `ClusterState.lineage`.
     package var lineage: UInt64 = 0
 
     package init(members: [PeerMember], leader: NodeID? = nil, keyring: [UInt8], index: UInt64, lineage: UInt64 = 0) {
@@ -95,7 +95,7 @@ package struct JoinAnswer: Sendable, Equatable {
     }
 }
 
-/// How an agent stands, as it says itself.
+/// An agent's own report of its Raft status.
 package struct PeerRuntimeStatus: Sendable, Equatable {
     /// Nil: it is in no Raft group yet.
     package var member: RaftMemberID?
@@ -106,11 +106,11 @@ package struct PeerRuntimeStatus: Sendable, Equatable {
     package var leader: NodeID?
     /// Log index of the last entry applied.
     package var applied: UInt64
-    /// Of the agent.
+    /// The agent's release.
     package var version: String
     /// Its wall clock.
     package var time: Timestamp
-    /// Whether it knows that the one who asked was taken out of the cluster for good.
+    /// Whether it knows that the caller was permanently removed from the cluster.
     package var callerLeft = false
     /// Who votes, as far as it knows; empty when it is too old to tell.
     package var voters: [RaftMemberID] = []
@@ -148,7 +148,7 @@ private func readAddress(_ text: String, of what: String) throws -> PeerAddress 
 }
 
 extension ProposeAnswer {
-    /// The answer to this many commands as it travels.
+    /// The wire message for a proposal of this many commands.
     func wire(commandCount: Int) -> WireProposeReply {
         .with { reply in
             switch self {
@@ -185,7 +185,7 @@ extension ProposeAnswer {
 }
 
 extension JoinRequest {
-    /// The request as it travels.
+    /// The wire message.
     var wire: WireJoinRequest {
         .with { request in
             request.address = address.text()
@@ -229,7 +229,7 @@ extension JoinRequest {
 }
 
 extension JoinAnswer {
-    /// The answer as it travels.
+    /// The wire message.
     var wire: WireJoinReply {
         .with { reply in
             reply.members = members.map { member in
@@ -267,7 +267,7 @@ extension JoinAnswer {
 }
 
 extension PeerRuntimeStatus {
-    /// The answer to a ping as it travels.
+    /// The wire message that answers a ping.
     func wire(nonce: UInt64) -> WirePeerPong {
         .with { pong in
             pong.nonce = nonce
@@ -284,7 +284,7 @@ extension PeerRuntimeStatus {
     }
 
     init(_ wire: WirePeerPong) {
-        // Another machine's number: it may be anything.
+        // The value comes from another machine, so it is clamped.
         let seconds = wire.timeUnixSeconds.isFinite ? min(max(wire.timeUnixSeconds, -9e9), 9e9) : 0
         self.init(
             member: wire.member == 0 ? nil : RaftMemberID(rawValue: wire.member),

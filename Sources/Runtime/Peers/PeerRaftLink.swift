@@ -9,7 +9,7 @@ package struct PeerRaftLink: RaftLink {
     let peers: any PeerLink
     /// Which node a member is on.
     let node: @Sendable (RaftMemberID) -> NodeID?
-    /// How long a leader may take to answer that it has proposals in its log; it does not wait for others for that.
+    /// How long the leader may take to append proposals; it replies before they are replicated.
     let timeout: Duration = .seconds(5)
 
     package init(peers: any PeerLink, node: @escaping @Sendable (RaftMemberID) -> NodeID?) {
@@ -46,13 +46,13 @@ package struct PeerRaftLink: RaftLink {
     }
 }
 
-/// A link that is made after the replica that uses it; messages before that are lost, as any may be.
+/// A link that is connected after its replica is created; earlier messages are dropped, which Raft tolerates.
 package final class LateRaftLink: RaftLink {
     private let link = Mutex<(any RaftLink)?>(nil)
 
     package init() {}
 
-    /// Connects it.
+    /// Sets the actual link.
     package func connect(_ other: any RaftLink) { link.withLock { $0 = other } }
 
     package func send(_ messages: [Raft.Message]) { link.withLock { $0 }?.send(messages) }

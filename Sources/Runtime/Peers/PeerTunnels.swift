@@ -12,7 +12,7 @@ import Transport
 // between two agents over those in between, which cannot read it.
 
 extension Method<WireTunnelPiece, WireTunnelPiece> {
-    /// Carries the bytes of a connection to a node's server; the first reply says that it stands.
+    /// Carries the bytes of a connection to a node's server; the first reply confirms that the tunnel is open.
     static let tunnel = Self(
         .tunnel,
         place: .here,
@@ -34,7 +34,7 @@ extension PeerContext {
         let uplinks = directory.uplinks
         var hop = node
         for _ in 0..<Self.hopLimit {
-            // A member's name counts as a member's, whoever else has a link under it.
+            // If an owned node's link has the name of a member, the member takes precedence.
             if links.neighbours.contains(hop), links.isOwned || uplinks[hop] != nil { return hop }
             guard let above = uplinks[hop] else { break }
             guard above != own else { throw RPCFailure(.unavailable, "node \(hop) has no link to node \(own) now") }
@@ -50,7 +50,7 @@ extension PeerContext {
         return uplink
     }
 
-    /// A connection to the server of a node, on which nothing has been said.
+    /// Opens a raw connection to a node's server through another agent.
     func tunnel(to node: NodeID, through hop: NodeID) async throws -> any Channel {
         // A connection for each tunnel, so that a checkpoint in one holds up no lease in another.
         let client = try await connect(to: hop)
@@ -133,7 +133,7 @@ extension PeerConnections {
 }
 
 extension Route {
-    /// That of an agent without connections of its own, which declares the method and refuses it.
+    /// The route for an agent without peer connections, which refuses every tunnel.
     package static var withoutTunnels: Route {
         Route(exchanging: .tunnel) { _, _, _ in throw RPCFailure(.unimplemented, "this agent opens no tunnels") }
     }

@@ -6,7 +6,7 @@ package import Transport
 
 /// How a connection gets to an agent.
 package enum PeerApproach: Sendable {
-    /// At its own address; nil waits the usual time for TCP.
+    /// Directly to its address; nil uses the default connect timeout.
     case direct(within: Duration?)
     /// Over a channel that leads to its server.
     case over(any Channel, place: String)
@@ -24,16 +24,16 @@ package struct OwnedLinks: Sendable {
     package init(isOwned: Bool = false) { self.isOwned = isOwned }
 }
 
-/// Finds the way to agents that their addresses may not lead to.
+/// Finds routes to agents that may not be directly reachable.
 package protocol PeerWays: Sendable {
-    /// Connects to a node; `attempt` shakes hands, and throws unless that node answers.
+    /// Connects to a node; `attempt` performs the handshake, and throws unless that node answers.
     func connect(
         to node: NodeID,
         isBulk: Bool,
         attempt: @Sendable (PeerApproach) async throws -> RPCClient
     ) async throws -> RPCClient
 
-    /// Those that stand now; ``connect(to:isBulk:attempt:)`` reaches their other ends.
+    /// The links that are up; ``connect(to:isBulk:attempt:)`` reaches their other ends.
     var ownedLinks: OwnedLinks { get }
 
     /// Connects to whatever agent is at an address.
@@ -42,13 +42,13 @@ package protocol PeerWays: Sendable {
         attempt: @Sendable (PeerApproach) async throws -> RPCClient
     ) async throws -> RPCClient
 
-    /// Sends a datagram, which may get lost; false when there is no way.
+    /// Sends an unreliable datagram; false if there is no route.
     func send(_ datagram: [UInt8], to node: NodeID) -> Bool
 
-    /// Hands over the datagrams that arrive, on any thread; who they are from is not proved.
+    /// Delivers incoming datagrams on any thread; their senders are not authenticated.
     func receiveDatagrams(_ receive: @escaping @Sendable ([UInt8], NodeID) -> Void)
 
-    /// Those of the agents at the other ends of its links.
+    /// The certificates of the agents at the other ends of the links.
     func certificates() async -> Set<CertificateSummary>
 
     /// Ends the links with these certificates, and all that passes over them.

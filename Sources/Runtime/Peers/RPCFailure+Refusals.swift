@@ -13,7 +13,7 @@ extension RPCFailure {
         return RPCFailure(.notFound, "there is no node '\(name)'; \(remedy)")
     }
 
-    /// The refusal of a command as it travels.
+    /// Converts a command's refusal to an RPC failure.
     package init(_ refusal: Refusal) {
         let code: Code =
             switch refusal.code {
@@ -26,7 +26,7 @@ extension RPCFailure {
         self.init(code, refusal.message, reason: refusal.reason)
     }
 
-    /// What a caller is told of an error that refuses its call; nil for one that nobody expects.
+    /// Converts an expected error to an RPC failure; nil for an unexpected one.
     package init?(refusing error: any Error) {
         switch error {
         case let failure as RPCFailure: self = failure

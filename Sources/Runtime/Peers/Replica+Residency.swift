@@ -48,7 +48,7 @@ extension Replica {
         throw RPCFailure(.forbidden, "\(fact); ask an agent there\(example)", reason: reason)
     }
 
-    /// Those of some nodes that vote.
+    /// The voters among these nodes.
     package func voters(among nodes: [NodeRecord]) -> [NodeID] { nodes.map(\.node).filter { votes($0) } }
 }
 

@@ -2,7 +2,7 @@ package import ClusterModel
 import Synchronization
 import Transport
 
-/// Keeps one user from taking an agent's time away from the others.
+/// A rate limiter per user.
 ///
 /// A request over the rate is delayed, so a program that sends one after the other is slowed down and never fails.
 final class RequestLimiter: Sendable {

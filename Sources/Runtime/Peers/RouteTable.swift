@@ -10,7 +10,7 @@ package import TLS
 package import Telemetry
 package import Transport
 
-/// The routes of an agent: answers a call here, after the checks that its method's declaration asks for.
+/// Dispatches calls to this agent's handlers, after the checks that each method declares.
 package struct RouteTable: RPCHandler {
     let directory: PeerDirectory
     private let routes: [WireMethod: Route]
@@ -44,7 +44,7 @@ package struct RouteTable: RPCHandler {
             try admit(request, to: route.method)
             return try answer(request) { try requireLineage($0, of: request.callingNode()) }
         } catch {
-            // What is wrong is found again, and told, by `handle`.
+            // `handle` runs into the same error and reports it.
             return nil
         }
     }
@@ -83,7 +83,7 @@ package struct RouteTable: RPCHandler {
         return try method.reply(held.bytes ?? ByteBuffer())
     }
 
-    /// Refuses a caller without the right that a method declares.
+    /// Refuses a caller without the role that the method requires.
     func admit(_ request: RPCRequest, to method: MethodFacts) throws {
         guard request.peer.owner == nil || method.number.isOpenToOwnedNodes else {
             throw RPCFailure(
@@ -109,7 +109,7 @@ package struct RouteTable: RPCHandler {
         }
     }
 
-    /// Keeps out what was said to another history of the cluster than the one that this agent takes part in.
+    /// Refuses a request from another cluster lineage.
     private func requireLineage(_ theirs: UInt64, of node: NodeID) throws {
         guard let ours = directory.lineage else {
             throw RPCFailure(.unavailable, "this agent has not joined a cluster yet; try again", wasNotBegun: true)

@@ -10,7 +10,7 @@ package import Transport
 package enum KnownLeader: Sendable, Equatable {
     case here
     case at(NodeID)
-    /// Nobody, with how many of the voters answer.
+    /// No leader is known; the counts show whether a quorum is reachable.
     case unknown(votersAnswering: Int, voterCount: Int)
 }
 
@@ -29,7 +29,7 @@ package protocol CallRouting: Sendable {
     /// Who leads now.
     func leader() async -> KnownLeader
 
-    /// Whether this agent leads for certain and sees everything that was acknowledged to anybody before this call.
+    /// Whether this agent has confirmed its leadership and applied every acknowledged write (a linearizable read).
     func isUpToDate() async -> Bool
 
     /// How long this agent has heard no leader; nil if it hears one, or only an election's time has passed.
@@ -47,10 +47,10 @@ package protocol CallRouting: Sendable {
     func requestRate() async -> Int?
 }
 
-/// Brings every call to the agent that can answer it, so that a user may ask any.
+/// Forwards each call to the agent that can answer it, so that users can connect to any agent.
 ///
-/// A call that is passed on is never passed on to a leader again, and one that reached a job's node stays there, so no
-/// call goes round in circles: at most from the agent that was asked to the leader and from there to a job's node.
+/// Forwarding cannot loop: a forwarded call is never forwarded to a leader again, and a job's node never forwards. The
+/// longest path is from the first agent to the leader, and from there to the job's node.
 package struct RoutingHandler: RPCHandler {
     private let node: NodeID
     private let routes: RouteTable
@@ -62,7 +62,7 @@ package struct RoutingHandler: RPCHandler {
     private let limiter = RequestLimiter()
     /// Requests per second of one owned node.
     private static let ownedRate = 500
-    /// A call waits so many times longer while a quorum answers, because busy voters may need several elections.
+    /// Multiplies the leader timeout while a quorum is reachable, because busy voters may need several elections.
     private static let electionFactor = 4
 
     /// Calls that this agent answers go to `routes`.
@@ -90,7 +90,7 @@ package struct RoutingHandler: RPCHandler {
 
     package func mayWait(_ request: RPCRequest) -> Bool { routes.mayWait(request) }
 
-    /// Whether a request, or the one that it carries, is answered for as long as somebody listens.
+    /// Whether a request, or the one that it wraps, streams until its caller disconnects.
     package func isEndless(_ request: RPCRequest) -> Bool {
         var request = request
         if request.method == .forward, let forward = try? request.decode(WireForwardRequest.self),
@@ -122,7 +122,7 @@ package struct RoutingHandler: RPCHandler {
     }
 
     private func handleDirect(_ call: RPCCall, _ method: MethodFacts) async throws {
-        // Before a stranger can make this agent ask another one.
+        // Checked first, so that an unauthorized caller cannot make this agent call another.
         if method.right == .node { _ = try call.request.callingNode() }
         if method.right == .newcomer || call.peer.right == nil { try routes.admit(call.request, to: method) }
         try await route(DeclaredCall(rpc: call, method: method, evidence: .connection), .fromCaller)
@@ -163,7 +163,7 @@ package struct RoutingHandler: RPCHandler {
         }
     }
 
-    /// Lets the route look at the reply before the caller does, if it wants to.
+    /// Lets the route filter the reply before the caller gets it.
     private func bringReviewed(_ call: DeclaredCall, _ arrival: Arrival) async throws {
         guard let review = try routes.route(of: call.rpc.method).review else {
             return try await bringToPlace(call, arrival)
@@ -182,7 +182,7 @@ package struct RoutingHandler: RPCHandler {
         case .leaderElseHere: try await askLeader(call, arrival, elseHere: true)
         case .namedNode(let elseHere):
             let name = call.subject.name
-            // A name that nobody has is for the handler, which says so.
+            // The handler reports an unknown name.
             let named = NodeID(rawValue: name)
             if named == node || !routes.directory.nodes.contains(named) && routes.directory.uplinks[named] == nil {
                 try await answer(call)
@@ -195,7 +195,7 @@ package struct RoutingHandler: RPCHandler {
             case .here: try await answer(call)
             case .at(let holder): try await askHolder(call, holder, elseHere: elseHere)
             case .nobody, .unknown:
-                // The leader knows of the latest jobs. If it is asked already, its answer is the last word.
+                // The leader knows the newest jobs. If the call has already reached it, its answer is final.
                 if arrival == .fromCaller {
                     try await askLeader(call, arrival, elseHere: true)
                 } else {
@@ -218,7 +218,7 @@ package struct RoutingHandler: RPCHandler {
     }
 
     private func askHolder(_ call: DeclaredCall, _ holder: NodeID, elseHere: Bool) async throws {
-        // A line that drops everything would keep the caller waiting just when the reason is wanted.
+        // A link that drops all packets would make the caller wait just when it wants to see the cause.
         if elseHere, call.method.scope != .output, await routing.isCutOff(holder) { return try await answer(call) }
         do {
             try await forward(call.forwarded(to: .holder), call.method, to: holder, answering: call.rpc.sink)
@@ -231,7 +231,7 @@ package struct RoutingHandler: RPCHandler {
         }
     }
 
-    /// `asLeader` is what this agent does with a change when it leads, where that is more than to answer it.
+    /// Sends a call to the leader; `asLeader` replaces the plain handler if this agent leads.
     private func askLeader(
         _ call: DeclaredCall,
         _ arrival: Arrival,
@@ -243,13 +243,13 @@ package struct RoutingHandler: RPCHandler {
         var timeout = leaderTimeout
         // The failure of an attempt that may have been carried out.
         var interruption: RPCFailure?
-        // The same request each time, so that a submission is known again.
+        // Every attempt sends the same request, so that a submission is deduplicated.
         lazy var repeatable = call.method.repeated(call.rpc.request)
         while true {
             let refusal: RPCFailure
             switch await routing.leader() {
             case .here where elseHere:
-                // A leader that others have replaced must not answer with what it has as if it were the latest.
+                // A deposed leader must not serve stale reads.
                 if await routing.isUpToDate() { return try await answer(call) }
                 refusal = RPCFailure(
                     .unavailable,
@@ -303,10 +303,10 @@ package struct RoutingHandler: RPCHandler {
         }
     }
 
-    /// Passes a call on to the leader; one that may be repeated only for as long as that is the leader.
+    /// Forwards a call to the leader, and abandons an idempotent call when the leader changes.
     ///
-    /// A leader that hangs, or is cut off, would else keep its callers until the connection is given up, long after
-    /// there is another. It may carry the call out all the same, later: that is why it must be repeatable.
+    /// Otherwise a hung or partitioned leader would hold its callers until the connection times out. It may still
+    /// execute the call later, which is why the call must be idempotent.
     private func pass(_ call: DeclaredCall, _ repeatable: RPCRequest?, to leader: NodeID) async throws {
         guard let repeatable else {
             return try await forward(call.forwarded(to: .leader), call.method, to: leader, answering: call.rpc.sink)
@@ -335,7 +335,7 @@ package struct RoutingHandler: RPCHandler {
                 try await group.next()
             }
         } catch {
-            // The answer may have come while it was given up.
+            // The reply may have arrived while the call was being abandoned.
             guard let bytes = held.bytes else { throw error }
             return call.rpc.sink.reply(bytes)
         }
@@ -408,10 +408,9 @@ private struct DeclaredCall {
 
     var subject: MethodSubject { method.subject(rpc.request) }
 
-    /// Whether a view that failed there may be answered from here.
+    /// Whether a read that failed on another agent may be answered here.
     ///
-    /// Looking twice does no harm, so it need not be known whether the other agent had begun before it went away; but
-    /// what was already handed out of a stream cannot be taken back.
+    /// Reads are safe to repeat, but replies that a stream has already delivered cannot be taken back.
     func mayBeAnsweredElsewhere(after failure: RPCFailure) -> Bool {
         failure.wasNotBegun || (failure.code == .unavailable && method.flow == .once)
     }

@@ -1,10 +1,9 @@
 package import JobModel
 import Synchronization
 
-/// Tells tasks that a job changed.
+/// Notifies subscribers of changed jobs.
 ///
-/// Each subscriber has a set of jobs that changed since it looked last, so a slow one costs memory for each job once
-/// and misses nothing.
+/// Changes accumulate in one set per subscriber, so a slow subscriber misses nothing and holds each job only once.
 package final class ChangeHub: Sendable {
     private let subscriptions = Mutex<[UInt64: Subscription]>([:])
     private let next = Mutex<UInt64>(0)
@@ -16,9 +15,9 @@ package final class ChangeHub: Sendable {
         for subscription in subscriptions.withLock({ Array($0.values) }) { subscription.add(jobs) }
     }
 
-    /// Hears of every change from now on, until the subscription is released.
+    /// Subscribes to changes until the subscription is ended.
     ///
-    /// `toAll` wakes it also for a change of the state that is no job's.
+    /// With `toAll`, changes that concern no job wake the subscriber too.
     package func subscribe(toAll: Bool = false) -> Subscription {
         let id = next.withLock { number in
             number += 1
@@ -29,10 +28,10 @@ package final class ChangeHub: Sendable {
         return subscription
     }
 
-    /// Looks after every change, and besides again and again, until the task is cancelled.
+    /// Runs a change handler and a periodic pass concurrently, until the task is cancelled.
     ///
-    /// `changed` gets the jobs that changed since it was called last, sorted; it runs beside `regularly`, which looks
-    /// and then waits for its next time.
+    /// `changed` gets the jobs that changed since its last call, sorted. `regularly` is called in a loop, and must
+    /// sleep until its next pass.
     package func follow(
         _ name: String,
         changed: @escaping @Sendable ([JobID]) async -> Void,

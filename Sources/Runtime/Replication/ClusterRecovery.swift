@@ -4,10 +4,10 @@ package import Raft
 package import Storage
 package import Transport
 
-/// A log that is to become the beginning of a new cluster of one, because a majority of its voters was lost for good.
+/// Turns one node's log into a new single-node cluster after a permanent loss of quorum.
 ///
-/// Everything that the log holds is taken, committed or not: what a majority had accepted is acknowledged even where
-/// this node had not heard so yet, and what only this node had was promised to nobody.
+/// All entries are applied, committed or not. An entry that a quorum accepted may have been acknowledged without this
+/// node's knowledge, and an entry that only this node has was never acknowledged.
 package struct ClusterRecovery: Sendable {
     /// Why a log cannot be made a cluster of one: a sentence for the administrator.
     struct Refusal: Error, CustomStringConvertible {
@@ -18,9 +18,9 @@ package struct ClusterRecovery: Sendable {
     package let node: NodeID
     let membership: Raft.Membership
     let lastIndex: LogIndex
-    /// When the newest command of the log that has a time was made; nil when none is there any more.
+    /// The time of the newest command in the log that has one; nil if there is none.
     let lastTime: Timestamp?
-    /// After the whole log.
+    /// The state after the whole log is applied.
     package let state: ClusterState
 
     private let member: RaftMemberID
@@ -33,7 +33,7 @@ package struct ClusterRecovery: Sendable {
     /// Whether the state is that of a backup.
     private var isRestore = false
 
-    /// Terms that the lost voters may have begun, so that what people see of terms goes on rising; nothing rests on it.
+    /// Skips terms that the lost voters may have started, so that displayed terms keep rising; not needed for safety.
     private static let termGap: UInt64 = 1000
 
     /// Reads what a store holds.
@@ -132,7 +132,7 @@ package struct ClusterRecovery: Sendable {
         return nil
     }
 
-    /// The names of the other nodes that the log knows as there, and where their agents are reached.
+    /// The other nodes that are members according to the log, with their addresses.
     package var others: [(node: NodeID, address: String)] {
         state.nodes.filter { $0.node != node && $0.state != .left }.map { ($0.node, $0.address) }
     }
@@ -145,10 +145,10 @@ package struct ClusterRecovery: Sendable {
         state.activeJobs.filter { $0.state.mayHaveContainer && $0.node != node }
     }
 
-    /// What the store is to hold: a history of its own, in which this node has a new number and is alone.
+    /// The store's new content: a new lineage in which this node is the only member, with a new member ID.
     ///
-    /// Messages for the old number reach nobody, and the new lineage keeps everything else out that old members say.
-    /// Gossip gets a new key for the same reason.
+    /// Messages for the old ID reach nobody, and the new lineage rejects all other traffic from old members. Gossip
+    /// gets a new key for the same reason.
     package func beginning(
         lineage: UInt64,
         member: RaftMemberID,

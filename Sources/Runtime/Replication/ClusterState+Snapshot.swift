@@ -19,13 +19,13 @@ extension ClusterState {
         self = rest.replacingJobs(by: jobs)
     }
 
-    /// Reads away from the caller's actor.
+    /// Decodes a snapshot off the caller's actor.
     @concurrent
     static func reading(snapshot bytes: [UInt8]) async -> Result<ClusterState, any Error> {
         Result { try ClusterState(snapshot: bytes) }
     }
 
-    /// Writes away from the caller's actor, and leaves its thread to others between the parts.
+    /// Encodes a snapshot off the caller's actor, and yields between its parts.
     @concurrent
     package func snapshot() async throws -> [UInt8] {
         guard isLarge else { return try StateCoding.encode(self) }

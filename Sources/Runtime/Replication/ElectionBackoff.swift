@@ -1,23 +1,22 @@
 import JobModel
 
-/// Lengthens the election timeout while leaders that are alive lose their place one after the other.
+/// Raises the election timeout while live leaders are deposed in quick succession.
 ///
-/// On machines that are busier than the timeout allows for, each election is more work and no term lasts long enough
-/// to do any. A leader whose agent has ended, or that has handed over, counts for nothing, so the next one is replaced
-/// as soon as ever.
+/// On overloaded machines each election adds load, and no term lasts long enough to make progress. Terms that end with
+/// a crash or a leadership transfer are not counted, so failover stays fast.
 struct ElectionBackoff {
     private var leadership: (term: Term, since: ContinuousClock.Instant)?
     private var factor = 1
     private var raisedAt: ContinuousClock.Instant?
 
-    /// A leader that is followed by another one sooner was deposed without need.
+    /// A leader whose term is shorter was deposed needlessly.
     private static let shortTerm = Duration.seconds(5)
-    /// With the built-in timeout a second, which leaves a node many elections before it must end its containers.
+    /// Gives one second with the default timeout, which still allows many elections before a node's lease expires.
     private static let factorLimit = 4
-    /// For so long after the last short term the timeout stays longer.
+    /// How long the timeout stays raised after the last short term.
     private static let memory = Duration.seconds(60)
 
-    /// Takes note that a term has a leader, as often as that is seen; true when the timeout has become longer.
+    /// Records that a term has a leader, idempotently; returns whether the timeout was raised.
     mutating func hasLeader(in term: Term, at now: ContinuousClock.Instant, isHandedOver: Bool = false) -> Bool {
         guard leadership?.term != term else { return false }
         defer { leadership = (term, now) }
@@ -31,7 +30,7 @@ struct ElectionBackoff {
     /// Takes note that the connection to the leader has ended.
     mutating func leaderEnded() { leadership?.since -= Self.shortTerm }
 
-    /// What the timeout that was given at the start is multiplied by.
+    /// The multiplier for the configured election timeout.
     func factor(at now: ContinuousClock.Instant) -> Int {
         raisedAt.map { now < $0 + Self.memory } == true ? factor : 1
     }

@@ -1,16 +1,16 @@
 import ClusterState
 import Synchronization
 
-/// Lets regular passes become rare while the replicated state and its leader stay as they are.
+/// Slows periodic passes down while the replicated state and the leader do not change.
 ///
-/// Waking an agent costs more than all its passes. For `delay` after any news, and while no leader is known, a pass
-/// keeps its own period; so nothing that follows from a change comes later for this.
+/// Waking an agent costs more than its passes do. For `delay` after a change, and while no leader is known, each pass
+/// keeps its normal period, so reactions to a change are never delayed.
 package final class IdleBackoff: Sendable {
     /// What a pass depends on.
     package enum Concern: Sendable {
-        /// The leader, and whatever is not a job's.
+        /// The leader, and all state except jobs.
         case cluster
-        /// That, and the jobs.
+        /// The leader, and all state including jobs.
         case jobs
     }
 
@@ -23,7 +23,7 @@ package final class IdleBackoff: Sendable {
 
     private let state = Mutex(State())
     private let delay: Duration
-    /// Between two passes when it is idle: what only the clock or a file changes is seen so late at most.
+    /// The interval between passes when idle, which bounds how late a timer or a changed file is noticed.
     package let period: Duration
 
     init(after delay: Duration = .seconds(10), period: Duration = .seconds(5)) {
@@ -31,7 +31,7 @@ package final class IdleBackoff: Sendable {
         self.period = period
     }
 
-    /// Whether somebody waits longer than his own period.
+    /// Whether a task is sleeping beyond its normal period.
     var hasSleepers: Bool { state.withLock { !$0.naps.isEmpty } }
 
     /// Whether ``wait(_:minding:)`` would take longer now.
@@ -41,9 +41,9 @@ package final class IdleBackoff: Sendable {
         state.isLeaderKnown && (concern == .cluster ? state.stirred.cluster : state.stirred.jobs) + delay <= .now
     }
 
-    /// Sleeps until the next ``Ticker`` of `period`, or a later one while it is idle; throws when cancelled.
+    /// Sleeps until the next ``Ticker`` tick of `period`, or a later one when idle; throws when cancelled.
     ///
-    /// `concern` is nil for one who has something under way, and so keeps to `period`.
+    /// A caller with work in progress passes nil as `concern`, and always keeps its period.
     package func wait(_ period: Duration, minding concern: Concern?) async throws {
         guard let concern, let (number, nap) = beginNap(minding: concern) else { return try await Ticker.wait(period) }
         let result = await withTaskCancellationHandler {
@@ -65,7 +65,7 @@ package final class IdleBackoff: Sendable {
         }
     }
 
-    /// Tells of news; that of the cluster concerns everybody.
+    /// Reports a change; a `cluster` change wakes every sleeper.
     func stir(_ news: Concern) {
         let naps = state.withLock { state in
             state.stirred.jobs = .now

@@ -3,13 +3,12 @@ import ClusterState
 package import Raft
 import Storage
 
-/// A command on its way through the log, marked so that its proposer knows it again on whichever member applies it.
+/// A command in the log, tagged so that its proposer recognises it when it is applied.
 ///
 /// Layout: version 1, proposer and number as 8 bytes each, most significant first, then the command as `StateCoding`
 /// has it. A command that is too long for an entry has version 2 and is compressed as `PackedParts` does; that takes
 /// version 10 of the state.
 struct LoggedCommand {
-    /// Whose number it is.
     var proposer: RaftMemberID
     /// Counts the commands of one proposer since its start, from a number that no earlier start has used.
     var number: UInt64
@@ -69,12 +68,12 @@ struct LoggedCommand {
     private static func number(in bytes: ArraySlice<UInt8>) -> UInt64 { bytes.reduce(0) { $0 << 8 | UInt64($1) } }
 }
 
-/// Somebody who waits until commands have been applied here.
+/// A caller that waits until its commands are applied on this node.
 final class ProposalWaiter {
     let numbers: Range<UInt64>
     var deadline: ContinuousClock.Instant
     var outcomes: [Outcome] = []
-    /// Where they stand, once the leader has said so.
+    /// The commands' position in the log, once the leader has reported it.
     var place: LogPlace?
     private var continuation: CheckedContinuation<[Outcome], any Error>?
 
@@ -96,7 +95,7 @@ final class ProposalWaiter {
     }
 }
 
-/// Proposals for one leader: what comes while others are on their way to it leaves with the next call.
+/// Batches the proposals that are forwarded to one leader while earlier calls are in flight.
 ///
 /// At a hundred clients this saves most calls between agents, and the leader's log gets more entries at once.
 struct ForwardQueue {
@@ -115,9 +114,9 @@ struct ForwardQueue {
 
     mutating func append(_ forwarded: Forwarded) { waiting.append(forwarded) }
 
-    /// What to send now; `ended` follows.
+    /// The next batch; the caller must call `ended` after sending it.
     ///
-    /// Empty when nothing waits or enough is on its way.
+    /// It is empty if nothing is queued or the limit on calls in flight is reached.
     mutating func takeBatch() -> [Forwarded] {
         guard callsInFlight < Self.callLimit, !waiting.isEmpty else { return [] }
         var byteCount = 0
@@ -134,23 +133,21 @@ struct ForwardQueue {
     /// Takes note that a call has been answered, or was given up.
     mutating func ended() { callsInFlight -= 1 }
 
-    /// Gives back what is not on its way, since another member leads now.
+    /// Removes and returns the unsent proposals after a change of leader.
     mutating func giveUp() -> [ProposalWaiter] {
         defer { waiting = [] }
         return waiting.map(\.waiter)
     }
 }
 
-/// Another entry stands where the proposals stood: all but the first ones, whose outcomes are known, can be proposed
-/// again.
+/// Another leader has overwritten the proposals; those without an outcome are safe to propose again.
 struct LostProposal: Error {
     var outcomes: [Outcome]
 }
 
-/// The proposals of one agent whose outcome is not known yet, by the numbers of their commands, and those on their way
-/// to a leader.
+/// This agent's pending proposals by command number, and its queues for forwarding them.
 ///
-/// Whoever waits is answered exactly once: with the outcomes, or with what hinders them.
+/// Each waiter is resumed exactly once, with its outcomes or with an error.
 struct OpenProposals {
     private var waiters: [UInt64: ProposalWaiter] = [:]
     private var forwards: [RaftMemberID: ForwardQueue] = [:]
@@ -161,7 +158,7 @@ struct OpenProposals {
 
     var isEmpty: Bool { waiters.isEmpty }
 
-    /// Numbers for so many commands, never given out before.
+    /// Allocates unused command numbers.
     mutating func takeNumbers(_ count: Int) -> Range<UInt64> {
         defer { nextNumber &+= UInt64(count) }
         return nextNumber..<nextNumber &+ UInt64(count)
@@ -176,7 +173,7 @@ struct OpenProposals {
         waiter.resume(with: result)
     }
 
-    /// Answers everybody with the same failure.
+    /// Fails every waiter.
     mutating func endAll(with error: any Error) {
         for waiter in waiters.values { waiter.resume(with: .failure(error)) }
         waiters = [:]
@@ -197,12 +194,12 @@ struct OpenProposals {
         }
     }
 
-    /// Answers those whose time is over.
+    /// Fails the waiters whose deadline has passed.
     mutating func endLate(at now: ContinuousClock.Instant, with error: @autoclosure () -> any Error) {
         for waiter in waiters.values where waiter.deadline <= now { end(waiter, with: .failure(error())) }
     }
 
-    /// Lets nobody wait longer than this.
+    /// Caps every waiter's deadline.
     func hurry(until deadline: ContinuousClock.Instant) {
         for waiter in waiters.values { waiter.deadline = min(waiter.deadline, deadline) }
     }
@@ -224,7 +221,7 @@ struct OpenProposals {
         if forwards[leader]?.isIdle == true { forwards[leader] = nil }
     }
 
-    /// Gives back what waits for anybody else than this leader.
+    /// Fails the proposals that are queued for any other member, so that they are retried.
     mutating func leaderIs(_ leader: RaftMemberID) {
         for other in forwards.keys where other != leader {
             for waiter in forwards[other]?.giveUp() ?? [] {
@@ -234,14 +231,14 @@ struct OpenProposals {
     }
 }
 
-/// Why it is not known whether a change was made, or why it was not.
+/// A proposal has failed, or its outcome is unknown.
 package struct ReplicationError: Error, CustomStringConvertible {
     /// Whether the change may still be made.
     package var isUnknown: Bool
     package var description: String
 }
 
-/// How a group stands, as one member sees it.
+/// One member's view of the Raft group.
 package struct ReplicaStatus: Sendable {
     package var member: RaftMemberID
     package var term: Term
@@ -255,17 +252,17 @@ package struct ReplicaStatus: Sendable {
     package var lastIndex: LogIndex
     /// When a leader with a quorum was last known to exist.
     package var lastLeaderContact: ContinuousClock.Instant?
-    /// From when on the leader's silence counts: later than that during a pause of this member.
+    /// When the leader's silence starts to count; later than the last contact during an announced pause.
     var leaderHeardUntil: ContinuousClock.Instant?
     /// What a leader knows about the others.
     package var peers: [PeerStatus]
-    /// Why this member applies nothing any more; nil when it does.
+    /// Why this member has stopped applying entries; nil if it has not.
     var standstill: String?
 
     /// Whether this member leads.
     package var isLeader: Bool { leader == member }
 
-    /// Whether this member leads, or a leader has been silent for less than three seconds beside a pause.
+    /// Whether this member leads or has heard a leader within three seconds, not counting an announced pause.
     package func hearsLeader(at now: ContinuousClock.Instant) -> Bool {
         isLeader || [lastLeaderContact, leaderHeardUntil].contains { $0.map { now < $0 + .seconds(3) } == true }
     }

@@ -5,18 +5,17 @@ package protocol RaftLink: Sendable {
     /// Sends messages, each to its receiver; they may get lost, and those to one receiver keep their order.
     func send(_ messages: [Raft.Message])
 
-    /// Hands proposals to the leader, which appends them in order and answers when they stand in its log.
+    /// Forwards proposals to the leader, which appends them in order and then replies.
     ///
     /// - Throws: ``ForwardingError``.
     func propose(_ proposals: [[UInt8]], to leader: RaftMemberID) async throws(ForwardingError) -> LogPlace
 }
 
-/// Where proposals stand in the log of a leader: committed if what is applied there has this term, lost if it has
-/// another.
+/// The position of proposals in the log; they are committed if the entry applied there has this term, else lost.
 package struct LogPlace: Sendable, Equatable {
-    /// The leader's, when it appended them.
+    /// The leader's term when it appended them.
     package var term: UInt64
-    /// The last of them.
+    /// The index of the last proposal.
     package var lastIndex: UInt64
 
     package init(term: UInt64, lastIndex: UInt64) {
@@ -25,9 +24,9 @@ package struct LogPlace: Sendable, Equatable {
     }
 }
 
-/// Why proposals were not handed over.
+/// Why forwarding proposals failed.
 package enum ForwardingError: Error, Sendable, Equatable {
-    /// They are in nobody's log: another may be asked.
+    /// They were not appended, and are safe to retry.
     case notTaken(String)
     /// They may be in the leader's log, or on the way there.
     case unknown(String)

@@ -5,7 +5,7 @@ package import Storage
 
 // Finding a job wherever it is. The state is asked first: jobs go from there to the archive, and never back.
 extension Replica {
-    /// The archive, with all that has left the state so far unless the disk takes nothing.
+    /// Flushes pending history, if the disk allows, and returns the archive.
     package func archive() async -> any JobArchive {
         if history.unwrittenJobCount > 0 {
             try? await history.write()
@@ -40,7 +40,7 @@ extension Replica {
         return try await archived(.submission(ArchivedJob.submission(by: user, key: key))).first
     }
 
-    /// Finds a job as the state does; a whole name or identity in the archive comes before a beginning of one.
+    /// Resolves a job reference; an exact name or ID in the archive takes precedence over a prefix.
     ///
     /// A job that the present caller may not see is treated like a missing one.
     package func resolve(_ reference: String) async throws -> JobRecord {
@@ -100,7 +100,7 @@ extension Replica {
         return try matches.first ?? found.get()
     }
 
-    /// The same for somebody who is not the present caller.
+    /// Resolves a job reference for a given viewer.
     package func resolve(_ reference: String, for viewer: Viewer) async throws -> JobRecord {
         try await Viewer.$present.withValue(viewer) { try await resolve(reference) }
     }
@@ -138,7 +138,7 @@ extension Replica {
 extension ArchivedJob {
     fileprivate static func submission(by user: UserID, key: String) -> String { "\(user) \(key)" }
 
-    /// Nil for what no snapshot could hold either.
+    /// Nil if the record cannot be encoded, in which case no snapshot could hold it either.
     init?(_ archived: ArchivedRecord, summary: (JobRecord) -> [UInt8]) {
         guard let job = archived.record as? JobRecord, let bytes = try? StateCoding.encode(job) else { return nil }
         self.init(number: archived.number, id: job.id)

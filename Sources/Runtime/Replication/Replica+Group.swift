@@ -3,12 +3,12 @@ import ClusterState
 import CoreMetrics
 package import Raft
 
-// How the group stands, and changes of its members and its leader.
+// Raft status, membership changes and leadership transfer.
 extension Replica {
-    /// Whether this member is the whole group, so that nobody else need be asked or can be.
+    /// Whether this is the group's only member.
     package var isAlone: Bool { node.membership.isOnly(member) }
 
-    /// Which history of the cluster this log belongs to; nil while it is empty.
+    /// The cluster lineage of this log; nil while the log is empty.
     package var lineage: UInt64? { membership.isEmpty ? nil : state.lineage }
 
     /// Who leads, as far as this member knows; cheap enough for every request, which ``status`` is not.
@@ -40,7 +40,7 @@ extension Replica {
     /// The last entry of this member's log, committed or not.
     package var lastIndex: LogIndex { node.lastIndex }
 
-    /// How the group stands, as this member sees it.
+    /// This member's view of the Raft group.
     package var status: ReplicaStatus {
         let node = node
         return ReplicaStatus(
@@ -67,13 +67,13 @@ extension Replica {
         pump()
     }
 
-    /// Takes note that a node has asked for its right to run, which at rest spares it its heartbeats.
+    /// Records a node's lease request, which replaces heartbeats while the group is quiescent.
     package func wasAsked(by other: NodeID, pause: Duration) {
         guard node.isResting, let record = state.node(other), record.owner == nil else { return }
         node.wasAsked(by: RaftMemberID(rawValue: record.member), pause: pause, now: clock())
     }
 
-    /// Takes note that a member has renewed this node's right to run, and so leads.
+    /// Records that a member has renewed this node's lease, which proves that it leads.
     package func wasAnswered(by leader: RaftMemberID, pause: Duration) {
         if !isView { node.wasAnswered(by: leader, pause: pause, now: clock()) }
     }
@@ -108,8 +108,8 @@ extension Replica {
         do throws(TransferError) { try node.transferLeadership(to: heir, now: clock()) } catch { return }
         pump()
         let deadline = clock() + node.configuration.electionTimeout * 2
-        // A task of its own: in one that is cancelled a sleep is none, and the messages that hand it over would not be
-        // taken in.
+        // A separate task, because sleeps return at once in a cancelled one, and the loop would starve incoming
+        // messages.
         let handing = Task(name: "replica.handover") {
             while node.isLeader, clock() < deadline { try? await Task.sleep(for: .milliseconds(5)) }
         }

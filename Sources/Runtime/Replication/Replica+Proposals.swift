@@ -6,9 +6,9 @@ import Raft
 import Storage
 import Telemetry
 
-// A command's way into the leader's log, and its outcome's way back.
+// Proposing commands, forwarding them to the leader, and waiting for their outcomes.
 extension Replica {
-    /// Proposes one command; returns what became of it once that is durable and applied here.
+    /// Proposes one command, and returns its outcome once it is committed and applied here.
     @discardableResult
     package func propose(_ command: Command, in term: Term? = nil) async throws -> Outcome {
         try await propose([command], in: term)[0]
@@ -38,7 +38,7 @@ extension Replica {
             return []
         }
         if let source = followed?.source { return try await propose(commands, through: source) }
-        // An older member would stand still at an entry that it cannot read, so none gets into the log.
+        // An older member would halt at an entry that it cannot read, so such commands are refused.
         let objections = commands.map(state.objection(to:))
         let admitted = zip(commands, objections).filter { $0.1 == nil }.map(\.0)
         var outcomes = admitted.isEmpty ? [] : try await log(admitted, in: term)[...]
@@ -77,8 +77,9 @@ extension Replica {
         )
     }
 
-    /// Brings proposals into the leader's log, as often as they are certainly not in it, and waits until they are
-    /// applied here.
+    /// Gets proposals into the leader's log and waits until they are applied here.
+    ///
+    /// A proposal is retried only when it is certainly not in the log, so no command is applied twice.
     private func hand(
         over encoded: [[UInt8]],
         numbers: Range<UInt64>,
@@ -205,8 +206,7 @@ extension Replica {
         }
     }
 
-    /// Lets changes take a second at most from now on, those under way too: this agent stops, and others may not reach
-    /// it any more.
+    /// Limits pending and future proposals to one second, because this agent is stopping and may be unreachable.
     package func hurry() {
         guard !isAlone, hurried == nil else { return }
         hurried = clock()
@@ -214,7 +214,7 @@ extension Replica {
         rearm()
     }
 
-    /// When a change that was begun then is given up.
+    /// The deadline of a proposal that started at this time.
     func deadline(of began: ContinuousClock.Instant) -> ContinuousClock.Instant {
         guard let hurried else { return began + proposalTimeout }
         return min(began + proposalTimeout, max(began, hurried) + haste)
@@ -245,7 +245,8 @@ extension Replica {
 }
 
 extension Command {
-    /// Whether it rests on what a leader heard in its term: proposed without the term it could run a job twice, since
-    /// the next one may have renewed the node's right to run by then.
+    /// Whether the command is valid only in the term that decided it.
+    ///
+    /// In a later term it could run a job twice, because the next leader may have renewed the node's lease.
     fileprivate var isOfLeadership: Bool { if case .node(.nodeLost) = self { true } else { false } }
 }

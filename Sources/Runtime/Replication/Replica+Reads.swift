@@ -3,12 +3,11 @@ import JobModel
 import CoreMetrics
 package import Raft
 
-// Making sure that the state here is not behind what others were told.
+// Linearizable reads, and waiting for the state.
 extension Replica {
-    /// Returns when everything that was acknowledged to anybody before this call is applied here; false when this
-    /// member does not lead or has lost the lead.
+    /// Waits until every acknowledged write is applied here (ReadIndex); false if this member is not the leader.
     ///
-    /// `isUnhurried`: in a group that rests it may take until the next heartbeat, and costs no message then.
+    /// With `isUnhurried`, a quiescent group waits for its next heartbeat instead of sending extra messages.
     package func isUpToDate(isUnhurried: Bool = false) async -> Bool {
         guard node.isLeader else { return false }
         if isAlone { return true }
@@ -22,15 +21,14 @@ extension Replica {
         }
     }
 
-    /// Waits until this member has heard from a leader and has applied all that it knows to be committed, and all that
-    /// the agent before this one can have known: a new leader tells only after its first entry how far the log is
-    /// committed, and by an older state what runs here would be a stranger's.
+    /// Waits until this member knows a leader and has applied all committed entries, and those `through` an index.
     ///
-    /// It also waits for the entries `through` an index.
+    /// It also waits for every entry that was in the log when the agent started. A new leader reports the commit index
+    /// only after its first entry, and an older state would not know the containers that run here.
     package func waitUntilReady(for limit: Duration, through index: LogIndex = 0) async -> Bool {
         let deadline = clock() + limit
         while clock() < deadline, !Task.isCancelled {
-            // What the leader has cut off was never committed.
+            // Entries that the leader has truncated were never committed.
             let known = max(index, node.commitIndex, min(firstLastIndex, node.lastIndex))
             if leader != nil, applied >= known, isView || node.commitIndex > 0 { return true }
             try? await Task.sleep(for: .milliseconds(10))

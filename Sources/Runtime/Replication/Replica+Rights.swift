@@ -2,7 +2,7 @@ package import JobModel
 package import ClusterState
 package import Raft
 
-// How far other members are believed: voters in everything, since Raft lets them write any entry; the rest in little.
+// Authorization of other members. Voters are fully trusted, since Raft lets them write any entry; learners are not.
 extension Replica {
     /// Whether a node has a vote, as far as this member knows.
     package func votes(_ other: NodeID) -> Bool {
@@ -13,7 +13,7 @@ extension Replica {
     /// Asks the state in place, because a caller's copy of the state would make the next change copy its tables.
     package func mayUse(_ feature: StateFeature) -> Bool { state.mayUse(feature) }
 
-    /// Refuses an act whose signature has had its effect; here for the same reason.
+    /// Refuses an operation whose signature was already used; it also avoids copying the state.
     package func requireUnspent(_ act: Act) throws(Refusal) { try state.requireUnspent(act) }
 
     /// Appends what another node proposes; `site` and `role` are those of its certificate.
@@ -39,7 +39,7 @@ extension Replica {
         _ role: NodeRole
     ) throws(Refusal) -> [[UInt8]] {
         try proposals.map { (bytes) throws(Refusal) in
-            // Every member would stand still at an entry that it cannot read.
+            // Every member would halt at an entry that it cannot read.
             let unreadable = Refusal(
                 .invalid,
                 "node \(other) proposes what the leader cannot read; upgrade the older one"
@@ -71,11 +71,11 @@ extension Replica {
         }
     }
 
-    /// Takes the messages of one member, but those of a leader or a candidate only from a voter.
+    /// Receives one member's messages, but accepts those of a leader or candidate only from a voter.
     ///
-    /// `isVouchedFor`: others say that it votes, which a log that is behind does not show.
+    /// `isVouchedFor` means that other nodes confirm it as a voter, which a lagging log may not show.
     ///
-    /// - Returns: whether all were taken.
+    /// - Returns: whether all were accepted.
     package func receive(_ messages: [Raft.Message], isVouchedFor: Bool) -> Bool {
         let taken = isVouchedFor ? messages : messages.filter(isBelieved)
         receive(taken)
@@ -86,10 +86,11 @@ extension Replica {
         if node.membership.isVoter(message.from) { return true }
         switch message.body {
         case .appendResponse, .heartbeatResponse, .snapshotResponse, .voteResponse:
-            // A former voter may be a few terms ahead and must be able to say so, but not to use the numbers up.
+            // A former voter may be a few terms ahead and must be able to report that, but not to exhaust the term
+            // numbers.
             return message.term <= node.term || message.term.rawValue - node.term.rawValue <= 1000
         case .append, .heartbeat, .rest, .snapshotChunk, .timeoutNow:
-            // A leader that takes its own vote away leads until that is committed (thesis, section 4.2.2).
+            // A leader that demotes itself leads until that is committed (Raft thesis, section 4.2.2).
             return message.from == node.leader && message.term == node.term
         case .voteRequest, .proposals: return false
         }

@@ -7,7 +7,7 @@ import Storage
 
 // What is stored beside the log: the history of decisions, and snapshots.
 extension Replica {
-    /// Writes what no write of the log has taken along a moment later.
+    /// Flushes pending history after a short delay, unless a log write includes it first.
     func scheduleHistory() {
         guard historyTimer == nil else { return }
         historyTimer = Task(name: "replica.history") {
@@ -19,7 +19,7 @@ extension Replica {
 
     /// The decisions about a job, or about all, that were made here so far; oldest first.
     package func decisions(of job: JobID?, after sequence: UInt64 = 0, limit: Int) async throws -> [NumberedDecision] {
-        // A disk that takes nothing more still shows what it has.
+        // `write` logs its failure. A full disk can still be read.
         try? await history.write()
         await history.settled()
         return try await store.decisions(of: job, after: sequence, limit: limit)
@@ -53,8 +53,7 @@ extension Replica {
         if state.jobCount <= 10_000 { await saveSnapshot() } else { try? await history.write() }
     }
 
-    /// Leaves nothing in this node's files of the entries that are applied but the state that they gave, and notes
-    /// the number in the store.
+    /// Erases all applied entries from this node's files, keeping only the state, and records `number` in the store.
     package func eraseLog(noting number: Int) async throws {
         forgetsThrough = applied
         await saveSnapshot()
@@ -80,7 +79,7 @@ extension Replica {
         let keepsNothing = isAlone || forgotten != nil
         do {
             let snapshot = Raft.Snapshot(metadata: metadata, data: try await state.snapshot())
-            // In this order: what a write that is under way fails to write waits again.
+            // Wait first: a running write that fails requeues its batch.
             await history.settled()
             try await history.write()
             await writeRecords()

@@ -2,7 +2,7 @@ package import JobModel
 package import ClusterState
 package import Raft
 
-/// A change of trust in the log on disk, of which the disk does not say whether it was committed.
+/// A trust change in the stored log that is not known to be committed.
 ///
 /// That is mostly so for the last change before a stop: the commit index is written only along with later entries.
 struct UnsettledTrust {
@@ -27,10 +27,10 @@ struct UnsettledTrust {
 }
 
 extension Replica {
-    /// As the state says; whoever holds a copy of the whole state makes the next change copy its tables.
+    /// Read in place, because a caller's copy of the whole state would make the next change copy its tables.
     package var users: UserTable { state.users }
 
-    /// As the state says, for the same reason.
+    /// Read in place, like ``users``.
     package var invitations: InvitationTable { state.invitations }
 
     /// The valid tokens of these jobs, by default of all.
@@ -40,10 +40,10 @@ extension Replica {
         return tokens
     }
 
-    /// The state by which certificates are judged, and for nothing else: with the changes of trust that the log held at
-    /// the start, until a leader has committed them or cut them off.
+    /// The state that is used only to verify certificates.
     ///
-    /// Those up to `settled` are left out: the caller knows what became of them.
+    /// It includes the trust changes that were in the log at startup, until a leader commits or truncates them. Those
+    /// up to `settled` are left out, because the caller knows their outcome.
     package func stateForTrust(settled: LogIndex = 0) -> (state: ClusterState, applied: LogIndex) {
         unsettledTrust = unsettledTrust.filter { $0.index > applied && node.term(at: $0.index) == $0.term }
         var state = state

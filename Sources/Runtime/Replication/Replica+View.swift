@@ -5,7 +5,7 @@ import Storage
 
 /// What the leader sends to an owned node, which has no log.
 package struct ViewUpdate: Sendable, Codable {
-    /// The entry of the log after which the state was so.
+    /// The log index that this update reflects.
     var index: UInt64
     var term: UInt64
     var leader: UInt64
@@ -24,13 +24,13 @@ package struct ViewUpdate: Sendable, Codable {
 
 /// How the replica of an owned node asks the leader.
 package protocol ViewSource: Sendable {
-    /// Has commands carried out; their outcomes hold once the view has come as far as the index.
+    /// Proposes commands; the outcomes are visible once the view has reached the returned index.
     func propose(
         _ commands: [Command],
         timeout: Duration
     ) async throws(ForwardingError) -> (outcomes: [Outcome], index: LogIndex)
 
-    /// The records of those of at most 100 jobs that the cluster has not forgotten.
+    /// Looks up at most 100 jobs; deleted ones are left out.
     func records(of jobs: [JobID]) async throws -> [JobRecord]
 }
 
@@ -68,7 +68,7 @@ extension Replica {
     /// Takes note that no more updates come.
     package func loseLeader() { followed?.leader = nil }
 
-    /// Those of some jobs, which the state lacks, that the archive lacks too.
+    /// Of jobs that are not in the state, returns those that are not in the archive either.
     package func forgotten(among jobs: [JobID]) async throws -> [JobID] {
         guard let source = followed?.source else { return try await archive().unknown(among: jobs) }
         var known: Set<JobID> = []

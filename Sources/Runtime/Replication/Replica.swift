@@ -8,22 +8,21 @@ package import Telemetry
 
 /// This node's copy of the replicated state, and the only way to change it.
 ///
-/// It drives one member of the Raft group of the cluster's agents. A change is in the logs of a majority, on their
-/// disks, before it is applied, visible and acknowledged: nothing that a caller saw can be lost by a crash, and a disk
-/// that is full leaves the state as it was. An agent that does not lead hands its changes to the leader and sees them
-/// applied here like everybody else. A cluster of one is its own majority and asks nobody.
+/// It drives one member of the cluster's Raft group. A change is applied, visible and acknowledged only after a quorum
+/// has it on disk. So a crash loses nothing that a caller has seen, and a full disk leaves the state unchanged. A
+/// follower forwards its proposals to the leader. A single node is its own quorum.
 ///
-/// What `RaftNode` wants done is done in its order: messages that promise nothing leave at once, everything else after
-/// what it promises is on disk. One writer takes all that waits in one transaction (group commit).
+/// Each `Ready` of the `RaftNode` is processed in order: messages that depend on no write are sent at once, and all
+/// others after the write. One writer persists everything that is pending in one transaction (group commit).
 package actor Replica {
     /// The state after the last entry that was applied here.
     package private(set) var state: ClusterState
     /// ``state`` with the index of that entry, which never falls.
     package var indexedState: (state: ClusterState, index: UInt64) { (state, applied) }
-    /// This log's number in the group.
+    /// This node's Raft member ID.
     package nonisolated let member: RaftMemberID
 
-    /// Lets those who look at this replica regularly do so less often while nothing happens.
+    /// Slows down periodic readers of this replica while nothing changes.
     package nonisolated let idleBackoff = IdleBackoff()
 
     var node: RaftNode
@@ -31,11 +30,11 @@ package actor Replica {
     var followed: FollowedGroup?
     let store: any StateStoring
     let link: any RaftLink
-    /// Before it is fitted to the lines between sites.
+    /// The Raft configuration before it is adjusted to the latency between sites.
     package nonisolated let raft: RaftConfiguration
     let metrics: AgentMetrics
     let logger: Logger
-    /// By which ``status`` and everybody who keeps or measures a promise between members count.
+    /// The clock for ``status`` and for all leases between members.
     package nonisolated let clock: @Sendable () -> ContinuousClock.Instant
     private var listener: (@Sendable ([JobID]) -> Void)?
 
@@ -52,7 +51,7 @@ package actor Replica {
     var snapshotJobCount = Int.max
     /// Writes a snapshot while the log goes on.
     var snapshotting: Task<Void, Never>?
-    /// Up to where the log is to go without a rest for members that lag; nil when that is done.
+    /// The index up to which the log must be compacted without keeping entries for lagging members; nil once done.
     var forgetsThrough: LogIndex?
     var workWaiters: [CheckedContinuation<Void, Never>] = []
 
@@ -66,7 +65,7 @@ package actor Replica {
     private var ticker: (task: Task<Void, Never>, at: ContinuousClock.Instant)?
     /// Why the last write did not succeed; nil when it did.
     package private(set) var lastFailure: (any Error)?
-    /// Set when an entry cannot be understood: this member then stands still rather than differ from the others.
+    /// Set when an entry cannot be decoded: the member then halts rather than diverge from the others.
     package private(set) var standstill: String?
     var isClosed = false
     private var wasLeader = false
@@ -75,18 +74,18 @@ package actor Replica {
     /// The last member that was seen to lead.
     private(set) var lastLeader: RaftMemberID?
     var electionBackoff = ElectionBackoff()
-    /// When a majority last answered this member as its leader: until then it knew everything.
+    /// When a quorum last confirmed this member as leader; its state was current until then.
     var ledUntil: ContinuousClock.Instant?
 
     /// Proposals that may wait; more are refused at once.
     let queueLimit = 10_000
-    /// The end of the log when this agent began; the one before it has acted on nothing beyond that.
+    /// The last log index at startup; the previous process cannot have acted on a later entry.
     let firstLastIndex: LogIndex
-    /// Changes of trust that the log held then, and that are neither applied nor cut off yet.
+    /// Trust changes that were in the log at startup, and are neither applied nor truncated yet.
     var unsettledTrust: [UnsettledTrust]
-    /// How long a change may take before its proposer is told that its fate is unknown.
+    /// How long a proposal may take before its outcome is reported as unknown.
     let proposalTimeout: Duration
-    /// How long it may take when this agent stops, and since when it does.
+    /// The proposal timeout while the agent is stopping.
     let haste: Duration = .seconds(1)
     var hurried: ContinuousClock.Instant?
 
@@ -140,12 +139,12 @@ package actor Replica {
         while isWorking { await withCheckedContinuation { workWaiters.append($0) } }
     }
 
-    /// Says who hears of every job that changed or was forgotten, after that is durable and before the proposer does.
+    /// Sets the listener for changed and deleted jobs; it is called after the commit, and before the proposer resumes.
     package func listen(_ listener: @escaping @Sendable ([JobID]) -> Void) { self.listener = listener }
 
     // MARK: Doing what the member wants done
 
-    /// Takes all that the member wants done and begins with it.
+    /// Drains the Raft node's `Ready` values, and starts processing them.
     func pump() {
         guard standstill == nil, !isClosed else { return }
         let agreed = state.sites.electionTimeout
@@ -154,7 +153,7 @@ package actor Replica {
         node.mayRest = state.has(.quiescence)
         while let ready = node.ready() {
             if !ready.prompt.isEmpty { link.send(ready.prompt) }
-            // A heartbeat is worth no task. To apply may take long, and must not hold up who brings the next message.
+            // Heartbeats are sent inline. Applying may take long, so it runs in a task and does not block the caller.
             if isWorking || !work.isEmpty || ready.needsPersisting || !ready.committed.isEmpty || !ready.reads.isEmpty {
                 work.append(ready)
             } else if !ready.messages.isEmpty {
@@ -213,7 +212,7 @@ package actor Replica {
         pump()
     }
 
-    /// What comes after writing: say so, send, apply, answer.
+    /// After the write: confirms it to Raft, sends messages, applies entries and answers reads.
     private func finish(_ ready: Ready) async {
         if ready.needsPersisting { node.persisted(ready.number, now: clock()) }
         if !ready.messages.isEmpty { link.send(ready.messages) }
@@ -277,8 +276,7 @@ package actor Replica {
         listener?(jobs)
     }
 
-    /// Goes back to what is on disk after a write that failed, which left nothing there; as after a crash, nothing was
-    /// promised that is not.
+    /// Reloads the Raft node from disk after a failed write; as after a crash, nothing unwritten was acknowledged.
     private func beginAgain(after error: any Error) async {
         logger.error("state.commit.failed", metadata: ["error": "\(error)"])
         lastFailure = error
@@ -293,7 +291,7 @@ package actor Replica {
                 seed: .random(in: .min ... .max),
                 now: clock()
             )
-            // What the member before wanted done, also while the store was read: none of it is on disk.
+            // Drops the old node's pending work, including any added during the reload: none of it is on disk.
             work = []
         } catch {
             return standStill("The log cannot be read again after a failed write: \(error)")
@@ -318,7 +316,7 @@ package actor Replica {
     private var restlessTimeout: Duration { raft.electionTimeout * electionBackoff.factor(at: clock()) }
 
     private func noteLeadership() {
-        // Each question to the stored member would copy all of it.
+        // Copied once, because each access to the stored property would copy the whole node.
         let node = node
         if node.leader != knownLeader {
             knownLeader = node.leader
@@ -326,7 +324,7 @@ package actor Replica {
         }
         if let leader = node.leader {
             lastLeader = leader
-            // A learner cannot tell a hand-over, and stands for no election.
+            // A learner cannot recognise a leadership transfer, and is never a candidate.
             if electionBackoff.hasLeader(in: node.term, at: clock(), isHandedOver: node.handedOverTerm == node.term),
                 !isAlone,
                 node.membership.isVoter(member)
@@ -356,7 +354,7 @@ package actor Replica {
 
     // MARK: Time
 
-    /// Wakes up when the member or somebody who waits has to be looked after; a group of one needs no heartbeat.
+    /// Sets the timer for the next Raft deadline or proposal timeout; a single node needs no heartbeat.
     func rearm() {
         let node = node
         if node.isLeader { ledUntil = node.lastLeaderContact }
@@ -392,7 +390,7 @@ package actor Replica {
         pump()
     }
 
-    /// Ends the member: it takes nothing in, says nothing, and applies nothing any more.
+    /// Stops the member: it no longer receives, sends or applies anything.
     package func close() {
         isClosed = true
         let unknown = ReplicationError(

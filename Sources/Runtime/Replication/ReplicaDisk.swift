@@ -16,7 +16,7 @@ enum ReplicaDisk {
         var state: ClusterState
     }
 
-    /// Reads a store, and makes a member of an empty one.
+    /// Loads a store, and initialises an empty one.
     static func open(_ store: any StateStoring, founds: Bool) async throws -> Opened {
         var stored = try await store.load()
         let member: RaftMemberID
@@ -28,8 +28,7 @@ enum ReplicaDisk {
             try await store.found(member: member.rawValue)
         }
         if stored.hardState == nil {
-            // Either nothing was ever written, or by a version that kept its log alone: its commands become the state
-            // that the group begins with.
+            // The store is empty, or from a release without Raft, whose commands become the group's initial state.
             let (state, last) = try alone(stored)
             if founds || last > 0 {
                 let metadata = SnapshotMetadata(
@@ -92,7 +91,7 @@ enum ReplicaDisk {
         )
     }
 
-    /// Everything that several values want written, as one write: a later one's word counts.
+    /// Merges several `Ready` values into one write; later values override earlier ones.
     static func batch(of values: [Ready]) -> StateBatch {
         var batch = StateBatch()
         for ready in values {
@@ -112,7 +111,7 @@ enum ReplicaDisk {
 extension StateBatch {
     var isEmpty: Bool { self == StateBatch() }
 
-    /// Takes over the history of another.
+    /// Appends another batch's history.
     mutating func add(_ other: StateBatch) {
         decisions += other.decisions
         samples += other.samples
@@ -120,7 +119,7 @@ extension StateBatch {
         forgotten += other.forgotten
     }
 
-    /// Takes back what could not be written, before what came meanwhile.
+    /// Requeues a batch that could not be written, ahead of newer history.
     mutating func putBack(_ other: StateBatch) {
         decisions = other.decisions + decisions
         samples = other.samples + samples

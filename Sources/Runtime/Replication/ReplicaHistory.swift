@@ -3,11 +3,10 @@ import ClusterState
 import Logging
 import Storage
 
-/// The decisions and samples of applied entries on their way into the tables beside the log.
+/// Buffers the decisions and samples of applied entries until they are written to their tables.
 ///
-/// They ride with the next write of the log, or are written after a pause when none comes. Lost by a crash, they are
-/// made again when the entries are applied again, so a snapshot waits for them. One replica uses it, and calls it from
-/// where it runs.
+/// They are included in the next log write, or flushed after a delay. After a crash, replaying the log produces them
+/// again, so a snapshot must wait for them. Only the owning replica's actor calls this class.
 final class ReplicaHistory {
     private let store: any StateStoring
     private let logger: Logger
@@ -18,14 +17,12 @@ final class ReplicaHistory {
     private var writes = 0
     private var waiters: [CheckedContinuation<Void, Never>] = []
 
-    /// Begins with nothing that waits.
     init(store: any StateStoring, logger: Logger, summary: @escaping @Sendable (JobRecord) -> [UInt8] = { _ in [] }) {
         self.summary = summary
         self.store = store
         self.logger = logger
     }
 
-    /// Whether nothing waits to be written.
     var isEmpty: Bool { batch.isEmpty }
 
     /// Adds what an accepted command decided, and which jobs it forgot.
@@ -40,14 +37,14 @@ final class ReplicaHistory {
     /// Adds samples of this node.
     func add(_ samples: [JobSample]) { batch.samples += samples }
 
-    /// Takes all that waits, to ride with a write of the log; `ended` says what became of it.
+    /// Takes the pending batch for a log write; the caller must report the result with `ended`.
     func take() -> StateBatch {
         defer { batch = StateBatch() }
         if !batch.isEmpty { writes += 1 }
         return batch
     }
 
-    /// Says that the write with what `take` gave has ended; what is not written comes before what was added meanwhile.
+    /// Finishes the write of a batch from `take`; an unwritten batch is requeued ahead of newer history.
     func ended(_ taken: StateBatch, isWritten: Bool) {
         guard !taken.isEmpty else { return }
         if isWritten { unwrittenJobCount -= taken.archived.count } else { batch.putBack(taken) }
@@ -58,9 +55,9 @@ final class ReplicaHistory {
         for waiter in waiting { waiter.resume() }
     }
 
-    /// Writes what waits, alone.
+    /// Writes the pending batch in its own transaction.
     ///
-    /// - Throws: what the store threw, after it is logged; everything waits again then.
+    /// - Throws: the store's error, after logging it and requeueing the batch.
     func write() async throws {
         let taken = take()
         guard !taken.isEmpty else { return }

@@ -9,7 +9,7 @@ package import Storage
 /// After a crash they are produced again from the log. What a snapshot replaced before it was written is a gap, which
 /// is fetched from the voters.
 struct ReplicaRecords {
-    /// Records that may wait while the disk takes nothing.
+    /// The limit on buffered records while writes fail.
     static let waitingLimit = 100_000
 
     var waiting = RecordPage()
@@ -40,7 +40,7 @@ struct ReplicaRecords {
 }
 
 extension Replica {
-    /// The store of records, with everything that was applied so far unless the disk takes nothing.
+    /// Flushes pending records, if the disk allows, and returns their store.
     package func recordStore() async -> RecordStore {
         await writeRecords()
         return store.records

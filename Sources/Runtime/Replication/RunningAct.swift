@@ -1,9 +1,9 @@
 package import ClusterState
 import Synchronization
 
-/// The act that a task is carrying out for a user; what the task proposes is recorded as that user's.
+/// The audited operation that a task runs for a user; the task's proposals are attributed to that user.
 ///
-/// It goes with the task so that no method can forget the audit, and with the command so that it costs no second write.
+/// It is task-local, so that no method can forget the audit, and travels with the command to avoid a second write.
 package final class RunningAct: Sendable {
     @TaskLocal static var current: RunningAct?
 
@@ -12,21 +12,21 @@ package final class RunningAct: Sendable {
 
     private init(_ act: Act) { self.act = Mutex(act) }
 
-    /// Runs the answer to an act.
+    /// Runs the handler of an audited operation.
     package static func with(_ act: Act, _ body: @Sendable () async throws -> Void) async throws {
         let running = RunningAct(act)
         defer { running.act.withLock { $0 = nil } }
         try await $current.withValue(running) { try await body() }
     }
 
-    /// The act of this task, for one that changes nothing but the record.
+    /// The current task's operation, for a handler that changes only the audit log.
     package static var present: Act? { current?.act.withLock { $0 } }
 
     /// The command as it enters the log.
     func attributed(_ command: Command) -> Command {
         act.withLock { act in
             guard let present = act, command.isOfUsers else { return command }
-            // Each command of one act counts once.
+            // Each command of an operation gets its own nonce.
             act?.stamp?.nonce &+= 1
             return .attributed(.ofUser(act: present, command: command))
         }

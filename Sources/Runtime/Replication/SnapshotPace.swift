@@ -1,7 +1,9 @@
 import Raft
 
-/// When a log is worth a snapshot: it has grown by as much as the last one took, so that a large state costs no more
-/// for each entry than a small one; but not without bound.
+/// Decides when a snapshot is due.
+///
+/// That is when the log has grown by the size of the last snapshot, up to a bound, so the cost per entry does not grow
+/// with the state.
 struct SnapshotPace {
     /// Entries from one snapshot to the next, unless they are long.
     private let interval: UInt64
@@ -23,9 +25,9 @@ struct SnapshotPace {
         byteCount = (snapshot.data.count, 0)
     }
 
-    /// A packed snapshot costs by its jobs, not by its bytes.
+    /// Whether a snapshot is due; a packed snapshot's cost is measured in jobs, not in bytes.
     ///
-    /// Its moment differs by member: while a majority writes one, nobody answers the leader.
+    /// Members are staggered, because a quorum that writes snapshots at the same time cannot answer the leader.
     func isDue(at applied: LogIndex, packedJobs: Int = 0, member: UInt64 = 0) -> Bool {
         let packed = packedJobs * (256 + Int(member % 251))
         // Entries with many commands or tasks take long to replay, so fewer of them suffice.
@@ -42,7 +44,7 @@ struct SnapshotPace {
         byteCount = (snapshot.data.count, 0)
     }
 
-    /// Has it tried again after half as many entries.
+    /// Schedules a retry after half the interval.
     mutating func noteFailure(at applied: LogIndex) {
         index = max(index, applied - min(applied, interval / 2))
         retry = index + interval

@@ -1,4 +1,4 @@
-/// The times at which an agent does what it does regularly: the multiples of a period since one origin.
+/// Aligns an agent's periodic work to multiples of its period since a common origin.
 ///
 /// Waking a process costs more than most passes do, so all of them share their wake-ups. Each process has an origin of
 /// its own, and the agents of a cluster do not tick together.

@@ -4,11 +4,11 @@ package import Logging
 package import Raft
 package import Replication
 
-/// Something that the leader decides for all: a view in, steps out, and nothing else.
+/// A controller that runs on the leader: a reconcile pass takes a view, returns steps, and does no I/O.
 ///
 /// A controller keeps its state for one term. A pass whose proposals fail leaves that state unchanged.
 package protocol LeaderController: Sendable {
-    /// The first words of its lines in the log, such as `job.placement`.
+    /// The prefix of its log messages, such as `job.placement`.
     var name: String { get }
 
     /// The time between two passes when nothing happens; a multiple of ``LeaderLoop/tickPeriod``, which is the default.
@@ -20,7 +20,9 @@ package protocol LeaderController: Sendable {
     /// Whether a change of these jobs is worth a pass at once; by default it is not.
     func isConcerned(by jobs: [JobID], in state: ClusterState) -> Bool
 
-    /// What is to be done now. Proposals are made together and in order, after the other steps.
+    /// Runs one reconcile pass.
+    ///
+    /// Its proposals are made together and in order, after its other steps.
     mutating func steps(_ view: LeaderView) throws -> [LeaderStep]
 
     /// Writes the commands of the steps to the log, and returns the outcome of each.
@@ -31,7 +33,7 @@ extension LeaderController {
     /// Every tick.
     package var period: Duration { LeaderLoop.tickPeriod }
 
-    /// None.
+    /// No minimum interval.
     package var pause: Duration { .zero }
 
     /// Only the clock starts a pass.
@@ -51,20 +53,20 @@ package struct LeaderView: Sendable {
     package var group: ReplicaStatus
     /// When each node last asked for its right to run.
     package var liveness: NodeLiveness
-    /// Nodes that gossip doubts.
+    /// Nodes that gossip suspects.
     package var suspects: Set<NodeID>
-    /// Those, and the nodes that have not asked for their right to run for a while.
+    /// The suspects, and the nodes that have not renewed their lease for a while.
     package var doubted: Set<NodeID>
     /// Members whose certificates are about to be revoked.
     package var shutOut: Set<RaftMemberID>
-    /// The moment by the clock of `liveness` and `group`.
+    /// The current time on the monotonic clock of `liveness` and `group`.
     package var steady: ContinuousClock.Instant
     package var now: Timestamp
-    /// Draws so many bytes for a key.
+    /// Returns the given number of random bytes for a key.
     package var secret: @Sendable (Int) throws -> [UInt8]
 }
 
-/// What a controller wants done; it is done in the term that decided it, or never.
+/// An action of a controller; it is executed in the term that decided it, or never.
 package enum LeaderStep: Sendable {
     /// Proposes a command; `notice` is logged with `metadata` when it is accepted.
     case propose(Command, notice: Logger.Message? = nil, metadata: Logger.Metadata = [:])

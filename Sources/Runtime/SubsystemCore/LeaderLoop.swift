@@ -23,7 +23,7 @@ package actor LeaderLoop: Service {
     private let hub: ChangeHub
     private let logger: Logger
     private let wakes = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
-    /// The controllers with what they remember of `term`.
+    /// The controllers, with their state for `term`.
     private var slots: [Slot]
     private var term: Term?
     private var tickCount = 0
@@ -74,12 +74,12 @@ package actor LeaderLoop: Service {
         try? await replica.idleBackoff.wait(Self.tickPeriod, minding: concern)
     }
 
-    /// Nil when there is something to be watched by the clock: other nodes, machines, or what is to begin.
+    /// Nil if the loop must not idle, because other nodes, machines or pending jobs need timers.
     func concern() async -> IdleBackoff.Concern? {
         guard await replica.leadingTerm != nil else { return .cluster }
         let state = await replica.state
         guard state.isStandalone else { return nil }
-        // Jobs that run are their node's to watch.
+        // Running jobs are watched by their own node.
         let allRun = state.count(of: .live) == state.jobCount(in: .running) && state.count(of: .scheduled) == 0
         return allRun && (state.shares.reservations.isEmpty || state.count(of: .live) == 0) ? .jobs : nil
     }
@@ -133,7 +133,7 @@ package actor LeaderLoop: Service {
             slots[index].controller = controller
             return !steps.isEmpty
         } catch {
-            // What a term that is over did not bring about is the next leader's to decide.
+            // A failure after the term has ended is not reported: the next leader decides again.
             if await replica.leadingTerm == term {
                 logger.warning("leader.pass.failed", metadata: ["duty": "\(controller.name)", "error": "\(error)"])
             }

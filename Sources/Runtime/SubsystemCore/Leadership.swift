@@ -5,9 +5,9 @@ package import Raft
 package import Replication
 import TLS
 
-/// What this member knows only while it leads: who has asked for the right to run, and whose vote is being taken.
+/// The leader's volatile state: the nodes' lease renewals, and the voters that are being demoted.
 ///
-/// Renewing a node's right and declaring it lost exclude each other here, which is why no job runs twice.
+/// Renewing a node's lease and declaring it lost are mutually exclusive here, which is why no job runs twice.
 package actor Leadership {
     /// Yields when the controllers should run at once.
     nonisolated let urgings = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
@@ -17,14 +17,14 @@ package actor Leadership {
     private let logger: Logger
     private let now: @Sendable () -> Timestamp
     private let steady: @Sendable () -> ContinuousClock.Instant
-    /// Nodes that gossip doubts; nothing new is placed on them.
+    /// Nodes that gossip suspects; nothing new is placed on them.
     private let suspects: @Sendable () async -> Set<NodeID>
 
     /// Nil while this member does not lead.
     package private(set) var liveness: NodeLiveness?
     /// Nodes that are being declared lost: their right to run is not renewed any more.
     private var condemned: Set<NodeID> = []
-    /// Members whose certificates are being revoked, and until when the replicated state need not say so.
+    /// Members whose certificates are being revoked, each with the time by which the replicated state will show it.
     private var shutOut: [RaftMemberID: ContinuousClock.Instant] = [:]
 
     /// Nothing new is placed on a node that is silent for so long; it asks for its right to run once a second.
@@ -49,10 +49,10 @@ package actor Leadership {
 
     // MARK: Asked by the nodes
 
-    /// Renews a node's right to run containers; nil when this member does not lead, or the node is being declared lost.
+    /// Renews a node's lease; nil if this member does not lead, or the node is being declared lost.
     ///
-    /// The answer is the last entry of the log: the node counts it only when it has applied that, so it has seen
-    /// whatever was decided about it before. A `pause` is by how much its next request is to come later than usual.
+    /// The result is the last log index. The node uses the lease only after applying that entry, so it has seen every
+    /// earlier decision about it. `pause` announces by how much its next request will be delayed.
     package func renew(_ node: NodeID, keeping revision: UInt64 = 0, pause: Duration = .zero) async -> LogIndex? {
         let heard = steady()
         await replica.wasAsked(by: node, pause: pause)
@@ -66,22 +66,21 @@ package actor Leadership {
             await !replica.state.isSettling
         else { return nil }
         beginLeadership(term)
-        // Nothing is awaited between these two: who is not being declared lost now will not be before its time is over
-        // again, and what was decided about it before is in the log by now.
+        // No suspension between the check and the renewal: the node cannot be declared lost until the new lease
+        // expires, and every earlier decision about it is already in the log.
         guard liveness?.term == term, !condemned.contains(node) else { return nil }
         liveness?.heard(from: node, keeping: revision, pause: pause, at: heard)
         return await replica.lastIndex
     }
 
-    /// Nodes that gossip doubts, and those that have not asked for their right to run for a while: nothing new goes
-    /// there.
+    /// Nodes that get no new jobs, because gossip suspects them or they have not renewed their lease for a while.
     package func doubted(_ state: ClusterState) async -> Set<NodeID> { await suspects().union(silent(in: state)) }
 
     private func silent(in state: ClusterState) -> [NodeID] {
         state.nodes.filter { $0.state.isLive && $0.node != node && isAsking($0.node) == false }.map(\.node)
     }
 
-    /// Whether a node asks for its right to run as it should; nil when this member does not lead.
+    /// Whether a node renews its lease on time; nil if this member does not lead.
     package func isAsking(_ node: NodeID) -> Bool? {
         liveness.map { $0.silence(of: node, at: steady()) <= silenceLimit }
     }
@@ -89,14 +88,14 @@ package actor Leadership {
     /// When a node last asked for its right to run; nil when this member does not lead.
     package func lastContact(with node: NodeID) -> ContinuousClock.Instant? { liveness?.lastContact(with: node) }
 
-    /// The same of several nodes; empty when this member does not lead.
+    /// The last lease requests of several nodes; empty if this member does not lead.
     package func lastContacts(with nodes: Set<NodeID>) -> [NodeID: ContinuousClock.Instant] {
         guard let liveness else { return [:] }
         return Dictionary(uniqueKeysWithValues: nodes.map { ($0, liveness.lastContact(with: $0)) })
     }
 
     private func beginLeadership(_ term: Term) {
-        // One who asks late may still bring an earlier term.
+        // A delayed caller may still pass an earlier term.
         if let liveness, liveness.term >= term { return }
         liveness = NodeLiveness(configuration: fencing, term: term, leadingSince: steady())
         condemned = []
@@ -107,7 +106,7 @@ package actor Leadership {
 
     // MARK: Asked by the loop
 
-    /// Begins or ends the term as the replica has; gives the term that this member leads, or nil.
+    /// Synchronises with the replica's leadership; returns the term that this member leads, or nil.
     func follow() async -> Term? {
         let term = await replica.leadingTerm
         if let term { beginLeadership(term) } else { liveness = nil }
@@ -117,11 +116,11 @@ package actor Leadership {
     /// What controllers see now; nil when that term is over.
     func view(in term: Term) async -> LeaderView? {
         let suspects = await suspects()
-        // In this order: the state has at least what the group is said to have applied.
+        // The status is read first, so the state is at least as new as its applied index.
         let group = await replica.status
         let state = await replica.state
         let moment = steady()
-        // An agent alone asks nobody for its right to run.
+        // A single node sends no lease requests.
         liveness?.heard(from: node, keeping: group.isAlone ? state.sites.revision : 0, at: moment)
         guard group.isLeader, group.term == term, let liveness, liveness.term == term else { return nil }
         shutOut = shutOut.filter { $0.value > moment }
@@ -139,9 +138,9 @@ package actor Leadership {
         )
     }
 
-    /// Declares a node lost if its right to run is still over.
+    /// Declares a node lost if its lease is still expired.
     func declareLost(_ other: NodeID, in term: Term) async throws {
-        // The state is read after the last renewal, so it knows the time for which that one holds.
+        // The state is read after the last renewal, so it has the timeout under which that lease was granted.
         let contact = lastContact(with: other)
         let state = await replica.state
         guard let record = state.node(other) else { return }
@@ -167,21 +166,20 @@ package actor Leadership {
 
     // MARK: Who votes
 
-    /// Takes the vote of a node that nobody will listen to in a moment; its vote still counts for that.
+    /// Demotes a voter before its certificate is revoked, while its vote still counts for the membership change.
     ///
-    /// - Returns: whether it has none now; true for this member itself too, since whoever leads next takes it then.
+    /// - Returns: whether it is no longer a voter; also true for this member, which the next leader demotes.
     package func takeVote(of node: NodeID, within limit: Duration = .seconds(5)) async -> Bool {
         guard let record = await replica.state.node(node), record.member != replica.member.rawValue else { return true }
         let member = RaftMemberID(rawValue: record.member)
         let begin = steady()
         let end = begin + limit
-        // Who fell silent a moment ago still counts as answering, so the others have to be heard from now on.
+        // A voter that has just failed still looks responsive, so only replies from now on count.
         while await !canDecide(without: member, heardSince: begin) {
             guard steady() < end, !Task.isCancelled, await replica.leadingTerm != nil else { return false }
             try? await Task.sleep(for: .milliseconds(20))
         }
-        // Longer than the revocation needs to be in force everywhere: the member is silent then, and the state says
-        // why.
+        // Longer than the revocation takes to reach every node; after that, the state excludes the member.
         shutOut[member] = end + .seconds(10)
         while await replica.status.membership.isVoter(member) {
             guard steady() < end, !Task.isCancelled, await replica.leadingTerm != nil else {
@@ -194,7 +192,7 @@ package actor Leadership {
         return true
     }
 
-    /// Whether the voters beside this member are enough: a majority of them has answered since that moment.
+    /// Whether a quorum of the other voters has answered since `moment`.
     private func canDecide(without member: RaftMemberID, heardSince moment: ContinuousClock.Instant) async -> Bool {
         let status = await replica.status
         guard status.membership.isVoter(member) else { return true }

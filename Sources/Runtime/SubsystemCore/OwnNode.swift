@@ -6,7 +6,7 @@ package struct OwnNode: Sendable {
     package var site: SiteID
     package var node: NodeID
     package var role: NodeRole
-    /// The user who has brought it; nil for a member of the cluster.
+    /// The user who owns the node; nil for a member of the cluster.
     package var owner: UserID?
     /// As `uname -r` says it.
     package var kernel: String

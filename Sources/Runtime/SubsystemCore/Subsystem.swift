@@ -3,15 +3,15 @@ package import Methods
 package import Replication
 package import ServiceLifecycle
 
-/// One thing that an agent can do, with all that it takes; an agent is a list of these.
+/// One feature of the agent, with its routes, controllers and services; an agent is a list of subsystems.
 package struct Subsystem: Sendable {
     /// One word, in lower case.
     let name: String
     /// The methods that it answers.
     package let routes: [Route]
-    /// What the leader does for it; every term begins with these values.
+    /// Its leader controllers; every term starts from these initial values.
     package let controllers: [any LeaderController]
-    /// What runs on every agent, in the order of starting; they stop in the reverse one.
+    /// Its services on every agent; they start in this order, and stop in reverse.
     package let services: [any Service]
     /// What is wrong with it now, for `godwit status`.
     let problems: @Sendable () async -> [Problem]
@@ -30,12 +30,12 @@ package struct Subsystem: Sendable {
         self.problems = problems
     }
 
-    /// The same on a node where nothing of it runs; its routes still tell where calls belong.
+    /// The subsystem on a node where it does not run; its routes are kept for forwarding.
     package var idle: Subsystem { Subsystem(name, routes: routes) }
 }
 
 extension [Subsystem] {
-    /// What is wrong with any of them, in their order.
+    /// The problems of all subsystems, in order.
     package func problems() async -> [Problem] {
         var problems: [Problem] = []
         for subsystem in self { problems += await subsystem.problems() }
@@ -43,7 +43,7 @@ extension [Subsystem] {
     }
 }
 
-/// Does something again and again until the agent stops: at once, and then at each ``Ticker``.
+/// Runs `body` at once and then at each ``Ticker`` tick, until the agent stops.
 package func repeatUntilShutdown(every period: Duration, _ body: @escaping @Sendable () async -> Void) async {
     await cancelWhenGracefulShutdown {
         while !Task.isCancelled {
@@ -53,7 +53,7 @@ package func repeatUntilShutdown(every period: Duration, _ body: @escaping @Send
     }
 }
 
-/// The same, but less often while it is idle; `body` says what its next pass depends on, as ``IdleBackoff`` wants it.
+/// Runs `body` periodically, but less often when idle; it returns the ``IdleBackoff`` concern of its next pass.
 package func repeatUntilShutdown(
     every period: Duration,
     unless idleBackoff: IdleBackoff,

@@ -151,7 +151,7 @@ package struct AgentMetrics: Sendable {
         (checkpointAge, "Age of a job's newest checkpoint of which enough nodes have a copy."),
     ]
 
-    /// To find a gauge by its name costs more than to read the job's counters.
+    /// Caches a job's gauges, because looking one up by name costs more than reading the job's counters.
     private final class JobMeters: Sendable {
         let byName = Mutex<[String: [Meter]]>([:])
     }

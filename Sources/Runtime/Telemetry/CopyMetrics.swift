@@ -1,7 +1,7 @@
 package import CoreMetrics
 import Metrics
 
-/// What copies of checkpoints cost and find, each declared once with the sentence that Prometheus shows.
+/// The metrics of checkpoint copies, each declared once with its help text.
 package struct CopyMetrics: Sendable {
     package let sent: Counter
     package let received: Counter

@@ -1,7 +1,7 @@
-/// Bounds notices, warnings and errors that repeat: a disk that is full fails the same way hundreds of times a second.
+/// Rate-limits repeated log lines: a full disk fails in the same way hundreds of times a second.
 ///
-/// Lines that differ in numbers only are of one kind. Of each kind `limit` lines pass in `period`; the next one that
-/// passes says how many were left out. What a line says once is never left out.
+/// Lines that differ only in numbers are of one kind. Of each kind, `limit` lines pass per `period`, and the next one
+/// that passes reports how many were suppressed. A unique line is never suppressed.
 struct RepeatedLines: Sendable {
     /// Lines of one kind that pass in a period.
     static let limit = 10
@@ -20,7 +20,7 @@ struct RepeatedLines: Sendable {
 
     init() {}
 
-    /// Whether a line passes, and how many like it were left out before it; nil when it is left out itself.
+    /// Nil if the line is suppressed; otherwise the number of similar lines that were suppressed before it.
     mutating func pass(_ line: String, now: ContinuousClock.Instant) -> Int? {
         let name = Self.withoutNumbers(line)
         var kind = kinds[name] ?? Kind(began: now)
@@ -41,7 +41,7 @@ struct RepeatedLines: Sendable {
         return passes ? omitted : nil
     }
 
-    /// The text with each number as `#`; digits within names and addresses stay, since another node is another matter.
+    /// Replaces each number with `#`; digits in names and addresses stay, so that different nodes are counted apart.
     static func withoutNumbers(_ text: String) -> String {
         var result: [UInt8] = []
         var isNumber = false

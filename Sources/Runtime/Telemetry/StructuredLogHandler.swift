@@ -21,7 +21,7 @@ package struct StructuredLogHandler: LogHandler {
     private let label: String
     private let format: Format
     private let now: @Sendable () -> String
-    /// What all loggers of a process have written of late.
+    /// The recent output of all loggers of a process.
     package final class Past: Sendable {
         let repeated = Mutex(RepeatedLines())
         package let lines = RecentLines()
@@ -71,7 +71,7 @@ package struct StructuredLogHandler: LogHandler {
             case .json: jsonLine(level: event.level, message: event.message.description, fields: sorted)
             }
         past.lines.append(line.dropLast())
-        // A log that cannot be written has nowhere to complain to.
+        // A failure to write the log cannot be reported anywhere.
         let bytes = Array(line.utf8)
         _ = unsafe bytes.withUnsafeBytes { unsafe write(STDERR_FILENO, $0.baseAddress, $0.count) }
     }

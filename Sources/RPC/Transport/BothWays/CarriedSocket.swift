@@ -33,7 +33,7 @@ package struct CarriedSocket: Sendable {
                     try await send(nil)
                 }
                 group.addTask(name: "port.receive") {
-                    // A write to somebody who does not read ends in no other way.
+                    // Only closing the socket ends a write to a peer that does not read.
                     try await withTaskCancellationHandler {
                         try await receive()
                     } onCancel: {

@@ -1,7 +1,7 @@
 import NIO
 import WireFormat
 
-/// A caller's further messages between the event loop that receives them and the handler that reads them.
+/// Buffers a caller's streamed messages between the event loop and the handler, with credit-based flow control.
 struct Inbox: Sendable {
     private enum Phase {
         case open
@@ -13,9 +13,9 @@ struct Inbox: Sendable {
     private struct State {
         var phase = Phase.open
         var messages = CircularBuffer<ByteBuffer>()
-        /// What the caller was given and has not used.
+        /// Credit that the caller has not used yet.
         var credit = 0
-        /// What it is yet to be given; at first the whole window: a handler that never reads is sent nothing.
+        /// Credit still to be granted; initially the whole window, so a handler that never reads is sent nothing.
         var owed: Int
     }
 
@@ -34,7 +34,7 @@ struct Inbox: Sendable {
     /// The handler's end.
     var incoming: RPCIncoming { RPCIncoming { try await next() } }
 
-    /// Takes in a message or a trailer; says what is wrong with it when no correct caller sends that.
+    /// Receives a message or a trailer; returns the protocol violation, if there is one.
     func receive(_ header: FrameHeader, _ payload: ByteBuffer) -> String? {
         // A slice would keep all that was read with it, which credit does not count.
         var message = ByteBufferAllocator().buffer(capacity: payload.readableBytes)

@@ -1,9 +1,9 @@
 import NIO
 import WireFormat
 
-/// Lets a caller's further messages through to the connection as far as the callee has given credit.
+/// Sends a caller's streamed messages as far as the server's flow-control credit allows.
 ///
-/// It holds none: a message that has to wait stays with its task.
+/// It buffers nothing: a sender without credit is suspended.
 struct Outbox: Sendable {
     private struct State {
         var credit = 0
@@ -29,7 +29,7 @@ struct Outbox: Sendable {
     /// Tells senders how the call ended.
     func end(_ end: Result<Void, any Error>) { state.change { $0.end = $0.end ?? end } }
 
-    /// Waits until a message could be sent; false when the call has ended well.
+    /// Waits for credit; false if the call has ended successfully.
     func hasRoom() async throws -> Bool { try await withCredit { _ in } }
 
     func send(_ message: ByteBuffer) async throws -> Bool {

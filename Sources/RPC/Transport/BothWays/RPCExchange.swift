@@ -1,7 +1,7 @@
 package import NIO
 package import SwiftProtobuf
 
-/// A call that streams both ways, as its caller sees it, with messages in their binary form.
+/// The caller's side of a bidirectional streaming call, with encoded messages.
 ///
 /// Send in one task and read in another: each direction waits for its reader. Only `replies` tell whether the call
 /// succeeded; dropping both them and this cancels it.
@@ -16,14 +16,14 @@ package struct RPCByteExchange: Sendable {
         self.outbox = outbox
     }
 
-    /// Sends a message as soon as the handler has room for it; false when it has ended well and takes no more.
+    /// Sends a message once there is credit; false if the call has ended successfully.
     ///
     /// Throws the call's failure once it has failed. A message that is too long (`exhausted`), comes after `finish`
     /// (`invalid`) or whose task is cancelled (`CancellationError`) is not sent, and the call goes on.
     @discardableResult
     package func send(_ message: ByteBuffer) async throws -> Bool { try await outbox.send(message) }
 
-    /// Ends this side behind what was sent; replies go on.
+    /// Half-closes the call; replies continue.
     package func finish() { outbox.finish() }
 
     /// Ends both directions and cancels the handler, unless the call has ended.
@@ -57,7 +57,7 @@ package struct RPCByteExchange: Sendable {
                 try await send(message)
             }
         } catch {
-            // The call's own failure is told by its replies, behind those that came before it.
+            // The reply stream reports the call's own failure, after the replies that preceded it.
             if !outbox.hasEnded { throw error }
         }
     }
@@ -73,11 +73,11 @@ package struct RPCExchange<Further: Message, Reply: Message>: Sendable {
     /// What the handler sends, and how the call ends.
     package var replies: RPCStream<Reply> { RPCStream(bytes: bytes.replies) }
 
-    /// Sends a message as soon as the handler has room for it; false when it has ended well and takes no more.
+    /// Sends a message once there is credit; false if the call has ended successfully.
     @discardableResult
     package func send(_ message: Further) async throws -> Bool { try await bytes.send(ByteBuffer(message: message)) }
 
-    /// Ends this side behind what was sent; replies go on.
+    /// Half-closes the call; replies continue.
     package func finish() { bytes.finish() }
 
     /// Ends both directions and cancels the handler, unless the call has ended.

@@ -9,7 +9,7 @@ package struct RPCIncoming: AsyncSequence, Sendable {
     package typealias Element = ByteBuffer
     private let take: (@Sendable () async throws -> ByteBuffer?)?
 
-    /// Of a call that is its request alone: ends at once.
+    /// An empty stream, for a call with a single request.
     package init() { take = nil }
 
     /// From any source, such as a network in memory; `next` gives nil when the caller has finished.

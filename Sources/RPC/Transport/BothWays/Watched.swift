@@ -15,7 +15,7 @@ final class Watched<Value: Sendable>: Sendable {
 
     var value: Value { state.withLock { $0.value } }
 
-    /// Changes the value and lets all who wait look again.
+    /// Changes the value, and wakes all waiters.
     func change<Outcome: Sendable>(_ body: (inout Value) -> Outcome) -> Outcome {
         let (outcome, waiters) = state.withLock { state in
             defer { state.waiters = [] }
