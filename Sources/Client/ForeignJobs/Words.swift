@@ -61,16 +61,6 @@ func label(from text: String) -> String {
 /// A whole number that can be multiplied with another such without overflow.
 func wholeNumber(_ text: String) -> Int? { Int32(text).flatMap { $0 < 0 ? nil : Int($0) } }
 
-/// Bytes of `4G`, `4gb` or `4GiB`, all in powers of 1024 as Slurm, PBS and Docker mean them; `unit` is that of `4`.
-func binaryBytes(_ text: String, unit: Double) -> Double? {
-    let digits = text.prefix { $0.isNumber || $0 == "." }
-    let suffix = text.dropFirst(digits.count).lowercased()
-    guard let number = decimalNumber(String(digits)) else { return nil }
-    if suffix.isEmpty || suffix == "b" { return suffix.isEmpty ? number * unit : number }
-    let power = ["k", "m", "g", "t"].firstIndex { [$0, $0 + "b", $0 + "ib"].contains(suffix) }
-    return power.map { number * Double(1024 << (10 * $0)) }
-}
-
 /// The words of a line of shell that could be paths.
 func pathWords(in text: String) -> [String] {
     let words = text.filter { !"\"'".contains($0) }.split { $0.isWhitespace || "=<>();|&,`".contains($0) }

@@ -5,6 +5,9 @@ package struct QuantityTextError: Error, Sendable, Equatable, CustomStringConver
     /// Takes the message.
     package init(_ description: String) { self.description = description }
 
+    /// The text is a duration, but exceeds the maximum.
+    package static func tooLong(_ text: String) -> Self { Self("'\(text)' is longer than 100 years") }
+
     static func comma(_ text: String) -> QuantityTextError {
         let whole = text.trimmed.replacing(",", with: "")
         let part = text.trimmed.replacing(",", with: ".")
@@ -34,9 +37,7 @@ extension Duration {
             nanoseconds = try Self.units(trimmed)
         }
         guard nanoseconds >= 0 else { throw QuantityTextError("'\(text)' is negative; a duration is at least 0") }
-        guard nanoseconds <= 100 * 365 * 86400 * Self.second else {
-            throw QuantityTextError("'\(text)' is longer than 100 years")
-        }
+        guard nanoseconds <= 100 * 365 * 86400 * Self.second else { throw .tooLong(text) }
         self = .nanoseconds(Int64(nanoseconds))
     }
 
@@ -244,6 +245,16 @@ extension ByteCount {
         }
         return "\(rawValue)"
     }
+}
+
+/// Reads `4G`, `4gb` or `4GiB` in powers of 1024, as Slurm, PBS and Docker do; `unit` applies to a bare number.
+package func binaryBytes(_ text: String, unit: Double) -> Double? {
+    let digits = text.prefix { $0.isNumber || $0 == "." }
+    let suffix = text.dropFirst(digits.count).lowercased()
+    guard let number = decimalNumber(String(digits)) else { return nil }
+    if suffix.isEmpty || suffix == "b" { return suffix.isEmpty ? number * unit : number }
+    let power = ["k", "m", "g", "t"].firstIndex { [$0, $0 + "b", $0 + "ib"].contains(suffix) }
+    return power.map { number * Double(1024 << (10 * $0)) }
 }
 
 // MARK: Processors

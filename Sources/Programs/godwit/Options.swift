@@ -151,31 +151,40 @@ struct ArgumentProblem: Error, CustomStringConvertible, Equatable {
     let description: String
 }
 
-/// Reads `250ms`, `10s`, `1h30min`; a bare number is refused because its unit would be a guess.
+/// Reads a duration as job files do, but refuses a bare number, whose unit would be a guess.
 func parseDuration(_ text: String) throws -> Duration {
-    let problem = ArgumentProblem(
+    let malformed = ArgumentProblem(
         description: "write a number and a unit: 250ms, 10s, 5min, 2h, 1d, or a sum like 1h30min"
     )
-    var total = 0.0
-    var rest = text[...]
-    guard !rest.isEmpty else { throw problem }
-    while !rest.isEmpty {
-        let digits = rest.prefix { $0.isASCII && ($0.isNumber || $0 == ".") }
-        rest = rest.dropFirst(digits.count)
-        let unit = rest.prefix { $0.isLetter }
-        rest = rest.dropFirst(unit.count)
-        guard let number = Double(digits) else { throw problem }
-        switch unit {
-        case "ms": total += number / 1000
-        case "s": total += number
-        case "m", "min": total += number * 60
-        case "h": total += number * 3600
-        case "d": total += number * 86400
-        default: throw problem
-        }
+    let tooLong = ArgumentProblem(description: "longer than 30 years")
+    let isClock = text.contains(":")
+    guard isClock || text.last?.isLetter == true else { throw malformed }
+    var total = Duration.zero
+    // Unlike a job file, an option may have its units in any order, so each term is read alone.
+    for term in isClock || text.first?.isLetter == true ? [text] : terms(ofSum: text) {
+        do { total += try Duration(text: term) } catch { throw error == .tooLong(term) ? tooLong : malformed }
     }
-    guard total.isFinite, total < 1e9 else { throw ArgumentProblem(description: "longer than 30 years") }
-    return .nanoseconds(Int64((total * 1e9).rounded()))
+    guard total < .seconds(1_000_000_000) else { throw tooLong }
+    return total
+}
+
+/// Splits `1h30min` into `1h` and `30min`.
+private func terms(ofSum text: String) -> [String] {
+    var terms: [String] = []
+    var rest = text[...]
+    while !rest.isEmpty {
+        let end = rest.drop { !$0.isLetter }.drop(while: \.isLetter).startIndex
+        terms.append(withPlainNumber(String(rest[..<end])))
+        rest = rest[end...]
+    }
+    return terms
+}
+
+/// Rewrites the numbers that options accept and job files do not: `.5`, `5.`, and those of more than 20 digits.
+private func withPlainNumber(_ quantity: String) -> String {
+    let digits = quantity.prefix { $0.isNumber || $0 == "." }
+    guard digits.contains("."), Double(digits) != nil else { return quantity }
+    return String("0\(digits)0".prefix(20)) + quantity.dropFirst(digits.count)
 }
 
 /// Reads a positive number of vCPUs.
@@ -211,18 +220,10 @@ enum VCPULimit: Sendable, Equatable {
     case vcpus(Double)
 }
 
-/// Reads `512MiB`, `1.5GiB`; decimal units (`2GB`) are understood, a bare number is refused.
+/// Reads a size as job files do, but refuses 0 and a bare number.
 func parseMemory(_ text: String) throws -> ByteCount {
-    let problem = ArgumentProblem(description: "write an amount with its unit, for example 512MiB or 2GiB")
-    let digits = text.prefix { $0.isASCII && ($0.isNumber || $0 == ".") }
-    let factors: [String: Double] = [
-        "B": 1, "KiB": 0x1p10, "MiB": 0x1p20, "GiB": 0x1p30, "TiB": 0x1p40, "kB": 1e3, "KB": 1e3, "MB": 1e6, "GB": 1e9,
-        "TB": 1e12,
-    ]
-    guard let number = Double(digits), let factor = factors[trimmed(String(text.dropFirst(digits.count)))] else {
-        throw problem
-    }
-    let bytes = (number * factor).rounded()
-    guard bytes >= 1, bytes < 0x1p60 else { throw problem }
-    return .bytes(Int64(bytes))
+    guard text.contains(where: \.isLetter), let size = try? ByteCount(text: withPlainNumber(trimmed(text))),
+        size > .zero, size < .bytes(1 << 60)
+    else { throw ArgumentProblem(description: "write an amount with its unit, for example 512MiB or 2GiB") }
+    return size
 }

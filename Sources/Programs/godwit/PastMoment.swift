@@ -9,7 +9,8 @@ enum PastMoment: Sendable {
     init(_ text: String) throws {
         if let written = WrittenMoment(text: text) ?? WrittenMoment(text: text + "T00:00") {
             self = .written(written)
-        } else if let duration = try? parseDuration(text) {
+        } else if !text.contains(":"), let duration = try? parseDuration(text) {
+            // `09:00:00` is left out, because it would be meant as a time of day.
             self = .ago(duration)
         } else {
             throw ArgumentProblem(

@@ -180,9 +180,9 @@ struct RunOptions: ParsableArguments {
 }
 
 /// Docker's `512m` and `2g` are powers of 1024.
-private func parseDockerMemory(_ text: String) throws -> ByteCount {
-    let unit = ["b": "B", "k": "KiB", "m": "MiB", "g": "GiB"][text.suffix(1).lowercased()]
-    guard let unit, text.dropLast().last?.isNumber == true else { return try parseMemory(text) }
+func parseDockerMemory(_ text: String) throws -> ByteCount {
+    let unit = ["b": "B", "k": "KiB", "m": "MiB", "g": "GiB", "t": "TiB"][text.suffix(1).lowercased()]
+    guard let unit, text.dropLast().last?.isLetter == false else { return try parseMemory(text) }
     return try parseMemory(text.dropLast() + unit)
 }
 

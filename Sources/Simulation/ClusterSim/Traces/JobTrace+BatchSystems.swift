@@ -51,12 +51,10 @@ extension JobTrace {
         var rest = text[...]
         let times = rest.last == "c" ? cpus : rest.last == "n" ? nodes : 1
         if let last = rest.last, "cn?".contains(last) { rest.removeLast() }
-        let units: [Character: Double] = ["K": 0x1p-10, "M": 1, "G": 0x1p10, "T": 0x1p20]
-        let factor = rest.last.flatMap { units[$0] }
-        guard let number = Double(factor == nil ? rest : rest.dropLast()) else {
+        guard let bytes = binaryBytes(String(rest), unit: 0x1p20) else {
             throw QuantityTextError("'\(text)' is no amount of memory; write it like 4G or 500Mc")
         }
-        return number * (factor ?? 1) * times
+        return bytes / 0x1p20 * times
     }
 
     // MARK: The Parallel Workloads Archive
