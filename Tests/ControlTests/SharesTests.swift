@@ -72,7 +72,7 @@ struct SharesTests {
             }
             #expect(
                 try shares.admit(service, of: UserID(rawValue: "root"), isAdministrator: true, at: .epoch).scheduling
-                    .longestRun == nil
+                    .timeLimit == nil
             )
             try await control.say("root", .accountSet, "account {name: 'lab' members: 'bo' highest_priority: 3}")
             try await control.submit("bo", "name: a, \(small), priority: 3")

@@ -98,7 +98,8 @@ extension JobSpecificationParser {
         var input = InputFile(source, target: target)
         input.digest = mapping["sha256"].flatMap { digest($0, "\(path).sha256") }
         input.login = mapping["login"].flatMap { secretName($0, "\(path).login") }
-        (input.unpacks, input.isTemplate) = (flag("unpack", &reader), flag("template", &reader))
+        input.unpacks = flag("unpack", &reader)
+input.isTemplate = flag("template", &reader)
         input.isExecutable = flag("executable", &reader)
         var idle = input.unpacks ? ["template", "executable"] : []
         switch source {
@@ -137,10 +138,13 @@ extension JobSpecificationParser {
     }
 
     private mutating func secret(_ node: DocumentNode, _ path: String) -> SecretUse? {
-        var (name, variable, place): (DocumentNode?, String?, DocumentNode?) = (node, nil, nil)
+        var name: DocumentNode? = node
+var variable: String?
+var place: DocumentNode?
         var mode: DocumentNode?
         if case .mapping = node.content, let mapping = reader.mapping(node, path: path) {
-            (name, place) = (mapping["name"], mapping["to"])
+            name = mapping["name"]
+place = mapping["to"]
             mode = mapping["mode"]
             variable = mapping["env"].flatMap { reader.text($0, path: "\(path).env") }
             if let variable, variable.isEmpty || variable.contains("=") || variable.utf8.contains(0) {
@@ -172,9 +176,13 @@ extension JobSpecificationParser {
     }
 
     mutating func output(_ node: DocumentNode) -> JobOutput? {
-        var (place, paths, login): (DocumentNode?, DocumentNode?, DocumentNode?) = (node, nil, nil)
+        var place: DocumentNode? = node
+var paths: DocumentNode?
+var login: DocumentNode?
         if case .mapping = node.content, let mapping = reader.mapping(node, path: "output") {
-            (place, paths, login) = (mapping["to"], mapping["paths"], mapping["login"])
+            place = mapping["to"]
+paths = mapping["paths"]
+login = mapping["login"]
             if let name = mapping["dataset"] {
                 guard let output = datasetOutput(name, in: mapping) else { return nil }
                 return adding(paths, to: output, at: node)

@@ -27,7 +27,7 @@ extension JobSpecificationParser {
         terms.timeLimit = reader.duration(given, path: "timeLimit.time", in: SchedulingOptions.timeLimits)
         guard let time = terms.timeLimit, (mapping["signal"] ?? mapping["grace"]) != nil else { return }
         var warning = SchedulingOptions.Warning(
-            signal: 15,
+            signal: SignalName.terminate,
             grace: min(.seconds(30), .nanoseconds(time.nanoseconds / 2))
         )
         if let node = mapping["signal"] {

@@ -98,6 +98,7 @@ package struct Workflow: Sendable, Equatable {
         return result
     }
 
+    /// Sorts the jobs topologically with a depth-first search, and refuses a cycle.
     private mutating func sort(_ positions: [String: Int], places: [DocumentPlace]) throws(DocumentProblems) {
         var order = [Int]()
         var isPlaced = jobs.map { _ in false }

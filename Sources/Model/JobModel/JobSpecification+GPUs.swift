@@ -22,7 +22,8 @@ extension JobSpecification.Resources {
 
     /// Asks for a share of one device.
     package mutating func shareGPU(_ memory: ByteCount) {
-        (gpus, gpuKind) = (1, GPUKind(model: gpuKind?.model, memory: memory))
+        gpus = 1
+gpuKind = GPUKind(model: gpuKind?.model, memory: memory)
         gpuOptions.isShared = true
     }
 

@@ -64,7 +64,9 @@ extension JobSpecification {
             guard byteCount <= 16 << 20 else { throw UnsetVariable(name: nil) }
             return String(decoding: bytes, as: UTF8.self)
         }
-        (command, arguments) = (try command.map(filled), try arguments.map(filled))
+        let filledCommand = try command.map(filled)
+arguments = try arguments.map(filled)
+command = filledCommand
     }
 }
 

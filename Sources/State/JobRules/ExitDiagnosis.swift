@@ -81,7 +81,7 @@ package struct ExitDiagnosis: Sendable, Equatable {
     /// A SIGKILL that is not an OOM kill counts as external.
     package static func isLoss(_ exit: ContainerExit) -> Bool {
         switch exit {
-        case .fenced, .lost, .shutdown, .signalled(number: 9, isOutOfMemory: false): true
+        case .fenced, .lost, .shutdown, .signalled(number: SignalName.kill, isOutOfMemory: false): true
         case .exited, .signalled, .notStarted, .outOfDisk, .volumeFull, .outOfGPUMemory: false
         }
     }
@@ -89,7 +89,8 @@ package struct ExitDiagnosis: Sendable, Equatable {
     /// The name of a Linux signal (signal(7)): `SIGKILL`, `SIGRTMIN+3`; numbers without a name are printed as they are.
     package static func name(ofSignal number: Int32) -> String {
         if let name = names[number] { return "SIG\(name)" }
-        return (34...64).contains(number) ? "SIGRTMIN+\(number - 34)" : "signal \(number)"
+        let realTime = SignalName.realTime
+return realTime.contains(number) ? "SIGRTMIN+\(number - realTime.lowerBound)" : "signal \(number)"
     }
 
     // Linux numbers for x86-64 and arm64.
@@ -101,16 +102,16 @@ package struct ExitDiagnosis: Sendable, Equatable {
     ]
 
     private static func meaning(ofSignal number: Int32, _ logs: String) -> String {
-        switch number {
-        case 4: ": it ran an instruction that this CPU does not have; build it for this CPU"
-        case 6: ": the program aborted; its own messages say why, \(logs)"
-        case 7, 11: ": invalid memory access, a bug in the program; \(logs)"
-        case 8: ": it divided by zero or overflowed, a bug in the program"
-        case 9: ": not by Godwit, but by the job itself, by somebody on the node, or because that ran out of memory"
-        case 15: ": the job itself, or somebody outside it, asked it to end"
-        case 24: ": it used up an rlimit for CPU time"
-        case 25: ": it wrote a file larger than its rlimit"
-        case 31: ": it used a system call that the container may not use"
+        switch names[number] {
+        case "ILL": ": it ran an instruction that this CPU does not have; build it for this CPU"
+        case "ABRT": ": the program aborted; its own messages say why, \(logs)"
+        case "BUS", "SEGV": ": invalid memory access, a bug in the program; \(logs)"
+        case "FPE": ": it divided by zero or overflowed, a bug in the program"
+        case "KILL": ": not by Godwit, but by the job itself, by somebody on the node, or because that ran out of memory"
+        case "TERM": ": the job itself, or somebody outside it, asked it to end"
+        case "XCPU": ": it used up an rlimit for CPU time"
+        case "XFSZ": ": it wrote a file larger than its rlimit"
+        case "SYS": ": it used a system call that the container may not use"
         default: ""
         }
     }

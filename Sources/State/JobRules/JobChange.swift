@@ -332,6 +332,7 @@ extension JobChange {
         nextIncarnation()
     }
 
+    /// Requeues the job with backoff after its program has failed, or fails it if no retry is left.
     mutating func retry(_ exit: ContainerExit, ran: Duration?, because cause: String? = nil) {
         trigger = trigger ?? exit.reason(on: record.node)
         var diagnosis = ExitDiagnosis(exit, of: record)
@@ -358,6 +359,7 @@ extension JobChange {
         requeue(.retried(record, after: diagnosis.sentence, in: delay), notBefore: time + delay)
     }
 
+    /// Applies `checkpoint.recovery` after the container was lost, which uses no retry.
     private mutating func recover(_ exit: ContainerExit, ran: Duration?, cause: String?) {
         trigger = trigger ?? exit.reason(on: record.node)
         let diagnosis = cause ?? ExitDiagnosis(exit, of: record).sentence

@@ -88,7 +88,8 @@ package struct QualifiedName: Sendable, CustomStringConvertible {
     /// Reads both forms.
     package init(_ text: String) {
         let parts = text.split(separator: "/", maxSplits: 1).map(String.init)
-        (owner, name) = parts.count == 2 ? (UserID(rawValue: parts[0]), parts[1]) : (nil, text)
+        owner = parts.count == 2 ? UserID(rawValue: parts[0]) : nil
+name = parts.count == 2 ? parts[1] : text
     }
 
     package var description: String { owner.map { "\($0)/\(name)" } ?? name }

@@ -64,7 +64,10 @@ struct RecordTable: Sendable, Equatable {
         set {
             let box = newValue.map(Box.init)
             var old: Box?
-            boxes.update(id.rawValue) { (old, $0) = ($0, box) }
+            boxes.update(id.rawValue) { stored in
+old = stored
+stored = box
+}
             regroup(from: old, to: box)
             dependents.replace(old?.record, by: newValue)
             names.move(id, from: old.map { NameKey($0.record) }, to: newValue.map(NameKey.init))

@@ -34,7 +34,10 @@ package struct SortedMap<Key: Comparable & Sendable, Value: Sendable>: Sendable 
     package mutating func update(_ key: Key, _ change: (inout Value?) -> Void) {
         var (chunk, index) = place { $0 >= key }
         if chunks.isEmpty { chunks = [[]] }
-        if chunk == chunks.count { (chunk, index) = (chunk - 1, chunks[chunk - 1].count) }
+        if chunk == chunks.count {
+chunk -= 1
+index = chunks[chunk].count
+}
         count -= chunks[chunk].count
         let isThere = index < chunks[chunk].count && chunks[chunk][index].key == key
         var value = isThere ? chunks[chunk].remove(at: index).value : nil

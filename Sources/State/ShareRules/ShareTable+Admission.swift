@@ -34,7 +34,7 @@ extension ShareTable {
             if let name = terms.queue { try requireQueue(name, openTo: isAdministrator ? nil : rules.name) }
         }
         // An administrator may give one job more time than its account has.
-        let isNewRun = before?.longestRun != terms.timeLimit
+        let isNewRun = before?.timeLimit != terms.timeLimit
         if specification.type.servesRequests {
             // A service never ends: a limit would kill its instances, and to ignore it would let anybody evade it.
             if isNewQueue, !isAdministrator, let (_, whose) = timeLimit(of: terms, by: rules) {

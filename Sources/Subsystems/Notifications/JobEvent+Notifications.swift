@@ -15,7 +15,7 @@ extension JobEvent {
 
 extension JobNotification {
     fileprivate var subject: String {
-        way == .url
+        channel == .url
             ? "The webhook for its end" : warning == nil ? "The mail about its end" : "The mail with the warning"
     }
 }

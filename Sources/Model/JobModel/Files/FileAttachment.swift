@@ -50,12 +50,14 @@ extension JobSpecification {
                 case .upload(let digest, let isFolder, let isExecutable) = attached(.input, path)
             else { return input }
             var input = input
-            (input.digest, input.unpacks) = (digest, input.unpacks || isFolder)
+            input.digest = digest
+input.unpacks = input.unpacks || isFolder
             input.isTemplate = input.isTemplate && !input.unpacks
             input.isExecutable = (input.isExecutable || isExecutable) && !input.unpacks
             return input
         }
-        (files.inputs, files.samples) = (files.inputs?.map(completed), files.samples?.map(completed))
+        files.inputs = files.inputs?.map(completed)
+files.samples = files.samples?.map(completed)
         if files.imageDigest == nil, case (.image, let path)? = needs.last,
             case .upload(let digest, _, _) = attached(.image, path)
         {

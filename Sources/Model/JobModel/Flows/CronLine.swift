@@ -2,6 +2,11 @@
 struct CronLine: Sendable {
     /// Minutes, hours, days, months and weekdays, each rising.
     private var fields: [[Int64]] = []
+    private var minutes: [Int64] { fields[0] }
+    private var hours: [Int64] { fields[1] }
+    private var days: [Int64] { fields[2] }
+    private var months: [Int64] { fields[3] }
+    private var weekdays: [Int64] { fields[4] }
     /// Where day and weekday are both given, either will do.
     private let takesEitherDay: Bool
     /// Such a line runs once when a change of the clocks skips or repeats its time; others follow the clocks.
@@ -60,9 +65,9 @@ struct CronLine: Sendable {
 
     private func matches(day: Int64) -> Bool {
         let date = CivilDate(daysSinceEpoch: day)
-        guard fields[3].contains(date.month) else { return false }
-        let isDay = fields[2].contains(date.day)
-        let isWeekday = fields[4].contains { $0 % 7 == CivilDate.weekday(ofDay: day) }
+        guard months.contains(date.month) else { return false }
+        let isDay = days.contains(date.day)
+        let isWeekday = weekdays.contains { $0 % 7 == CivilDate.weekday(ofDay: day) }
         return takesEitherDay ? isDay || isWeekday : isDay && isWeekday
     }
 
@@ -73,8 +78,8 @@ struct CronLine: Sendable {
         var best: (moment: Int64, clock: Int64)?
         // The 29th of February may take forty years to fall on a given weekday.
         for day in (earliest / 86400)...(earliest / 86400 + 41 * 366) where matches(day: day) {
-            for hour in fields[1] {
-                for minute in fields[0] {
+            for hour in hours {
+                for minute in minutes {
                     let clock: Int64 = day * 86400 + hour * 3600 + minute * 60
                     guard clock > earliest else { continue }
                     if let best, clock > best.clock + offsets[1] - offsets[0] { return best.moment }

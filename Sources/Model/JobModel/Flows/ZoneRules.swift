@@ -34,18 +34,21 @@ package struct ZoneRules: Sendable, Codable, Equatable {
 
     /// Reads a file of the IANA database (RFC 8536, version 2 or later), without what was before 1970.
     package init?(file bytes: [UInt8]) {
+        // The file has two blocks, with 32-bit and 64-bit times, and then a POSIX TZ string. A header ends with six
+        // counts, which give the lengths of its block's arrays. Only the second block is read.
+        let headerSize = 44
         func number(_ at: Int, _ size: Int) -> Int64 {
             bytes[(at + 1)..<(at + size)].reduce(Int64(Int8(bitPattern: bytes[at]))) { $0 << 8 | Int64($1) }
         }
         func block(_ at: Int, timeSize: Int) -> (changes: Int, types: Int, end: Int)? {
-            guard at + 44 <= bytes.count, bytes[at...].starts(with: "TZif".utf8) else { return nil }
+            guard at + headerSize <= bytes.count, bytes[at...].starts(with: "TZif".utf8) else { return nil }
             let counts = (0..<6).map { Int(number(at + 20 + 4 * $0, 4) & 0xFFFF_FFFF) }
             let sizes: [Int] = [1, 1, timeSize + 4, timeSize + 1, 6, 1]
-            let end = zip(counts, sizes).map(*).reduce(at + 44, +)
+            let end = zip(counts, sizes).map(*).reduce(at + headerSize, +)
             return end <= bytes.count && counts[4] > 0 ? (counts[3], counts[4], end) : nil
         }
         guard let old = block(0, timeSize: 4), let new = block(old.end, timeSize: 8) else { return nil }
-        let times = old.end + 44
+        let times = old.end + headerSize
         let types = times + 9 * new.changes
         firstOffset = number(types, 4)
         for position in 0..<new.changes {
@@ -54,7 +57,7 @@ package struct ZoneRules: Sendable, Codable, Equatable {
             let change = Change(moment: number(times + 8 * position, 8), offset: number(types + 6 * type, 4))
             if change.moment < 0 { firstOffset = change.offset } else { changes.append(change) }
         }
-        guard let rule = Self.yearly(String(decoding: bytes[new.end...].filter { $0 != 10 }, as: UTF8.self)) else {
+        guard let rule = Self.yearly(String(decoding: bytes[new.end...].filter { $0 != UInt8(ascii: "\n") }, as: UTF8.self)) else {
             return nil
         }
         yearly = rule

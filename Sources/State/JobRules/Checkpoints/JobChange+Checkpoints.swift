@@ -102,7 +102,7 @@ extension JobChange {
         if let exit = open.exit {
             // The dump killed the container without leaving usable images, so the work since the last checkpoint is
             // lost.
-            if case .signalled(9, false) = exit { ended(.lost) } else { ended(exit) }
+            if case .signalled(SignalName.kill, false) = exit { ended(.lost) } else { ended(exit) }
         } else {
             enter(.running, record.runningMessage)
         }

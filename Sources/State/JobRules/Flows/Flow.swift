@@ -107,7 +107,12 @@ package struct DependencyStatus: Sendable, Codable, Equatable {
 extension JobSpecification.Dependency.Condition {
     /// A skipped job has ended, but has neither succeeded nor failed.
     func holds(for end: JobState, isSkipped: Bool) -> Bool {
-        self == .end || self == .start || self != .ready && !isSkipped && (self == .success) == (end == .completed)
+        switch self {
+case .end, .start: true
+case .ready: false
+case .success: !isSkipped && end == .completed
+case .failure: !isSkipped && end != .completed
+}
     }
 }
 
@@ -219,10 +224,14 @@ extension JobRecord {
         ties.parent = id
         ties.index = index
         ties.variables = (flow?.variables ?? []) + variables.map { .init(name: $0, value: $1) }
-        (child.id, child.flow, child.idempotencyKey, child.request) = (childID, ties, nil, nil)
-        (child.state, child.firstStarted, child.ended, child.message) = (
-            .queued, nil, nil, "Waits for its first start."
-        )
+        child.id = childID
+child.flow = ties
+child.idempotencyKey = nil
+child.request = nil
+child.state = .queued
+child.firstStarted = nil
+child.ended = nil
+child.message = "Waits for its first start."
         child.number = nil
         child.outputWarning = nil
         child.fileWarnings = nil

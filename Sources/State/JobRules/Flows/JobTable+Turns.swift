@@ -60,6 +60,10 @@ extension JobTable {
         return job.mayQueueChildren && !isFull && (replacesWaiting || count(of: .throttled(by: job.id)) == 0)
     }
 
+    /// Starts, skips or postpones the run that is due, and advances the schedule to `next`.
+    ///
+    /// `missed` decides about a late run, and `overlap` about one whose predecessor is still live. The command must
+    /// name the stored due time, which only moves forward, so each run is processed once even if the leader changes.
     mutating func processDueRun(
         of id: JobID,
         due: Timestamp,

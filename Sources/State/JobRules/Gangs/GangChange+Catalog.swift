@@ -79,8 +79,12 @@ extension CatalogEntry {
         self = parts[0]
         incarnation = attempt
         for part in parts.dropFirst() {
-            (taken, frozen, total) = (max(taken, part.taken), max(frozen, part.frozen), max(total, part.total))
-            (raw, stored, consumed) = (raw + part.raw, stored + part.stored, consumed + part.consumed)
+            taken = max(taken, part.taken)
+frozen = max(frozen, part.frozen)
+total = max(total, part.total)
+raw += part.raw
+stored += part.stored
+consumed += part.consumed
             if let more = part.shared { shared = (shared ?? .zero) + more }
         }
     }

@@ -31,6 +31,11 @@ package struct Migration: Sendable, Codable, Equatable {
         /// The last reading of the container's CPU time counter; nil when there was none.
         package var consumed: Duration?
 
+        private enum CodingKeys: String, CodingKey {
+            case frozen, bytes, isLazy, consumed
+            case downtime = "stoodStill"
+        }
+
         package init(
             frozen: Timestamp,
             stoodStill: Duration,
@@ -123,6 +128,11 @@ package struct MeasuredMigration: Sendable, Codable, Equatable {
     package var bytes: ByteCount
     /// Whether the memory was fetched after the job had resumed (post-copy).
     package var isLazy: Bool
+
+    private enum CodingKeys: String, CodingKey {
+        case at, bytes, isLazy
+        case downtime = "stoodStill"
+    }
 }
 
 /// A request to begin a live migration.

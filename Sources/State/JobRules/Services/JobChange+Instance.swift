@@ -26,7 +26,8 @@ extension JobChange {
         switch health {
         case .ready:
             guard instance.readySince == nil else { return }
-            (instance.readySince, instance.firstReady) = (time, instance.firstReady ?? time)
+            instance.readySince = time
+instance.firstReady = instance.firstReady ?? time
             decide(.ready(after: time - (record.incarnationStarted ?? time)))
         case .notReady(let problem):
             let event = JobEvent.notReady(problem)
