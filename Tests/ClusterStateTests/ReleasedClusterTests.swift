@@ -11,9 +11,11 @@ struct ReleasedClusterTests {
     /// Keys of messages, which a release may reword.
     private static let messageKeys: Set = ["message", "what"]
 
-    private static func bytes(_ name: String) throws -> Data {
-        try Data(contentsOf: URL(filePath: #filePath).deletingLastPathComponent().appending(path: "Stored/\(name)"))
+    private static func file(_ name: String) -> URL {
+        URL(filePath: #filePath).deletingLastPathComponent().appending(path: "Stored/\(name)")
     }
+
+    private static func bytes(_ name: String) throws -> Data { try Data(contentsOf: file(name)) }
 
     static func snapshot(_ format: Int) throws -> ClusterState {
         try JSONDecoder().decode(ClusterState.self, from: bytes("state-\(format).json"))
@@ -58,5 +60,27 @@ struct ReleasedClusterTests {
         }
         differences += try Self.differences(state, Self.bytes("state-\(format).json"), masking: Self.messageKeys)
         #expect(differences == [])
+    }
+
+    /// Format 11 has no released cluster, so this replays a run of `RandomCluster` that is upgraded from format 10.
+    ///
+    /// The sample commands of formats 8 to 11 follow it. Until the release, `GODWIT_RECORD=1` records the state again.
+    @Test func `The logs of format 11 give the recorded snapshot`() throws {
+        var state = ClusterState()
+        for log in ["random-11", "log-8", "log-9", "log-10", "log-11"] {
+            for line in try Self.bytes("\(log).jsonl").split(separator: UInt8(ascii: "\n")) {
+                _ = state.apply(try JSONDecoder().decode(Command.self, from: line))
+            }
+        }
+        if ProcessInfo.processInfo.environment["GODWIT_RECORD"] == "1" {
+            let encoder = JSONEncoder()
+            encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+            try encoder.encode(state).write(to: Self.file("state-11.json"))
+        }
+        let recorded = try Self.bytes("state-11.json")
+        let afterReplay = try Self.differences(state, recorded, masking: Self.messageKeys)
+        #expect(afterReplay == [])
+        let afterReading = try Self.differences(Self.snapshot(11), recorded)
+        #expect(afterReading == [])
     }
 }

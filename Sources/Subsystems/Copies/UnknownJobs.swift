@@ -17,7 +17,7 @@ package actor UnknownJobs {
         package var user: UserID
     }
 
-    private struct Notes: Codable, Equatable {
+    struct Notes: Codable, Equatable {
         /// Identifies the state that `unknown` was compared with.
         var state = ""
         var unknown: Set<JobID> = []

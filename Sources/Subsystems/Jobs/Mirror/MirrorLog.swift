@@ -7,7 +7,7 @@ import LinuxSystem
 /// Copies what a mirrored job prints into log files like those of a container, so that `job logs` reads both alike.
 struct MirrorLog: Sendable {
     /// How far the copy has come; stored after each write.
-    private struct Cursor: Codable {
+    struct Cursor: Codable {
         /// In each source.
         var offsets: [Int64] = [0, 0, 0]
         var file = 1

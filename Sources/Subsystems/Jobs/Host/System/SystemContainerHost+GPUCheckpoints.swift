@@ -8,7 +8,7 @@ import LinuxSystem
 import ResourceSamples
 
 /// A file that exists from before a container's first process is locked until its last one is unlocked.
-private struct GPUSuspension: Codable {
+struct GPUSuspension: Codable {
     var snapshot: GPUSnapshot
     /// The processes that may be locked; nil after CRIU has given them new IDs.
     var processes: [Int32]?

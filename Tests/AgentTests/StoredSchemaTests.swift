@@ -1,0 +1,93 @@
+import ClusterState
+import Foundation
+import GPU
+import JobModel
+import QoS
+import Replication
+import Storage
+import Testing
+
+@testable import Containers
+@testable import Copies
+@testable import FileJournal
+@testable import Jobs
+@testable import Providers
+@testable import Triggers
+
+/// Swift names are the keys of stored JSON, so a rename would silently drop what an earlier release wrote.
+///
+/// `StoredSchema.txt` lists every stored key and case. With `GODWIT_RECORD=1` new lines are added to it; lines are
+/// removed only by hand.
+struct StoredSchemaTests {
+    /// The types that one release writes and another reads. All that they contain is found by the explorer.
+    private let roots: KeyValuePairs<String, any Decodable.Type> = [
+        // The replicated state. Shared types come first, to give them short paths.
+        "reason": Reason.self,
+        "specification": JobSpecification.self,
+        "job": JobRecord.self,
+        "state": ClusterState.self,
+        "command": Command.self,
+        // What agents send each other as JSON.
+        "viewUpdate": ViewUpdate.self,
+        "listingOrder": ListingOrder.self,
+        "serviceReport": ServiceReport.self,
+        "recordPage": RecordPage.self,
+        "archiveParcel": ArchiveService.Parcel.self,
+        // What a node stores for itself.
+        "provenance": ProvenanceRecord.self,
+        "datasetNote": DatasetNote.self,
+        "checkpointArchive": ArchiveDescription.self,
+        "qos": QoSController.self,
+        "gpuHealth": GPUHealth.self,
+        "gpuSuspension": GPUSuspension.self,
+        "unknownJobs": UnknownJobs.Notes.self,
+        "mirrorCursor": MirrorLog.Cursor.self,
+        "mirrorJournal": MirrorCore.Journal.self,
+        "container": ContainerFolder.Record.self,
+        "runtimeSpecification": RuntimeSpecification.self,
+        "image": PreparedImage.self,
+        "outputPlan": OutputPlan.self,
+        "apptainerLayout": ApptainerRoot.Layout.self,
+        "restoredDevices": RestoredDevices.self,
+        "mountedFiles": MountedFiles.self,
+        "keptInodes": KeptInodes.self,
+        "mountListings": MountListings.self,
+        "segment": SegmentID.self,
+        "trackerSettings": TrackerSettings.self,
+        "trackerRequest": TrackerRequest.self,
+        "localMachine": LocalMachine.Record.self,
+        "pilot": PilotRecord.self,
+    ]
+
+    @Test func `The code reads exactly the recorded keys and cases`() throws {
+        let explorer = SchemaExplorer()
+        let read = Set(try roots.flatMap { try explorer.lines(of: $0.value, named: $0.key) })
+        let file = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "StoredSchema.txt")
+        var recorded = Set(try String(contentsOf: file, encoding: .utf8).split(separator: "\n").map(String.init))
+        if ProcessInfo.processInfo.environment["GODWIT_RECORD"] == "1" {
+            recorded.formUnion(read)
+            try Data((recorded.sorted().joined(separator: "\n") + "\n").utf8).write(to: file)
+        }
+        let lost = recorded.subtracting(read).sorted()
+        #expect(lost == [], "These are no longer read. Keep a stored name with CodingKeys or a raw value.")
+        let new = read.subtracting(recorded).sorted()
+        #expect(new == [], "Record these with GODWIT_RECORD=1. A new key of an existing type must be optional.")
+    }
+
+    private struct Example: Decodable {
+        enum Mode: String, Decodable { case on, off = "disabled" }
+        enum Event: Decodable { case began, ended(code: Int, Mode?) }
+
+        private var isPrivate: Bool?
+        var events: [String: [Event]]
+        var mode: Mode
+    }
+
+    @Test func `The explorer finds private keys, cases, labels and raw values`() throws {
+        let expected = [
+            "x.events.*[].began", "x.events.*[].ended", "x.events.*[].ended._1?: like x.mode",
+            "x.events.*[].ended.code: Int", "x.isPrivate?: Bool", "x.mode = disabled", "x.mode = on",
+        ]
+        #expect(try SchemaExplorer().lines(of: Example.self, named: "x").sorted() == expected)
+    }
+}
