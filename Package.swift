@@ -375,7 +375,7 @@ let layers: [[Target]] = [
         tests("JobsTests", ["AgentTestSupport", logging, nio]),
         tests("SubsystemsTests", ["AgentTestSupport", logging, nio, protobuf]),
         tests("ControlTests", ["AgentTestSupport", nio, protobuf]),
-        tests("AgentTests", ["AgentTestSupport", http, logging, nio, protobuf]),
+        tests("AgentTests", ["AgentTestSupport", http, logging, nio, protobuf], data: ["StoredSchema.txt"]),
         tests("WebAPITests", ["WebAPI", http, nio, protobuf]),
         tests(
             "GodwitTests",
