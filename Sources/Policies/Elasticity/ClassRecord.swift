@@ -1,33 +1,33 @@
 import MachineRules
 
-/// What has been learnt about a class, and spent on it.
+/// The runtime state of a machine class: machine counts, measured boot times, backoff and spending.
 struct ClassRecord: Sendable {
-    /// What is spent of one budget.
+    /// The spending against one budget in its current period.
     struct Spending {
         let budget: Budget
         var amount = 0.0
-        /// Of the present period.
+        /// The end of the current period.
         var end = -Double.infinity
         var hasWarned = false
 
         var left: Double { budget.amount - amount }
     }
 
-    /// Seconds; pauses grow no further, unless the class's first one is longer.
+    /// The longest backoff in seconds, unless the class's initial backoff is longer.
     static var backoffLimit: Double { 900 }
-    /// A machine that is lost within so many seconds of joining flaps.
+    /// A machine that is lost within this many seconds of joining counts as flapping.
     static var flapWindow: Double { 3600 }
 
-    /// The numbers of its machines.
+    /// The indices of the class's machines in the fleet.
     let machines: Range<Int>
     var boot: Double
     var wake: Double
-    /// What the jobs on its machines hold, in thousandths of a vCPU.
+    /// The CPU allocated to jobs on the class's machines.
     var heldMilliCPUs: Int64 = 0
     private(set) var paidCount = 0
-    /// Of those, how many are on, and how many boot or stop.
+    /// The number of machines that are on.
     private(set) var (onCount, changingCount) = (0, 0)
-    /// Of those, how many are pilots that wait in their queue.
+    /// The number of pilots that wait in their batch queue.
     private var queuedCount = 0
     private let hasPilots: Bool
     var scaleUpDisabledCount = 0
@@ -35,7 +35,7 @@ struct ClassRecord: Sendable {
     var backoffUntil = -Double.infinity
     /// Rounds of failed starts since a machine last joined.
     var failureCount = 0
-    /// Rounds of machines lost on probation since one last went in order.
+    /// Rounds of flapping machines since a machine last stopped normally or outlived `flapWindow`.
     var flapCount = 0
     private var lastFailure = -Double.infinity
     private var chargedUntil: Double
@@ -53,7 +53,7 @@ struct ClassRecord: Sendable {
     /// The machines that cost money now.
     var billedCount: Int { paidCount - queuedCount }
 
-    /// Goes on from what was stored.
+    /// Loads the stored history of the class.
     mutating func restore(_ history: ClassHistory) {
         (boot, wake) = (history.boot ?? boot, history.wake ?? history.boot ?? wake)
         backoffUntil = history.pausedUntil
@@ -67,7 +67,7 @@ struct ClassRecord: Sendable {
         }
     }
 
-    /// Writes down what `take` reads.
+    /// Saves the fields that `restore` loads.
     func write(into history: inout ClassHistory) {
         if isTimed.boot { history.boot = boot }
         if isTimed.wake { history.wake = wake }
@@ -79,7 +79,7 @@ struct ClassRecord: Sendable {
         history.spendings = spendings.map { .init(amount: $0.amount, end: max(0, $0.end), hasWarned: $0.hasWarned) }
     }
 
-    /// Counts a machine in, or with -1 out.
+    /// Adds a machine in the given power state to the counts, or removes it if `times` is -1.
     mutating func count(_ power: Power, times: Int = 1) {
         switch power {
         case .off, .suspended: return
@@ -91,7 +91,9 @@ struct ClassRecord: Sendable {
         if hasPilots, power == .booting { queuedCount += times }
     }
 
-    /// Adds what the machines have cost since the last time; due before their number changes.
+    /// Adds the cost since the previous call to each budget.
+    ///
+    /// Call it before the number of billed machines changes.
     mutating func charge(price: Double, until now: Double) {
         for index in spendings.indices {
             var seconds = max(0, now - chargedUntil)
@@ -105,7 +107,10 @@ struct ClassRecord: Sendable {
         chargedUntil = max(chargedUntil, now)
     }
 
-    /// Pauses the class; machines that were asked for before its last failure belong to that round.
+    /// Records a failure and backs off exponentially.
+    ///
+    /// Machines that were requested before the previous failure belong to the same round, and do not extend the
+    /// backoff.
     mutating func fail(isFlap: Bool, since: Double, pause: Double, now: Double) {
         guard since > lastFailure else { return }
         if isFlap { flapCount += 1 } else { failureCount += 1 }
@@ -114,7 +119,7 @@ struct ClassRecord: Sendable {
         backoffUntil = now + min(pause * Double(1 << doublings), max(pause, Self.backoffLimit))
     }
 
-    /// Takes the time of a start: the newest counts for a third.
+    /// Updates the moving average of the boot or wake time, in which the new sample has a weight of one third.
     mutating func recordBootTime(_ seconds: Double, wasSuspended: Bool) {
         if wasSuspended { wake += (seconds - wake) / 3 } else { boot += (seconds - boot) / 3 }
         if wasSuspended { isTimed.wake = true } else { isTimed.boot = true }

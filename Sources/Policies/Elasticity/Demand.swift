@@ -1,12 +1,12 @@
 package import Queueing
 
-/// The work that machines are there for.
+/// The autoscaler's input: the scheduling queue and the jobs that are known to arrive later.
 package struct Demand: Sendable {
-    /// Where a machine stands in the line.
+    /// The node that represents a machine in the queue.
     package struct QueueNode: Sendable {
-        /// The number of its node.
+        /// The node's index in the queue.
         package var node: Int
-        /// The pools whose jobs may run on it, as an index of ``Demand/pools``.
+        /// An index into ``Demand/pools``, which lists the pools that may use the node.
         package var group: Int
 
         package init(node: Int, group: Int) {
@@ -15,15 +15,17 @@ package struct Demand: Sendable {
         }
     }
 
-    /// It has a node for each machine of the fleet, open while that is on, and it `packs`.
+    /// The queue, which must use first fit and have a node for each machine, open while the machine is on.
     package var queue: SchedulingQueue
     /// For each group of machines: the pools whose jobs may run on them.
     package var pools: [[Int]]
-    /// By machine; nil where a machine's number is that of its node, and its class is its group.
+    /// The queue node of each machine.
+    ///
+    /// If nil, a machine's index is its node index, and its class is its group.
     package var queueNodes: [QueueNode]?
-    /// Tasks of arrays that are not in the line yet: see `Rehearsal.expect(_:like:allowed:)`.
+    /// Array tasks that are not in the queue yet; see `QueueSimulator.expect(_:like:allowed:)`.
     package var backlogs: [(entry: QueueEntry, count: Int, allowed: Int)] = []
-    /// Jobs that are known to come, such as the turns of schedules.
+    /// Jobs with a known arrival time, such as scheduled runs.
     package var upcoming: [(entry: QueueEntry, time: Double)]
 
     package init(queue: SchedulingQueue, pools: [[Int]], upcoming: [(entry: QueueEntry, time: Double)] = []) {
@@ -34,7 +36,7 @@ package struct Demand: Sendable {
 
     func queueNode(of machine: Int, classIndex: Int) -> QueueNode { queueNodes?[machine] ?? QueueNode(node: machine, group: classIndex) }
 
-    /// Whether any job could want a machine of a group.
+    /// Whether any waiting or expected job could run on a group of machines.
     func hasJobs(_ group: Int) -> Bool {
         queue.hasWaiting(in: pools[group]) || upcoming.contains { pools[group].contains($0.entry.pool) }
             || backlogs.contains { pools[group].contains($0.entry.pool) }

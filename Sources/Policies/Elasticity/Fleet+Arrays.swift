@@ -2,24 +2,25 @@ package import ClusterModel
 import MachineRules
 import Queueing
 
-// When arrays end.
+// Predicts when an array ends.
 extension Fleet {
-    /// How an array fares on the machines that are on or boot.
+    /// The predicted course of an array on the running and booting machines.
     package struct Projection: Sendable {
-        /// Of the last task; infinity when one never starts.
+        /// When the last task ends, or infinity if some task never starts.
         package var end = 0.0
-        /// When that task starts.
+        /// When the last task starts.
         package var start = Double.infinity
-        /// By machine: when it is done with its part.
+        /// When each machine finishes its last task of the array.
         package var lastUse: [Int: Double] = [:]
     }
 
-    /// Starts that are rehearsed for one array, those of other jobs included; about a fifth of a second.
+    /// The most job starts that one projection simulates, which takes about 0.2 s.
     package static var projectionLimit: Int { 20_000 }
 
-    /// Rehearses the queue until so many more tasks of an array have started, or one job by itself.
+    /// Simulates the queue until `tasks` more tasks of an array have started.
     ///
-    /// Nil when more than ``courseLimit`` starts come first although the tasks of large arrays are bundled.
+    /// `array` may also name a single job. Returns nil if that takes more than ``projectionLimit`` starts, even with
+    /// the tasks of large arrays bundled.
     package func projection(of array: JobID, tasks: Int, _ whole: Demand, now: Double) -> Projection? {
         let demand = whole.bundled(into: Self.projectionLimit * 3 / 4)
         let saved = zip(whole.backlogs, demand.backlogs).first { $0.0.entry.array == array }.map { $0.count - $1.count }
@@ -55,10 +56,9 @@ extension Fleet {
 }
 
 extension Demand {
-    /// The same with about so many tasks to come: each stands for several that run one after the other.
+    /// Reduces the backlog to about `limit` entries by merging tasks into bundles that run sequentially.
     ///
-    /// An array then ends later than it will, by less than one bundle, unless more tasks run at once than there are
-    /// bundles.
+    /// This overestimates an array's end by less than one bundle, unless more tasks run at once than there are bundles.
     fileprivate func bundled(into limit: Int) -> Demand {
         let total = backlogs.reduce(0) { $0 + $1.count }
         guard total > limit else { return self }

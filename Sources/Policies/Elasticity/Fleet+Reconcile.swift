@@ -2,16 +2,20 @@ import ClusterModel
 import MachineRules
 import Queueing
 
-// Which machines to start and to stop.
+// The autoscaler's reconcile pass. It times out stuck machines, enforces budgets, starts machines for jobs that would
+// otherwise still wait, and then adjusts each class to its minimum, spare capacity and idle timeout.
+//
+// A pass never starts a machine above a class's maximum, and never scales down a machine that has a job.
 extension Fleet {
-    /// While jobs wait, the fleet is looked at after so many seconds at the latest: jobs outlast what was expected.
+    /// The longest time between passes while jobs wait, in seconds, because running jobs may outlast their estimates.
     static var recheckInterval: Double { 60 }
-    /// The share of a budget after which administrators are told.
+    /// The fraction of a budget at which administrators are warned.
     static var warningShare: Double { 0.8 }
 
-    /// Decides all that is due; to be called after news, after changes of the queue, and at the plan's deadline.
+    /// Decides which machines to start and stop.
     ///
-    /// The orders count as given. Whoever carries them out closes the nodes of machines that are no longer on.
+    /// Call it after machine events, after changes to the queue, and at the previous plan's deadline. The fleet assumes
+    /// that the orders are executed. The caller closes the queue nodes of machines that are no longer on.
     package mutating func reconcile(at demand: Demand, now: Double) -> Plan {
         var plan = Plan()
         enforceLimits(&plan, now: now)
@@ -47,19 +51,19 @@ extension Fleet {
         return plan
     }
 
-    /// Seconds: jobs that come later than this change nothing now.
+    /// How many seconds ahead an expected job can affect the current pass.
     package var lookahead: Double { 2 * (records.map { max($0.boot, $0.wake) }.max() ?? 0) + Self.recheckInterval + passInterval }
 
-    /// Whether no look can decide anything, whatever the jobs are.
+    /// Whether every class is at a fixed size and has no budget, so that a pass has nothing to decide.
     package var isFixed: Bool { classes.indices.allSatisfy { isFixed($0) && records[$0].spendings.isEmpty } }
 
-    /// Whether all machines of a class are on and must be, so that none of them need be looked at.
+    /// Whether all machines of a class are on and its minimum requires them all.
     private func isFixed(_ classIndex: Int) -> Bool {
         let count = machines(of: classIndex).count
         return records[classIndex].onCount == count && classes[classIndex].minimum >= count && records[classIndex].scaleUpDisabledCount == 0
     }
 
-    // MARK: What the jobs need
+    // MARK: Scaling up for jobs
 
     private func forecast(
         _ demand: Demand,
@@ -89,7 +93,7 @@ extension Fleet {
                 }
             }
         }
-        // With nothing to start or to keep, the queue need not be asked.
+        // Skip the simulation if no machine can be started and none is due to stop.
         guard !sources.isEmpty || horizon > now else { return ([], .init()) }
         let simulator = makeSimulator(of: demand, now: now)
         horizon = (sources.map(\.ready) + booting.map(\.time)).reduce(horizon, max)
@@ -99,19 +103,19 @@ extension Fleet {
         return demand.queueNodes.map { renumbered(found, by: $0) } ?? found
     }
 
-    /// The queue with all that is known to come, on the machines that are on.
+    /// Creates a simulator with all waiting and expected jobs, in which only running machines take jobs.
     func makeSimulator(of demand: Demand, now: Double) -> QueueSimulator {
         var simulator = QueueSimulator(demand.queue, now: now)
         for (machine, queueNode) in zip(machines, demand.queueNodes ?? []) where machine.power != .on {
             simulator.queue.close(queueNode.node)
         }
         for backlog in demand.backlogs { simulator.expect(backlog.count, like: backlog.entry, allowed: backlog.allowed) }
-        // A look earlier than they come, so that the look which finds them waiting is in time.
+        // Expected jobs arrive one pass interval early, so that their machines are started in time.
         for (entry, time) in demand.upcoming { simulator.expect(entry, at: max(now, time - passInterval)) }
         return simulator
     }
 
-    /// The same with the numbers of machines in the place of those of nodes.
+    /// Translates the planner's result from queue node indices to machine indices.
     private func renumbered(
         _ found: (chosen: [ScaleUpPlanner.Arrival], forecast: ScaleUpPlanner.Forecast),
         by queueNodes: [Demand.QueueNode]
@@ -128,7 +132,9 @@ extension Fleet {
         return (chosen, forecast)
     }
 
-    /// When a machine takes jobs that boots, or is started now; a moment in the past for one that is late.
+    /// When a booting machine, or one started now, is expected to take jobs.
+    ///
+    /// The time is in the past if the boot is overdue.
     package func readyTime(of number: Int, now: Double) -> Double {
         let machine = machines[number]
         guard machine.power == .booting else {
@@ -140,10 +146,10 @@ extension Fleet {
     /// Seconds after which a machine that is stopped now could take a job again.
     private func restartTime(of classIndex: Int) -> Double { startupTime(of: classIndex, isSuspended: classes[classIndex].wake != nil) }
 
-    /// When a machine has been without a job for long enough; infinity unless it is on and has none.
+    /// When a machine's idle timeout expires, or infinity unless it is on, idle and may be scaled down.
     ///
-    /// Waiting as long as coming back takes never costs more than twice the best choice (Karlin, Manasse, Rudolph and
-    /// Sleator's rule for renting skis).
+    /// The default timeout equals the restart time, which costs at most twice the optimum (the ski rental rule of
+    /// Karlin, Manasse, Rudolph and Sleator).
     package func idleEnd(of number: Int) -> Double {
         guard machines[number].jobCount == 0, !machines[number].isScaleDownDisabled, case .on = machines[number].power else {
             return .infinity
@@ -151,7 +157,9 @@ extension Fleet {
         return machines[number].lastUsed + idleTime(of: machines[number].classIndex)
     }
 
-    /// Seconds without a job after which a machine goes; the rule does not hold for pilots, whose wait is free.
+    /// The idle timeout of a class, in seconds.
+    ///
+    /// The ski rental rule does not apply to pilots, because waiting in a batch queue is free.
     package func idleTime(of classIndex: Int) -> Double {
         classes[classIndex].idle ?? (classes[classIndex].hasPilots ? 60 : max(60, restartTime(of: classIndex)))
     }
@@ -166,7 +174,7 @@ extension Fleet {
         now: Double
     ) {
         let numbers = machines(of: classIndex)
-        // What was stopped by hand is not made up for.
+        // Machines that an administrator stopped are not replaced.
         let minimum = classes[classIndex].minimum - numbers.prefix(classes[classIndex].maximum).count { machines[$0].isScaleUpDisabled }
         var count = numbers.count { machines[$0].power == .on || machines[$0].power == .booting }
         let wanted = max(minimum, sizeWithSpare(of: classIndex, forecast))
@@ -180,7 +188,7 @@ extension Fleet {
                 count += 1
             }
         }
-        // A pilot may start days after its jobs have ended elsewhere.
+        // Cancel queued pilots that no job needs: they could start days after their jobs have ended elsewhere.
         for number in numbers.reversed() where count > wanted && classes[classIndex].hasPilots {
             let machine = machines[number]
             guard machine.power == .booting, !machine.isScaleDownDisabled, machine.jobCount == 0 else { continue }
@@ -190,7 +198,7 @@ extension Fleet {
             plan.orders.append(destroy(number, because: .unneeded, now: now))
             count -= 1
         }
-        // The last ones first: jobs go to the first.
+        // Stop idle machines from the highest index down, because first fit fills the lowest.
         for number in numbers.reversed() where count > wanted {
             let end = idleEnd(of: number)
             if end > now {
@@ -204,7 +212,7 @@ extension Fleet {
         }
     }
 
-    /// How many machines hold the jobs of a class and what it keeps spare; 0 when it keeps nothing.
+    /// The number of machines that a class needs for its jobs plus spare capacity, or 0 if it keeps no spare.
     private func sizeWithSpare(of classIndex: Int, _ forecast: ScaleUpPlanner.Forecast) -> Int {
         let settings = classes[classIndex]
         guard settings.spare > 0 || settings.spareMilliCPUs > 0 else { return 0 }
@@ -220,7 +228,7 @@ extension Fleet {
 
     // MARK: Budgets
 
-    /// How many more machines a class may have, by its maximum and by what was left of its budgets at the last look.
+    /// How many more machines a class may start, given its maximum and its budgets as last charged.
     package func allowance(of classIndex: Int) -> Int {
         let settings = classes[classIndex]
         guard settings.isAvailable, !settings.isFrozen else { return 0 }
@@ -232,12 +240,12 @@ extension Fleet {
         return max(0, most - records[classIndex].paidCount)
     }
 
-    /// Each machine must be able to boot, and to work for as long again.
+    /// The budget that one machine needs: enough to boot, and to work for as long again.
     private func startCost(of classIndex: Int) -> Double {
         classes[classIndex].price * 2 * (classes[classIndex].hasPilots ? 60 : max(60, records[classIndex].boot)) / 3600
     }
 
-    /// What is left of a class's budget and what must be left to start another machine; nil if it is enough.
+    /// The remaining budget of a class and the amount needed to start another machine, or nil if it suffices.
     package func shortfall(of classIndex: Int) -> (left: Double, needed: Double)? {
         let needed = startCost(of: classIndex) * Double(records[classIndex].paidCount + 1)
         guard classes[classIndex].price > 0, isBelowMaximum(classIndex),
@@ -246,18 +254,18 @@ extension Fleet {
         return (max(0, left), needed)
     }
 
-    /// Whether one more machine of a class may be paid for, whatever its budgets say.
+    /// Whether a class has fewer paid machines than its maximum.
     package func isBelowMaximum(_ classIndex: Int) -> Bool { records[classIndex].paidCount < classes[classIndex].maximum }
 
-    /// Whether a budget of a class has nothing left.
+    /// Whether any budget of a class is exhausted.
     package func isSpent(_ classIndex: Int) -> Bool { records[classIndex].spendings.contains { $0.left <= 0 } }
 
-    /// Adds what all machines have cost until now.
+    /// Charges the cost of all machines up to `now` to their budgets.
     package mutating func charge(until now: Double) {
         for classIndex in classes.indices { records[classIndex].charge(price: classes[classIndex].price, until: now) }
     }
 
-    /// Drains what a class cannot pay for; returns how many machines it may start for jobs now.
+    /// Drains the machines that a class cannot pay for, and returns how many it may start for jobs.
     private mutating func enforceBudget(of classIndex: Int, _ plan: inout Plan, now: Double) -> Int {
         let settings = classes[classIndex]
         let allowance = isBackingOff(classIndex, now: now) ? 0 : allowance(of: classIndex)
@@ -282,7 +290,7 @@ extension Fleet {
         return allowance
     }
 
-    /// Warns of budgets that near their end, and asks for a look when one does, ends or is renewed.
+    /// Warns of nearly spent budgets, and schedules a pass for the next warning, exhaustion or renewal.
     private mutating func planBudget(of classIndex: Int, _ plan: inout Plan, now: Double) {
         let rate = Double(records[classIndex].billedCount) * classes[classIndex].price / 3600
         for (index, spending) in records[classIndex].spendings.enumerated() where spending.amount > 0 || rate > 0 {

@@ -4,14 +4,14 @@ package import Queueing
 
 /// All machines of all classes, with their power states.
 ///
-/// Moments are seconds. Machines are numbered from 0, those of the cheapest vCPUs first; their nodes have the same
-/// order in the `Line`, which so fills the cheap ones first.
+/// Times are in seconds. Machines are indexed from 0 in order of their price per vCPU. Their nodes have the same order
+/// in the `SchedulingQueue`, so first fit fills the cheapest machines first.
 package struct Fleet: Sendable {
     package let classes: [MachineClass]
     package private(set) var machines: [Machine] = []
     var records: [ClassRecord] = []
 
-    /// No machine is on; those of a class that suspends exist.
+    /// Creates a fleet whose machines are all off, or suspended if their class supports that.
     package init(_ classes: [MachineClass], now: Double) {
         self.classes = classes
         var ranges = classes.map { _ in 0..<0 }
@@ -26,10 +26,10 @@ package struct Fleet: Sendable {
         records = zip(classes, ranges).map { ClassRecord($0, machines: $1, now: now) }
     }
 
-    /// Goes on with a class from what was stored of it.
+    /// Loads the stored history of a class.
     package mutating func restore(_ history: ClassHistory, of classIndex: Int) { records[classIndex].restore(history) }
 
-    /// Goes on with a machine from its record; before anything else is done to the fleet.
+    /// Loads a machine's stored state; call it before any other change to the fleet.
     package mutating func restore(
         _ record: MachineRecord,
         as number: Int,
@@ -47,32 +47,32 @@ package struct Fleet: Sendable {
         machines[number].isScaleUpDisabled = isScaleUpDisabled
     }
 
-    /// Writes down what was learnt about a class and spent on it until now.
+    /// Saves a class's measured boot times, backoff and spending up to `now`.
     package func write(_ classIndex: Int, into history: inout ClassHistory, now: Double) {
         var record = records[classIndex]
         record.charge(price: classes[classIndex].price, until: now)
         record.write(into: &history)
     }
 
-    /// The numbers of a class's machines.
+    /// The indices of a class's machines.
     package func machines(of classIndex: Int) -> Range<Int> { records[classIndex].machines }
 
-    /// Seconds that should lie between two looks; a large fleet gathers more news for one.
+    /// The recommended seconds between passes; a large fleet batches more events into each.
     package var passInterval: Double { max(1, Double(machines.count) / 500) }
 
-    /// Whether a class starts no machine now, since one has failed.
+    /// Whether a class is in backoff after a failure, and so starts no machines.
     package func isBackingOff(_ classIndex: Int, now: Double) -> Bool { records[classIndex].backoffUntil > now }
 
-    /// When that pause is over.
+    /// When the backoff of a class ends.
     package func backoffEnd(of classIndex: Int) -> Double { records[classIndex].backoffUntil }
 
-    /// Takes a machine that was on before anybody asked for it.
+    /// Marks a machine as on, whether or not the fleet requested it.
     package mutating func adopt(_ machine: Int, now: Double) {
         change(machine, to: .on, now: now)
         machines[machine].lastUsed = now
     }
 
-    /// Takes note that a job has begun on a machine, or with `count` -1 that it has ended.
+    /// Records that a job has started on a machine, or has ended if `count` is -1.
     package mutating func hold(_ size: ResourceVector, count: Int = 1, on machine: Int, now: Double) {
         let classIndex = machines[machine].classIndex
         records[classIndex].heldMilliCPUs += Int64(count) * min(size.milliCPUs, classes[classIndex].capacity.milliCPUs)
@@ -80,17 +80,19 @@ package struct Fleet: Sendable {
         machines[machine].lastUsed = now
     }
 
-    /// Takes note that a job counts on a machine, which keeps that from going.
+    /// Restarts a machine's idle timeout, because a job depends on the machine.
     package mutating func markNeeded(_ machine: Int, now: Double) { machines[machine].lastUsed = now }
 
-    /// Takes news, and says what follows at once; news that comes late or twice changes nothing.
+    /// Applies an event, and returns the order that it causes, if any.
+    ///
+    /// Late and duplicate events are ignored.
     package mutating func receive(_ event: Machine.Event, of number: Int, now: Double) -> Order? {
         let machine = machines[number]
         let classIndex = machine.classIndex
         let pause = classes[machine.classIndex].pause
         switch (event, machine.power) {
         case (.joined, .booting):
-            // More than the limit is the time for which nobody looked.
+            // Cap the sample: anything above the boot timeout is time in which no leader was watching.
             let seconds = min(now - machine.since, classes[classIndex].effectiveBootLimit)
             records[classIndex].recordBootTime(seconds, wasSuspended: machine.suspends)
             adopt(number, now: now)
@@ -121,7 +123,7 @@ package struct Fleet: Sendable {
         return Order(machine: machine, action: machines[machine].suspends ? .wake : .start, reason: reason)
     }
 
-    /// Stops a machine that has no job, in the way of its class.
+    /// Suspends or destroys an idle machine, as its class specifies.
     package mutating func stop(_ machine: Int, because reason: Order.Reason, now: Double) -> Order {
         precondition(machines[machine].jobCount == 0, "\(machines[machine]) has jobs")
         let classIndex = machines[machine].classIndex
@@ -129,7 +131,7 @@ package struct Fleet: Sendable {
         return end(machine, suspends: classes[classIndex].wake != nil, because: reason, now: now)
     }
 
-    /// Gives up the machines that have not joined in time, and repeats orders to stop that were not carried out.
+    /// Destroys machines that have not joined in time, and repeats stop orders that have timed out.
     package mutating func enforceLimits(_ plan: inout Plan, now: Double) {
         guard records.contains(where: { $0.changingCount > 0 }) else { return }
         for number in machines.indices where machines[number].power == .booting || machines[number].power == .stopping {
@@ -149,12 +151,12 @@ package struct Fleet: Sendable {
         }
     }
 
-    /// Seconds until a machine that is started now takes jobs, by what was learnt.
+    /// The expected seconds from starting or waking a machine until it takes jobs.
     package func startupTime(of classIndex: Int, isSuspended: Bool) -> Double {
         isSuspended ? records[classIndex].wake : records[classIndex].boot
     }
 
-    /// What has failed is not suspended: it would wake as it is.
+    /// Destroys a machine even if its class suspends, because a failed machine would wake up broken.
     package mutating func destroy(_ machine: Int, because reason: Order.Reason, now: Double) -> Order {
         end(machine, suspends: false, because: reason, now: now)
     }
@@ -165,7 +167,7 @@ package struct Fleet: Sendable {
         return Order(machine: machine, action: suspends ? .suspend : .destroy, reason: reason)
     }
 
-    /// Takes note of what has happened to a machine without an order.
+    /// Sets a machine's power state, and updates the counts and spending of its class.
     package mutating func change(_ machine: Int, to power: Power, now: Double) {
         let classIndex = machines[machine].classIndex
         records[classIndex].charge(price: classes[classIndex].price, until: now)

@@ -1,36 +1,36 @@
 package import MachineRules
 
-/// A place for one machine of a class; it has its name before anybody is asked for it.
+/// A slot for one machine of a class, which is named before the machine is requested from a provider.
 package struct Machine: Sendable {
-    /// What becomes known of a machine.
+    /// An observed change in a machine's state.
     package enum Event: Sendable {
-        /// Its agent is a member.
+        /// The machine's agent has joined the cluster.
         case joined
-        /// Its provider will not start it, and has made nothing.
+        /// The provider refused the request and created nothing.
         case refused
-        /// Its provider has made it, and says that it will never run.
+        /// The provider created the machine, but reports that it will never run.
         case failed
-        /// The cluster has given it up, with its jobs.
+        /// The cluster has declared the node lost.
         case lost
-        /// Its provider has stopped it.
+        /// The provider has stopped the machine.
         case stopped
     }
 
-    /// Of its node.
+    /// The node name.
     package let name: String
-    /// The number of its class.
+    /// An index into ``Fleet/classes``.
     package let classIndex: Int
     package internal(set) var power = Power.off
-    /// That run on it.
+    /// The number of jobs that run on the machine.
     package internal(set) var jobCount = 0
-    /// When its power last changed, or it was last told to stop.
+    /// When the power state last changed, or the stop order was last repeated.
     package internal(set) var since = 0.0
-    /// When it last had a job, or joined.
+    /// When the machine last had a job, or joined.
     package internal(set) var lastUsed = 0.0
-    /// While it boots, whether it was suspended; while it stops, whether it will be.
+    /// Whether a booting machine is resuming from suspension, or a stopping one is being suspended.
     package internal(set) var suspends = false
-    /// Whether it stays on whatever the jobs and the budgets say.
+    /// Whether the machine stays on regardless of demand and budgets.
     package internal(set) var isScaleDownDisabled = false
-    /// Whether only somebody else starts it.
+    /// Whether the autoscaler must not start the machine.
     package internal(set) var isScaleUpDisabled = false
 }

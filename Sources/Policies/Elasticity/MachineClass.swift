@@ -1,49 +1,49 @@
 package import ClusterModel
 package import Queueing
 
-/// Machines that are alike, and the rules by which they come and go.
+/// A pool of identical machines and its autoscaling settings.
 ///
-/// Lengths are seconds. Prices and budgets are in any one currency.
+/// Durations are in seconds. Prices and budgets share one currency.
 package struct MachineClass: Sendable, Equatable {
-    /// Its machines are `NAME-1`, `NAME-2`, and so on.
+    /// The class name; its machines are called `NAME-1`, `NAME-2` and so on by default.
     package var name: String
-    /// Its machines, where they are called otherwise; they may be more than its maximum.
+    /// Explicit machine names, of which there may be more than `maximum`.
     package var names: [String]?
-    /// Whether machines can be had at all.
+    /// Whether machines of this class can currently be requested.
     package var isAvailable = true
-    /// Whether nothing is started or stopped for jobs, minimum, spare or budgets.
+    /// Whether autoscaling is paused, so that demand, minimum, spare capacity and budgets have no effect.
     package var isFrozen = false
-    /// Whether its machines are pilots, whose boot is a wait in a queue and costs nothing.
+    /// Whether the machines are pilots, which boot by waiting in a batch queue at no cost.
     package var hasPilots = false
-    /// What one machine has; it has some vCPUs.
+    /// The resources of one machine, with a nonzero amount of CPU.
     package var capacity: ResourceVector
-    /// The memory of each of its GPUs, for replays of shares.
+    /// The memory of each GPU, used to replay jobs that share GPUs.
     package var gpuMemory: ByteCount?
-    /// So many are on, whatever that costs.
+    /// The number of machines that stay on regardless of cost.
     package var minimum = 0
-    /// No more are paid for at any moment.
+    /// The most machines that are paid for at any time.
     package var maximum: Int
-    /// So many more than the jobs need are kept on.
+    /// The number of machines kept on beyond what the jobs need.
     package var spare = 0
-    /// So many vCPUs more than the jobs need are kept on, in thousandths.
+    /// The CPU kept available beyond what the jobs need.
     package var spareMilliCPUs: Int64 = 0
-    /// A machine goes after so long without a job; nil: after as long as it takes to come back, a minute at least.
+    /// The idle timeout; by default the restart time, and at least a minute.
     package var idle: Double?
-    /// From the order until a new machine takes jobs; holds until one has been timed.
+    /// The initial estimate of the time from requesting a machine until it takes jobs.
     package var boot: Double
-    /// The same for one that was suspended; nil: machines are destroyed, not suspended.
+    /// The initial estimate of the time to resume a machine, or nil if machines are destroyed instead of suspended.
     package var wake: Double?
-    /// A machine that has not joined after so long has failed; nil: three times `boot`, ten minutes at least.
+    /// The boot timeout; by default three times `boot`, and at least ten minutes.
     package var bootLimit: Double?
-    /// An order to stop that is not carried out after so long is given again.
+    /// The time after which an unfinished stop order is repeated.
     package var shutdownLimit = 300.0
-    /// No machine is started for so long after a failure; twice as long after each further one.
+    /// The initial backoff after a failure, which doubles with each further failure.
     package var pause = 30.0
-    /// Of one machine for an hour, from the order to start until it has stopped.
+    /// The hourly price of one machine, charged from its request until it has stopped.
     package var price = 0.0
-    /// Stands behind amounts, with its space.
+    /// The suffix for amounts in messages, including its leading space.
     package var currency = ""
-    /// What all its machines may cost together.
+    /// Spending limits for the whole class.
     package var budgets: [Budget] = []
 
     package init(name: String, capacity: ResourceVector, maximum: Int, boot: Double) {
@@ -56,15 +56,15 @@ package struct MachineClass: Sendable, Equatable {
     /// How long a machine may take to join.
     package var effectiveBootLimit: Double { bootLimit ?? max(600, 3 * boot) }
 
-    /// Whether a job of this size can run on one of its machines, if need be on fewer vCPUs than it can use.
+    /// Whether a job's memory and GPUs fit on one machine; a job can run on fewer vCPUs than it requests.
     package func fits(_ size: ResourceVector) -> Bool { ResourceVector(memoryBytes: size.memoryBytes, gpus: size.gpus).fits(capacity) }
 }
 
-/// So much money for each period.
+/// A spending limit per period.
 package struct Budget: Sendable, Equatable {
-    /// For each period anew; what is left of one is lost.
+    /// The limit for each period; the unspent part does not carry over.
     package var amount: Double
-    /// Seconds, at whose multiples periods begin; nil: the months of the calendar, in UTC.
+    /// The period in seconds, aligned to the epoch, or nil for calendar months in UTC.
     package var period: Double?
 
     package init(amount: Double, period: Double?) {
@@ -72,7 +72,7 @@ package struct Budget: Sendable, Equatable {
         self.period = period
     }
 
-    /// The period in which a moment lies.
+    /// The period that contains a time.
     func period(at moment: Double) -> Range<Double> {
         guard let period else {
             let month = Timestamp(seconds: moment).calendarMonth

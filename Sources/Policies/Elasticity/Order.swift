@@ -1,32 +1,32 @@
 import ClusterModel
 
-/// What is to be done with one machine, and why.
+/// An action to take on one machine, with its reason.
 package struct Order: Sendable, Equatable {
-    /// Each can be carried out twice without harm.
+    /// An idempotent operation on a machine.
     package enum Action: String, Sendable {
         case start, wake, suspend, destroy
-        /// It gets no more jobs.
+        /// Stop placing jobs on the machine.
         case drain
-        /// It gets jobs again.
+        /// Resume placing jobs on the machine.
         case undrain
     }
 
-    /// Lengths are seconds.
+    /// Why an order was given, with durations in seconds.
     package enum Reason: Sendable, Equatable {
-        /// So many jobs start on it the moment it is ready, after so long.
+        /// The machine is ready in `ready` seconds, and `count` jobs then start on it.
         case jobs(first: String, count: Int, ready: Double)
-        /// No node that is there keeps the deadline of this job.
+        /// No existing node can meet the job's deadline.
         case deadline(job: String, ready: Double)
         /// This job outlasts the allocation of another pilot.
         case succession(job: String, of: String)
-        /// It is a pilot in the queue, and no job waits for it.
+        /// The pilot is still in its batch queue, and no job needs it.
         case unneeded
         case minimum, spare
-        /// Its class may not have so many.
+        /// The class is above its maximum.
         case maximum
-        /// Its certificate is to be renewed.
+        /// The machine's certificate is due for renewal.
         case renewal
-        /// Its provider takes it back.
+        /// The provider is reclaiming the machine.
         case reclaimed
         case failed
         case idle(Double)
@@ -34,11 +34,11 @@ package struct Order: Sendable, Equatable {
         case lost
         case notStopped(Double)
         case budgetSpent, budgetRenewed
-        /// Somebody else has decided.
+        /// An administrator requested the action.
         case asked
     }
 
-    /// By its number in the fleet.
+    /// The machine's index in the fleet.
     package var machine: Int
     package var action: Action
     package var reason: Reason
@@ -50,20 +50,20 @@ package struct Order: Sendable, Equatable {
     }
 }
 
-/// What a look at the fleet came to.
+/// The result of a reconcile pass.
 package struct Plan: Sendable {
-    /// None waits for another.
+    /// The orders, which can be executed in parallel.
     package var orders: [Order] = []
-    /// Sentences for administrators; each is said once.
+    /// Budget warnings, each issued once per period.
     package var warnings: [BudgetWarning] = []
-    /// When to look again although nothing has happened; infinity when there is no need.
+    /// When the next pass is due if no event occurs, or infinity if none is needed.
     package var deadline = Double.infinity
 
     package init() {}
 }
 
 extension Fleet {
-    /// An order with its reason and its price, as one sentence.
+    /// Describes an order with its reason and the machine's price.
     package func message(for order: Order) -> String {
         let machine = machines[order.machine]
         let settings = classes[machines[order.machine].classIndex]
@@ -97,10 +97,10 @@ extension Fleet {
     func text(_ seconds: Double) -> String { Duration.seconds(saturating: seconds).text }
 }
 
-/// Says that a machine class is running out of budget.
+/// A warning that a machine class is running out of budget.
 package struct BudgetWarning: Sendable, Equatable {
-    /// The class.
+    /// The name of the machine class.
     package var className: String
-    /// Begins with the name of the class.
+    /// The text, which begins with the class name.
     package var message: String
 }

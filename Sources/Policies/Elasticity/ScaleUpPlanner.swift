@@ -1,33 +1,37 @@
 import ClusterModel
 import Queueing
 
-/// Finds the machines with which jobs start earlier, by rehearsing the queue with and without them.
+/// Chooses the machines to start by simulating the queue with and without them.
+///
+/// The search is greedy. Each round tries every source of machines on the jobs that would still wait when the source is
+/// ready, and takes the machines with the lowest price per used vCPU. Every chosen machine gets a job in the final
+/// simulation, and no class exceeds its allowance.
 struct ScaleUpPlanner {
-    /// A machine that is ready at some moment.
+    /// A machine and the time at which it becomes ready.
     struct Arrival {
-        /// By the number of its node, as everywhere here.
+        /// The machine's queue node index, which identifies machines throughout this type.
         var machine: Int
         var classIndex: Int
         var group: Int
         var time: Double
     }
 
-    /// Machines of one class that can be started now, and take equally long.
+    /// Interchangeable machines of one class that can be started now.
     struct Source {
         var classIndex: Int
         var group: Int
-        /// Ascending.
+        /// In ascending order.
         var machines: [Int]
         var ready: Double
     }
 
-    /// What a rehearsal has shown.
+    /// The result of one simulation.
     struct Forecast {
-        /// By machine: the jobs that start on it the moment it is ready, and the gangs that it waits for.
+        /// For each machine, the jobs that start as soon as it is ready, and the gangs that start on it later.
         var served: [Int: [QueueSimulator.Start]] = [:]
-        /// By machine: when it first gets a job.
+        /// When each machine gets its first job.
         var firstUse: [Int: Double] = [:]
-        /// By source: the rehearsal when its machines would be ready, if a job waits then.
+        /// For each source, the simulator at the time when its machines would be ready, if any job waits then.
         var snapshots: [Int: QueueSimulator] = [:]
         /// The gangs that start.
         var gangs: Set<JobID> = []
@@ -36,12 +40,10 @@ struct ScaleUpPlanner {
     let classes: [MachineClass]
     let pools: [[Int]]
     let simulator: QueueSimulator
-    /// Nothing after this moment is rehearsed.
+    /// The time at which simulations stop.
     let horizon: Double
 
-    /// Chooses machines to come beside those that do, no more of each class than `allowances` says.
-    ///
-    /// Each of them has jobs in the outlook, which would wait on without it.
+    /// Chooses machines to start in addition to the booting ones, up to each class's allowance.
     func choose(
         from sources: [Source],
         allowances: [Int],
@@ -51,7 +53,7 @@ struct ScaleUpPlanner {
         var allowances = allowances
         var chosen = [Arrival]()
         var forecast = simulate(booting, sources)
-        // A source has a turn for its full machines and one for the rest; what is left over waits for the next look.
+        // A source wins one round for its full machines and one for the rest. Leftover demand waits for the next pass.
         for _ in 0..<4 * sources.count {
             let costs = sources.indices.map { costsPerVCPU(of: sources[$0], forecast.snapshots[$0], forecast, allowances) }
             func rank(_ source: Int) -> (Double, Double) { (costs[source][0], sources[source].ready) }
@@ -72,7 +74,7 @@ struct ScaleUpPlanner {
             chosen += more
             forecast = simulate(booting + chosen, sources)
         }
-        // Quick machines that were chosen later may have done the work of slow ones before these are ready.
+        // Drop slow machines whose jobs were taken by faster machines from a later round.
         return (chosen.filter { forecast.served[$0.machine] != nil }, forecast)
     }
 
@@ -98,10 +100,10 @@ struct ScaleUpPlanner {
         }
     }
 
-    /// For each machine of a source that would get jobs, what a vCPU in use costs on it; ascending.
+    /// The price per used vCPU of each machine of a source that would get jobs, in ascending order.
     private func costsPerVCPU(of source: Source, _ moment: QueueSimulator?, _ forecast: Forecast, _ allowances: [Int]) -> [Double] {
         guard var trial = moment, allowances[source.classIndex] > 0 else { return [] }
-        // A job whose machine is on its way waits for that, unless only an earlier one keeps its deadline.
+        // Leave out jobs that already have a machine coming, unless only this earlier source meets their deadline.
         for start in forecast.served.values.joined() where start.time > source.ready {
             let latest = start.entry.deadline - trial.queue.expectedDuration(of: start.entry)
             if start.time <= latest || source.ready > latest { trial.queue.remove(start.entry.id) }
@@ -116,7 +118,7 @@ struct ScaleUpPlanner {
             .sorted()
     }
 
-    /// Runs the queue up to the horizon, with machines that join on the way.
+    /// Simulates the queue up to the horizon, opening each machine at its arrival time.
     private func simulate(_ arrivals: [Arrival], _ sources: [Source]) -> Forecast {
         var simulator = simulator
         var forecast = Forecast()
@@ -129,7 +131,7 @@ struct ScaleUpPlanner {
             for start in all where forecast.firstUse[start.node] == nil { forecast.firstUse[start.node] = start.time }
             for start in all where start.entry.gang != nil {
                 forecast.gangs.insert(start.entry.id)
-                // A machine waits for those of the other members.
+                // The machine is needed, although it idles until those of the other members are ready.
                 if arrived.contains(start.node) { forecast.served[start.node, default: []].append(start) }
             }
             return all

@@ -1,6 +1,6 @@
 import ClusterModel
 
-/// Gives the least element first.
+/// A binary min-heap.
 struct Heap<Element: Comparable & Sendable>: Sendable {
     private var elements: [Element]
 
@@ -38,7 +38,7 @@ struct Heap<Element: Comparable & Sendable>: Sendable {
     }
 }
 
-/// A dictionary in pieces, so that a write after a copy copies one of them.
+/// A dictionary keyed by job ID, sharded so that copy-on-write copies only one shard.
 struct JobMap<Value: Sendable>: Sendable {
     private var shards = [[String: Value]](repeating: [:], count: 251)
 
@@ -52,16 +52,18 @@ struct JobMap<Value: Sendable>: Sendable {
         return shards[shard].isEmpty ? nil : shards[shard].removeValue(forKey: id.rawValue)
     }
 
-    /// In no particular order.
+    /// The values, in no particular order.
     var values: [Value] { shards.flatMap(\.values) }
 
-    /// Not by `hashValue`, which the dictionary computes once more; an uneven spread only makes copies larger.
+    /// Picks a shard with a cheap hash, since the shard computes `hashValue` anyway.
+    ///
+    /// An uneven spread only makes some copies larger.
     private func shardIndex(_ id: JobID) -> Int {
         Int(id.rawValue.utf8.reduce(UInt(0)) { $0 &* 33 &+ UInt($1) } % 251)
     }
 }
 
-/// Numbers of nodes, one bit each.
+/// A bit set of node indices.
 struct NodeSet: Sendable {
     private var words: [UInt64] = []
 
@@ -73,7 +75,7 @@ struct NodeSet: Sendable {
         }
     }
 
-    /// The least member above a number; -1 gives the first.
+    /// The smallest member greater than `node`; pass -1 for the first.
     func next(after node: Int) -> Int? {
         var index = (node + 1) >> 6
         var mask = UInt64.max &<< UInt64((node + 1) & 63)

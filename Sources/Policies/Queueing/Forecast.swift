@@ -1,22 +1,25 @@
 package import ClusterModel
 
-/// When a job will start if nothing else is submitted.
+/// A job's expected start, assuming that nothing else is submitted.
 package struct Estimate: Sendable, Equatable {
-    /// From 1, in the order of the expected starts; each task of an array counts.
+    /// The position in the order of expected starts, from 1, counting each array task.
     package var position: Int
-    /// Nil when it cannot start as things are.
+    /// The start time, or nil if the job cannot start on the current nodes and quota.
     package var start: Double?
-    /// Whether it rests on guessed lengths, or on sums of work instead of a rehearsal.
+    /// Whether the estimate relies on guessed durations or on extrapolation.
     package var isRough = false
-    /// The last few jobs that went before it and made it later.
+    /// The most recent jobs that moved ahead of this one and delayed it.
     package var overtakers: [JobID] = []
 }
 
-/// The estimates of all waiting jobs; an array has that of its next task.
+/// The expected start times of all waiting jobs, as `squeue --start` shows them.
+///
+/// The first starts come from simulating the real scheduling passes. The rest are extrapolated from the amount of work
+/// ahead of each job, and marked as rough. An array has the estimate of its next task.
 package struct Forecast: Sendable {
     private struct Item {
         var id: JobID
-        /// Its array, or itself.
+        /// The array's ID for a task, and otherwise the job's own.
         var arrayOrJob: JobID
         var pool: Int
         var submitted: Int64
@@ -29,7 +32,7 @@ package struct Forecast: Sendable {
         }
     }
 
-    /// Starts that a forecast rehearses.
+    /// The most job starts that a forecast simulates.
     package static let simulationLimit = 10_000
     private static let overtakerLimit = 3
 
@@ -39,10 +42,9 @@ package struct Forecast: Sendable {
     private var pools: [NodeSet] = []
     private var count = 0
 
-    /// Knows no job.
     package init() {}
 
-    /// Rehearses up to `limit` starts, and lets sums of work tell the rest; with `wanted` it is for that job alone.
+    /// Simulates up to `limit` starts and extrapolates the rest, or stops as soon as `wanted` has an estimate.
     package init(_ simulator: QueueSimulator, limit: Int = simulationLimit, until wanted: JobID? = nil) {
         var simulator = simulator
         if wanted == nil {
@@ -73,14 +75,16 @@ package struct Forecast: Sendable {
         order[order.count - 1].id = array
     }
 
-    /// Takes the nodes for one fluid: accounts take turns by their shares, and a job starts when the work before it is
-    /// done.
+    /// Estimates the remaining jobs with a fluid model, which ignores fragmentation and backfill.
+    ///
+    /// Jobs are ordered by priority and by the fair share that their account will have reached. Each starts when the
+    /// cluster, its pool and its quota have all processed the work ahead of it.
     private mutating func extrapolate(_ simulator: QueueSimulator) {
         let queue = simulator.queue
         var jobs = queue.subqueues.flatMap { $0.buckets.flatMap(\.entries) }.map { (entry: $0, times: 1) }
         jobs += simulator.arrivals.sorted { $0.key < $1.key }.map { ($0.value, 1) }
         for (array, var backlog) in simulator.backlogs.sorted(by: { $0.key < $1.key }) {
-            // In parts, so that other accounts come between them.
+            // Split the array into up to 100 parts, so that other accounts interleave with it.
             let part = backlog.count / 100 + 1
             (backlog.entry.id, backlog.entry.rank.effectiveDeadline) = (JobID(rawValue: "\(array)+"), backlog.entry.deadline)
             jobs += stride(from: 0, to: backlog.count, by: part).map { (backlog.entry, min(part, backlog.count - $0)) }
@@ -88,7 +92,7 @@ package struct Forecast: Sendable {
         func work(_ index: Int) -> Usage {
             Usage(jobs[index].entry.load, for: queue.expectedDuration(of: jobs[index].entry) * Double(jobs[index].times))
         }
-        // An answer can cost a look at every node.
+        // Cached, because `isPossible` may scan every node.
         var feasibility: [Subqueue.Key: [ResourceVector: Bool]] = [:]
         var ranked = jobs.indices.map { index in
             let key = Subqueue.Key(jobs[index].entry)
@@ -122,16 +126,16 @@ package struct Forecast: Sendable {
         }
     }
 
-    /// Names for each job that has become later those that were behind it, or not there, and are now before it.
+    /// Records, for each delayed job, the jobs that have moved ahead of it since an earlier forecast.
     ///
-    /// `told` has the starts that were given to jobs which came since the earlier forecast.
+    /// `announced` holds the start times that were reported to jobs submitted since that forecast.
     package mutating func findOvertakers(since earlier: Forecast, announced: [JobID: Double] = [:]) {
         let wasRunning = Set(earlier.running.map(\.id))
-        // Who is new stood behind all, by age.
+        // A job's earlier position. New jobs count as having been last, in order of submission.
         func place(_ item: Item) -> (Int, Int64) {
             ((earlier[item.id] ?? earlier[item.arrayOrJob])?.position ?? .max, item.submitted)
         }
-        // Of the jobs so far, those that stood farthest back.
+        // The jobs visited so far that were furthest back in the earlier forecast.
         var candidates: [(item: Item, place: (Int, Int64))] = []
         for item in running.filter({ !wasRunning.contains($0.id) }) + order {
             let oldPlace = place(item)
@@ -154,9 +158,9 @@ package struct Forecast: Sendable {
 }
 
 extension SchedulingQueue {
-    /// The estimate for a job that joins the line now, from the sums of the lanes alone.
+    /// Estimates a new job's start from the work totals of the subqueues, without simulating.
     ///
-    /// `rests` are tasks of arrays that are not in the line yet.
+    /// `backlogs` are the array tasks that are not in the queue yet.
     package func roughEstimate(for entry: QueueEntry, backlogs: [(entry: QueueEntry, count: Int)], now: Double) -> Estimate {
         let key = Subqueue.Key(entry)
         let pool = pools[entry.pool]
@@ -174,7 +178,7 @@ extension SchedulingQueue {
                 equal[sum.key.account] += sum.work
             }
         }
-        // Other accounts go first until they have the share that this one will have then.
+        // At equal priority, other accounts go first until they reach the share that this account has at the start.
         let targetShare = (higher[key.account] + equal[key.account]).dominantSeconds(of: capacity) / accounts[key.account].weight
         var ahead = Usage()
         var own = Usage()

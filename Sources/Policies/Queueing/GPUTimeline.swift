@@ -1,18 +1,18 @@
 import ClusterModel
 
-/// Who holds the GPUs of one machine, now and later.
+/// The current and booked use of each GPU of one machine.
 ///
-/// A `Timeline` only sums fractions, which does not show whether any one device has enough left.
+/// A `Timeline` only sums GPU fractions, which does not show whether any single device has enough memory left.
 struct GPUTimeline: Sendable {
-    /// A job on a device.
+    /// A job's use of one device for an interval.
     struct Hold {
         var job: JobID
-        /// The node of the line: the machine, or its part in a reservation.
+        /// The queue node: the machine itself, or the part of it that belongs to a reservation.
         var node: Int
         var account: Int
-        /// Nil is the whole device.
+        /// The GPU memory held, or nil for the whole device.
         var share: ByteCount?
-        /// Minus infinity for a running job; otherwise it is a booking.
+        /// The start of a booking, or minus infinity for a running job.
         var from: Double
         var until: Double
 
@@ -21,7 +21,7 @@ struct GPUTimeline: Sendable {
         func overlaps(_ start: Double, _ end: Double, now: Double) -> Bool { from < end && self.end(now: now) > start }
     }
 
-    /// The most devices that a node of the line may use for a time, so that a reservation finds whole ones.
+    /// The most devices that a queue node may use during an interval, so that a reservation finds whole devices.
     struct Limit {
         var from: Double
         var until: Double
@@ -29,9 +29,9 @@ struct GPUTimeline: Sendable {
     }
 
     var devices: [GPUDevice] = []
-    /// By the node of the line.
+    /// The limits of each queue node.
     var limits: [Int: [Limit]] = [:]
-    /// By the ID of the device.
+    /// The holds on each device, by device ID.
     private var holds: [String: [Hold]] = [:]
 
     mutating func add(_ hold: Hold, on ids: [String]) {
@@ -44,7 +44,7 @@ struct GPUTimeline: Sendable {
 
     func isInUse(_ device: GPUDevice) -> Bool { holds[device.id]?.isEmpty == false }
 
-    /// The first moment after `time` at which more may be free.
+    /// The first time after `time` at which a hold or a limit ends.
     func nextEnd(after time: Double, now: Double) -> Double {
         let ends: [Double] = holds.values.joined().map { $0.end(now: now) } + limits.values.joined().map(\.until)
         return ends.filter { $0 > time }.min() ?? .infinity

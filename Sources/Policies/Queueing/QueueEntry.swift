@@ -1,12 +1,12 @@
 package import ClusterModel
 
-/// A job as the line sees it.
+/// A waiting or running job as the scheduling queue sees it.
 ///
-/// Moments and lengths are seconds.
+/// Times and durations are in seconds.
 package struct QueueEntry: Sendable {
-    /// Members that start together, each with the ticket's size.
+    /// The members of a gang, which start together and each request the entry's `size`.
     package struct Gang: Sendable, Hashable {
-        /// How many members.
+        /// The number of members.
         package let count: Int
         let spansSites: Bool
         /// Whether members may share nodes when the pool has too few.
@@ -19,42 +19,42 @@ package struct QueueEntry: Sendable {
         }
     }
 
-    /// The length of a job that names none: a year, so that it ends after all that began before it.
+    /// The duration assumed without a time limit: a year, so that the job ends after those that started before it.
     package static var unknownDuration: Double { 365 * 86400 }
 
     package var id: JobID
-    /// The array whose task it is.
+    /// The array or function that the job belongs to.
     package var array: JobID?
-    /// What it asks for; of a gang, what each member does.
+    /// The resource request, which is per member for a gang.
     package var size: ResourceVector
-    /// It runs no longer; back-filling relies on that.
+    /// An upper bound on the run time, on which backfill relies.
     package var duration = QueueEntry.unknownDuration
-    /// How long it will probably run; estimates rely on that.
+    /// The likely run time, on which start estimates rely.
     package var expectedDuration = QueueEntry.unknownDuration
-    /// As ``Line/addAccount(weight:quota:)`` gave it.
+    /// The index returned by ``SchedulingQueue/addAccount(weight:quota:)``.
     package var account = 0
-    /// The nodes that it may run on.
+    /// The index of the pool of nodes on which the job may run.
     package var pool = 0
-    /// Higher goes first.
+    /// Jobs with a higher priority go first.
     package var priority = 0
     package var rank = Rank()
-    /// Infinity without one.
+    /// The deadline, or infinity if there is none.
     package var deadline = Double.infinity
-    /// Whether its deadline was admitted.
+    /// Whether admission has guaranteed the deadline, which puts the job ahead of all priorities.
     package var hasAdmittedDeadline = false
-    /// Whether it waits for vCPUs of its own, and has room booked when it is first; other jobs share all vCPUs.
+    /// Whether the job needs dedicated vCPUs, and may book capacity; other jobs share a node's vCPUs.
     package var holdsCPU = true
-    /// Whether it may start in the way of a reservation that is still far.
+    /// Whether the job may overlap a distant reservation, because it can be moved before that begins.
     package var isPreemptible = false
-    /// Whether it needs nodes without other jobs.
+    /// Whether the job needs nodes to itself.
     package var isExclusive = false
-    /// Whether it is an instance of a service, whose end nobody should wait for.
+    /// Whether the job is a service instance, whose resources waiting will not free.
     package var neverEnds = false
-    /// The thousandths of a vCPU that a gang must leave to an instance, also while other jobs share them.
+    /// The CPU that a gang must leave to this instance, even while ordinary jobs may share it.
     package var guaranteedMilliCPUs: Int64 = 0
     /// False for all running members of a gang but the first, since a quota counts them as one job.
     package var countsAsJob = true
-    /// Nil for a job on one node.
+    /// The gang, or nil for a job on one node.
     package var gang: Gang?
 
     package init(id: JobID, size: ResourceVector) {
@@ -62,13 +62,13 @@ package struct QueueEntry: Sendable {
         self.size = size
     }
 
-    /// What it takes of a node.
+    /// The resources allocated on each of the job's nodes.
     package var need: ResourceVector { Self.need(size, holdsCPU: holdsCPU, isExclusive: isExclusive) }
 
-    /// What counts against its account.
+    /// The resources counted against the account's quota and fair share.
     var accountCharge: ResourceVector { Self.accountCharge(size, gang: gang, countsAsJob: countsAsJob) }
 
-    /// What it uses of all its nodes together.
+    /// The resources used on all of the job's nodes together.
     var load: ResourceVector { Self.need(accountCharge, holdsCPU: holdsCPU, isExclusive: false) }
 
     static func accountCharge(_ size: ResourceVector, gang: Gang?, countsAsJob: Bool = true) -> ResourceVector {
@@ -90,17 +90,17 @@ package struct QueueEntry: Sendable {
     var hasUnknownDuration: Bool { duration == Self.unknownDuration }
 }
 
-/// The order among jobs of equal priority and share: by deadline, weight, age.
+/// The sort key among jobs of equal priority and fair share: deadline, then weight, then age.
 package struct Rank: Sendable, Comparable {
-    /// The deadline, or that of the promise which it must not pass.
+    /// The job's deadline, or a later time that keeps it behind an admitted job which it must not overtake.
     var effectiveDeadline = -Double.infinity
-    /// Higher goes first.
+    /// Jobs with a higher weight go first.
     package var weight = 1.0
-    /// In any unit; earlier goes first.
+    /// The submission time in any unit; earlier jobs go first.
     package var submitted: Int64 = 0
-    /// Among the tasks of an array.
+    /// The task's index in its array.
     package var index = 0
-    /// Counts what enters the line, so that no two are equal.
+    /// The insertion order, which makes every rank unique.
     var serial = 0
 
     package static func < (left: Rank, right: Rank) -> Bool {

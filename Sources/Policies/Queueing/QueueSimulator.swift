@@ -1,23 +1,26 @@
 import ClusterModel
 
-/// A copy of the line that runs ahead in virtual time, by the same passes: each job takes as long as expected.
+/// A discrete-event simulation of the queue, which predicts when and where jobs start.
+///
+/// It runs the real scheduling pass on a copy of the queue at each job end or arrival, and assumes that every job runs
+/// for its expected duration. Simultaneous events are ordered by job ID, so the result is deterministic.
 package struct QueueSimulator: Sendable {
-    /// A job, or one member of a gang, gets room.
+    /// The simulated start of a job, or of one member of a gang.
     package struct Start: Sendable {
         package var entry: QueueEntry
-        /// By its number.
+        /// The node's index.
         package var node: Int
-        /// Seconds.
+        /// The start time in seconds.
         package var time: Double
-        /// From 0.
+        /// The gang member's number, or 0 for other jobs.
         package var member = 0
     }
 
-    /// The tasks of an array that are not in the line yet.
+    /// The tasks of an array that are not in the queue yet.
     struct ArrayBacklog {
         var entry: QueueEntry
         var count: Int
-        /// How many more may wait or run now.
+        /// How many more tasks the array's concurrency limit allows now.
         var allowed: Int
     }
 
@@ -30,11 +33,11 @@ package struct QueueSimulator: Sendable {
         }
     }
 
-    /// May be changed between two steps, such as by more nodes.
+    /// The simulated queue, which the caller may change between steps, for example by opening nodes.
     package var queue: SchedulingQueue
-    /// The moment of the last step.
+    /// The simulated time of the last step.
     package private(set) var now: Double
-    /// Whether a job has ended whose length nobody knew.
+    /// Whether a job of unknown duration has ended, which makes all later times rough.
     private(set) var hasGuessed = false
     private(set) var backlogs: [JobID: ArrayBacklog] = [:]
     private(set) var arrivals: [JobID: QueueEntry] = [:]
@@ -44,7 +47,7 @@ package struct QueueSimulator: Sendable {
         self.queue = queue
         self.now = now
         let ends = queue.runningJobs.values.filter { !$0.entry.neverEnds }.map { run in
-            // What outlasts a guess is taken to be half done.
+            // A job that has outlasted its guessed duration is assumed to be half done.
             let end = run.since + queue.expectedDuration(of: run.entry)
             let backlog = run.entry.hasUnknownDuration ? now - run.since : 0
             return Event(time: end > now ? end : now + max(backlog, Timeline.overdueDelay), job: run.entry.id)
@@ -52,26 +55,28 @@ package struct QueueSimulator: Sendable {
         events = Heap(ends + [Event(time: now)])
     }
 
-    /// Whether no job waits and none is to come.
+    /// Whether no job is waiting or still expected.
     package var isFinished: Bool { queue.waitingCount + backlogs.count + arrivals.count == 0 }
 
-    /// Lets a job join the line later.
+    /// Schedules the arrival of a job.
     package mutating func expect(_ entry: QueueEntry, at time: Double) {
         arrivals[entry.id] = entry
         events.push(Event(time: time, job: entry.id))
     }
 
-    /// Lets more tasks of an array follow: `allowed` of them at once, and another whenever one ends.
+    /// Adds `count` further tasks of an array: `allowed` may start now, and another whenever one ends.
     package mutating func expect(_ count: Int, like entry: QueueEntry, allowed: Int) {
         guard let array = entry.array else { return }
         backlogs[array] = ArrayBacklog(entry: entry, count: count, allowed: allowed)
         enqueueNextTask(array)
     }
 
-    /// Asks for a pass at a moment at which no job ends, such as the end of a reservation.
+    /// Schedules an extra pass, for example at the end of a reservation.
     package mutating func schedulePass(at time: Double) { events.push(Event(time: time)) }
 
-    /// Goes to the next moment at which something happens, and gives what starts then; nil when nothing is to come.
+    /// Advances to the next event and runs a pass.
+    ///
+    /// Returns the jobs that start, or nil if no event is left.
     package mutating func step() -> [Start]? {
         guard let time = events.first.map({ max(now, $0.time) }) else { return nil }
         queue.accrueUsage(seconds: time - now)

@@ -1,12 +1,14 @@
-/// What a job takes, a node has or an account may hold; whole numbers, so that sums come back to zero.
+/// Amounts of CPU, memory, GPUs and job slots: a job's request, a node's capacity or an account's quota.
+///
+/// The amounts are integers, so that allocating and releasing them leaves no rounding error.
 package struct ResourceVector: Sendable, Hashable {
     /// Thousandths of a vCPU.
     package var milliCPUs: Int64
-    /// Of memory.
+    /// Bytes of memory.
     package var memoryBytes: Int64
-    /// Millionths of a device.
+    /// Millionths of a GPU.
     package var gpus: Int64
-    /// 1 of a job.
+    /// Job slots, of which an ordinary job takes one.
     package var jobs: Int64
 
     package init(milliCPUs: Int64 = 0, memoryBytes: Int64 = 0, gpus: Int64 = 0, jobs: Int64 = 0) {
@@ -16,10 +18,12 @@ package struct ResourceVector: Sendable, Hashable {
         self.jobs = jobs
     }
 
-    /// More than anybody has, and still safe to add to.
+    /// An amount above any real capacity, which can still be added to without overflow.
     package static var unlimited: ResourceVector { ResourceVector(milliCPUs: 1 << 61, memoryBytes: 1 << 61, gpus: 1 << 61, jobs: 1 << 61) }
 
-    /// Whether there is enough of all that it asks for; what it does not ask for may be overdrawn.
+    /// Whether this request fits into `resources`.
+    ///
+    /// A resource that is not requested may be overcommitted.
     package func fits(_ resources: ResourceVector) -> Bool {
         (milliCPUs <= resources.milliCPUs || milliCPUs == 0) && (memoryBytes <= resources.memoryBytes || memoryBytes == 0)
             && (gpus <= resources.gpus || gpus == 0) && (jobs <= resources.jobs || jobs == 0)
@@ -34,7 +38,7 @@ package struct ResourceVector: Sendable, Hashable {
         resources.combined(with: resources) { amount, _ in min(amount, (1 << 61) / Int64(times)) * Int64(times) }
     }
 
-    /// A job that could use more vCPUs than a node has takes all of them, and an exclusive one all its places for jobs.
+    /// Adapts a request to a node: CPU is capped at the node's capacity, and an exclusive job takes all job slots.
     func clamped(to capacity: ResourceVector) -> ResourceVector {
         var need = self
         if need.milliCPUs > capacity.milliCPUs { need.milliCPUs = capacity.milliCPUs }
@@ -42,7 +46,7 @@ package struct ResourceVector: Sendable, Hashable {
         return need
     }
 
-    /// How many times it fits.
+    /// How many copies of this request fit into `resources`.
     func count(in resources: ResourceVector, atMost limit: Int) -> Int {
         let counts = resources.combined(with: self) { $1 > 0 ? $0 / $1 : .max }
         return Int(min(counts.milliCPUs, counts.memoryBytes, counts.gpus, counts.jobs, Int64(limit)))
@@ -51,7 +55,7 @@ package struct ResourceVector: Sendable, Hashable {
     func elementwiseMin(_ other: ResourceVector) -> ResourceVector { combined(with: other) { $0 < $1 ? $0 : $1 } }
     func elementwiseMax(_ other: ResourceVector) -> ResourceVector { combined(with: other) { $0 > $1 ? $0 : $1 } }
 
-    /// The same for amounts within a factor of two.
+    /// A key that is equal for vectors whose amounts lie between the same powers of two.
     var magnitude: ResourceVector { combined(with: self) { amount, _ in Int64(amount.leadingZeroBitCount) } }
 
     private func combined(with other: ResourceVector, _ operation: (Int64, Int64) -> Int64) -> ResourceVector {
@@ -64,7 +68,7 @@ package struct ResourceVector: Sendable, Hashable {
     }
 }
 
-/// Room multiplied by seconds.
+/// Resources integrated over time, in the units of ``ResourceVector`` times seconds.
 package struct Usage: Sendable, Equatable {
     var milliCPUs: Double
     var memoryBytes: Double
@@ -85,7 +89,7 @@ package struct Usage: Sendable, Equatable {
         jobs = Double(resources.jobs) * seconds
     }
 
-    /// The seconds that it takes of the resource of which it takes most.
+    /// The seconds that `resources` would need to supply this usage, which the dominant resource determines.
     func dominantSeconds(of resources: ResourceVector) -> Double {
         func part(_ work: Double, _ amount: Int64) -> Double { amount > 0 ? work / Double(amount) : 0 }
         return max(

@@ -1,17 +1,20 @@
 package import ClusterModel
 
-// Single GPUs. On a node that lists none, and in a pool without a request, only their number counts.
+// Allocation of individual GPUs. If a node lists no devices, or a pool has no GPU request, only the GPU count is
+// checked.
 extension SchedulingQueue {
-    /// What decides whether the devices of a node can take a job.
+    /// The properties of a job that decide whether a node's GPUs can take it.
     struct GPUQuery {
         var pool: Int
         var account: Int
-        /// What the job counts as on the largest device; zero if it needs none.
+        /// The request in millionths of the largest GPU, or zero if the job needs none.
         var units: Int64
         var duration: Double
     }
 
-    /// Lists the devices of a node after ``setNode(_:capacity:site:reserved:)``; the parts of a machine have the same.
+    /// Sets a node's GPUs; call it after ``setNode(_:capacity:site:reserved:)``.
+    ///
+    /// The queue nodes of one machine share its devices.
     package mutating func setGPUs(_ devices: [GPUDevice]?, of node: Int, machine: Int, reserved: [Booking] = []) {
         gpuMachines[node] = devices == nil ? nil : machine
         guard let devices else { return }
@@ -26,7 +29,7 @@ extension SchedulingQueue {
         gpuTimelines[machine]?.limits[node] = limits
     }
 
-    /// Says which GPUs the jobs of a pool need.
+    /// Sets the GPU request that all jobs of a pool have in common.
     package mutating func setGPURequest(_ request: GPURequest?, of pool: Int) { gpuRequests[pool] = request }
 
     /// The IDs of the devices that a job gets on each of its nodes if it starts at `start`.
@@ -44,7 +47,7 @@ extension SchedulingQueue {
         query.units == 0 || gpus(query, on: node, members: members, from: now, now: now) != nil
     }
 
-    /// Whether running jobs leave enough of the devices, whatever quota and reservations say.
+    /// Whether running jobs leave enough GPU capacity for a job, ignoring quotas and reservations.
     func hasUnusedGPUs(for entry: QueueEntry, on node: Int, now: Double) -> Bool {
         guard entry.size.gpus > 0, let machine = gpuMachines[node] else { return true }
         var queue = self
@@ -54,7 +57,7 @@ extension SchedulingQueue {
         return queue.hasGPUs(query, on: node, now: now)
     }
 
-    /// Whether a share would take a device that is still whole.
+    /// Whether a fractional request would be placed on an unused GPU.
     func splitsGPU(_ entry: QueueEntry, on node: Int, now: Double) -> Bool {
         guard entry.size.gpus > 0, gpuRequests[entry.pool]?.share != nil,
             let device = gpus(entry.gpuQuery, on: node, from: now, now: now)?.first
@@ -62,7 +65,9 @@ extension SchedulingQueue {
         return gpuTimeline(of: node)?.isInUse(device) == false
     }
 
-    /// The first moment at which the devices are free, and `gap` finds everything else free too.
+    /// The earliest time at which both the GPUs and the other resources are free.
+    ///
+    /// `gap` returns the first time, from its argument on, at which the other resources are free.
     func firstTime(
         with query: GPUQuery,
         on node: Int,
@@ -81,7 +86,7 @@ extension SchedulingQueue {
         return nil
     }
 
-    /// Gives a job devices, and returns the most that they count as on one node.
+    /// Allocates or books devices for a job, and returns the most GPU units that they amount to on one node.
     @discardableResult
     mutating func hold(_ ids: [[String]], for entry: QueueEntry, on places: [Int], from: Double, until: Double) -> Int64 {
         guard let request = gpuRequests[entry.pool] else { return entry.size.gpus }
@@ -109,7 +114,9 @@ extension SchedulingQueue {
 
     private func gpuTimeline(of node: Int) -> GPUTimeline? { gpuMachines[node].flatMap { gpuTimelines[$0] } }
 
-    /// Nil if too few are free; empty where only their number counts.
+    /// Chooses devices on a node.
+    ///
+    /// Returns nil if too few are free, and an empty list if only the GPU count is checked.
     private func gpus(_ query: GPUQuery, on node: Int, members: Int = 1, from: Double, now: Double) -> [GPUDevice]? {
         guard let request = gpuRequests[query.pool], let timeline = gpuTimeline(of: node) else { return [] }
         let hold = GPUTimeline.Hold(
@@ -131,6 +138,6 @@ extension QueueEntry {
 }
 
 extension ResourceVector {
-    /// Its GPUs, rounded down.
+    /// The number of GPUs, rounded down.
     package var wholeGPUs: Int { Int(gpus / GPURequest.unitsPerDevice) }
 }

@@ -1,12 +1,14 @@
-// Jobs that need several nodes at the same time.
+// Gang scheduling. Each node offers slots, which hold one member each. A gang starts or books only when it has a slot
+// for every member at the same time, within one site unless it may span sites. The number of slots per node depends on
+// the empty pool and not on its load, so a busy cluster does not crowd members together.
 extension SchedulingQueue {
-    /// Capacity for one member: the first on its node, the second, and so on.
+    /// Capacity for one member; `level` is 1 for the first member on the node, 2 for the second, and so on.
     private struct Slot {
         var node: Int
         var level: Int
     }
 
-    /// The fewest members for each node with which the empty pool holds a gang; nil when it cannot.
+    /// The fewest members per node with which a gang fits into the empty pool, or nil if it never fits.
     func membersPerNode(of gang: QueueEntry.Gang, _ need: ResourceVector, pool: Int) -> Int? {
         var slotsBefore = 0
         for density in 1...(gang.sharesNodes ? gang.count : 1) {
@@ -23,7 +25,7 @@ extension SchedulingQueue {
         return nil
     }
 
-    /// The sets of nodes on which a gang can start now, the preferred first; a node occurs once for each member.
+    /// The node lists on which a gang can start now, best first, with each node repeated once per free slot.
     func gangPlacements(
         for gang: QueueEntry.Gang,
         _ need: ResourceVector,
@@ -43,7 +45,7 @@ extension SchedulingQueue {
         return placementDomains(of: free, gang).map { $0.map(\.node) }
     }
 
-    /// The first moment from which all members have capacity for the whole run, with their nodes.
+    /// The earliest time at which all members have capacity for the whole run, and their nodes.
     func earliestStart(for gang: QueueEntry.Gang, _ entry: QueueEntry, from: Double, now: Double) -> (nodes: [Int], start: Double)?
     {
         let need = entry.need
@@ -54,7 +56,7 @@ extension SchedulingQueue {
             gang
         ) {
             var moment = from
-            // No earlier moment has enough slots. Some may be booked by then, so they are asked again.
+            // Advance to the time by which enough slots have become free. Some may be booked again by then, so repeat.
             while moment < best.start {
                 let starts = domain.map { slot -> Double in
                     let resources = totalNeed(need, upTo: slot)
@@ -112,9 +114,10 @@ extension SchedulingQueue {
 
     private func totalNeed(_ need: ResourceVector, upTo slot: Slot) -> ResourceVector { nodes[slot.node].clamped(need) * slot.level }
 
-    /// Different nodes come first, and among them those without GPUs unless the job needs some.
+    /// The usable slots in order of preference.
     ///
-    /// A node that was opened later comes later, so that no machine is started in place of one that is on.
+    /// Members spread over nodes first. Nodes that were opened later come later, so that autoscaling starts no machine
+    /// in place of a running one. Among the rest, GPU nodes come last for a job that needs no GPU.
     private func slots(for need: ResourceVector, among set: NodeSet, density: Int, where isUsable: (Slot) -> Bool) -> [Slot] {
         var found = [Slot]()
         var last = -1
@@ -131,7 +134,7 @@ extension SchedulingQueue {
         return found.sorted { rank($0) < rank($1) }
     }
 
-    /// The slots of each site that has enough, and then all together if the gang allows that.
+    /// Groups slots by site, keeps the sites that have enough, and appends all slots if the gang may span sites.
     private func placementDomains(of slots: [Slot], _ gang: QueueEntry.Gang) -> [[Slot]] {
         guard slots.count >= gang.count else { return [] }
         guard slots.contains(where: { sites[$0.node] != sites[slots[0].node] }) else { return [slots] }

@@ -1,39 +1,47 @@
 package import ClusterModel
 
-/// One walk along the line, from ``Line/beginPass(now:)`` to ``Line/end(_:)``.
+/// The state of one scheduling pass, from ``SchedulingQueue/beginPass(now:)`` to ``SchedulingQueue/end(_:)``.
+///
+/// A pass implements EASY backfill for each pool. It visits jobs with admitted deadlines first, and then merges the
+/// subqueues by priority, fair share and rank. A job is offered to the caller if it fits on a node and in its quota for
+/// its whole duration. Otherwise, if it has an admitted deadline or is the first blocked job of its pool, it books the
+/// earliest capacity that fits.
+///
+/// The invariant is that no job is offered whose run, up to its time limit, would delay a booking made earlier in the
+/// pass. Bookings are discarded when the pass ends.
 package struct SchedulingPass: Sendable {
-    /// A job whose turn it is.
+    /// A job that can start now, with the nodes that the caller may choose from.
     package struct Offer: Sendable {
         package var entry: QueueEntry
-        /// Where it can start without delaying anybody who has room booked; never empty.
+        /// The nodes on which the job delays no booking; never empty.
         ///
-        /// For a gang the preferred come first, and a node occurs once for each member that it can take.
+        /// For a gang they are in order of preference, and a node is repeated for each member that it can take.
         package var nodes: [Int]
-        /// For a gang: the same in other sites.
+        /// For a gang, the corresponding node lists in other sites.
         package var alternatives: [[Int]] = []
-        /// The time of its pass.
+        /// The time of the pass.
         var time = 0.0
     }
 
-    /// Room that is kept for a job which cannot start yet; a gang has one for each member.
+    /// A backfill booking for a job that cannot start yet; a gang has one for each member.
     package struct Booked: Sendable, Equatable {
         package var job: JobID
-        /// By its number.
+        /// The node's index.
         package var node: Int
-        /// When the room is free at the latest.
+        /// The time by which the capacity is free.
         package var start: Double
     }
 
-    /// Promises, and pools, for which one pass books room at most: each costs a look at every node.
+    /// The most admitted deadlines, and the most pools, for which one pass books; each booking scans the pool's nodes.
     package static let bookingLimit = 32
 
-    /// No job of a lane comes before this.
+    /// A subqueue's position in the merge: a lower bound on the sort key of its remaining jobs.
     fileprivate struct Cursor: Comparable {
         var priority: Int
         var share: Double
         var rank = Rank()
         var subqueue: Int
-        /// Whether the lane's first job is still to be looked at.
+        /// Whether the subqueue's first job, which alone may book, has yet to be considered.
         var isAtHead: Bool
 
         static func < (left: Cursor, right: Cursor) -> Bool {
@@ -42,13 +50,13 @@ package struct SchedulingPass: Sendable {
         }
     }
 
-    /// No node has more for a shape, or for longer.
+    /// Upper bounds on the resources that any candidate node of a size class has free, and on how long they stay free.
     fileprivate struct FreeBound {
         var resources = ResourceVector()
         var until = -Double.infinity
     }
 
-    /// In the order of the line.
+    /// The bookings made so far, in queue order.
     package fileprivate(set) var booked: [Booked] = []
     fileprivate let now: Double
     fileprivate var cursors: Heap<Cursor>?
@@ -56,17 +64,17 @@ package struct SchedulingPass: Sendable {
     fileprivate var admittedCount = 0
     fileprivate var bookedPools: [Int] = []
     fileprivate var bookedAccounts: [Int] = []
-    /// By shape; empty when room was taken since.
+    /// The bound for each size class, or empty if a start or a booking has invalidated them.
     fileprivate var freeBounds: [FreeBound] = []
 }
 
 extension SchedulingQueue {
     /// Begins a pass.
     ///
-    /// Until its end nothing may be added but the successor of a job that it has started.
+    /// Until it ends, the only entry that may be added is the next task of an array whose task the pass has started.
     package func beginPass(now: Double) -> SchedulingPass { SchedulingPass(now: now) }
 
-    /// The next job that can start; the caller runs it or declines it.
+    /// Returns the next job that can start, which the caller must either run or decline.
     package mutating func next(in pass: inout SchedulingPass) -> SchedulingPass.Offer? {
         guard waitingCount > 0 else { return nil }
         pass.freeBounds.removeAll(keepingCapacity: true)
@@ -97,7 +105,7 @@ extension SchedulingQueue {
                 return offer
             }
             if !isWithinQuota(entry.accountCharge, entry.duration, of: key.account, now: pass.now) {
-                // No node is kept idle for an account that has all it may have.
+                // Book only the quota: no node is kept idle for an account that is at its limit.
                 if let start = quotaStart(of: entry, from: pass.now, now: pass.now) {
                     bookQuota(entry, from: start, until: start + entry.duration, in: &pass)
                 }
@@ -111,13 +119,12 @@ extension SchedulingQueue {
         return nil
     }
 
-    /// Passes over the job that was offered, and the rest of its lane: something is in the way that the line does not
-    /// know.
+    /// Skips the offered job and the rest of its subqueue, because of an obstacle that the queue does not track.
     package func decline(in pass: inout SchedulingPass) {
         if pass.offered.take() == nil { pass.admittedCount += 1 }
     }
 
-    /// Forgets what a pass has booked; the next one finds it again.
+    /// Ends a pass and discards its bookings; the next pass recomputes them.
     package mutating func end(_ pass: SchedulingPass) {
         for booked in pass.booked {
             nodes[booked.node].clearBookings()
@@ -126,12 +133,12 @@ extension SchedulingQueue {
         for account in pass.bookedAccounts { accounts[account].quota.clearBookings() }
     }
 
-    /// The nodes that a job takes of an offer.
+    /// The default choice among an offer's nodes, which simulations use.
     package func preferredNodes(of offer: SchedulingPass.Offer) -> [Int] {
         offer.entry.gang.map { Array(offer.nodes.prefix($0.count)) } ?? [leastLoadedNode(of: offer)]
     }
 
-    /// The least busy node of an offer; those with GPUs come last for a job that needs none.
+    /// The least loaded node of an offer, avoiding GPU nodes for a job that needs no GPU.
     private func leastLoadedNode(of offer: SchedulingPass.Offer) -> Int {
         var best = (node: offer.nodes[0], load: Double.infinity)
         for node in offer.nodes {
@@ -159,7 +166,9 @@ extension SchedulingQueue {
         return Heap(all)
     }
 
-    /// False when no node has room for any job.
+    /// Computes the bound of each size class and prunes its full nodes.
+    ///
+    /// Returns false if no node has capacity for any waiting job.
     private mutating func computeFreeBounds(_ pass: inout SchedulingPass) -> Bool {
         var hasCapacity = false
         pass.freeBounds.reserveCapacity(sizeClasses.count)
@@ -176,7 +185,7 @@ extension SchedulingQueue {
                 if free.milliCPUs == nodes[node].capacity.milliCPUs { free.milliCPUs = ResourceVector.unlimited.milliCPUs }
                 if free.jobs == nodes[node].capacity.jobs { free.jobs = ResourceVector.unlimited.jobs }
                 (bound.resources, bound.until, hasCapacity) = (bound.resources.elementwiseMax(free), max(bound.until, until), true)
-                // Room for every job of the shape: no other node can add to that.
+                // This node fits every job of the size class, so the others need not be scanned.
                 if until == .infinity, sizeClasses[sizeClass].maximum.fits(free) { break }
             }
             pass.freeBounds.append(bound)
@@ -184,7 +193,7 @@ extension SchedulingQueue {
         return hasCapacity
     }
 
-    /// Whether a gang waits that can start once other jobs have ended.
+    /// Whether any waiting gang could start once other jobs have ended.
     package var hasPossibleGang: Bool {
         subqueues.indices.contains { subqueues[$0].count > 0 && subqueues[$0].key.gang != nil && head(of: $0) != nil }
     }
@@ -277,10 +286,11 @@ extension SchedulingQueue {
 
     // MARK: Booking
 
-    /// Keeps the earliest room that a node and the quota have at the same time.
+    /// Books the earliest interval in which both a node and the quota have capacity for a job.
     private mutating func book(_ entry: QueueEntry, in pass: inout SchedulingPass) {
         guard let (places, start) = earliestStart(for: entry, now: pass.now) else { return }
-        // Where that is too late for a promise, others will make way: nobody may settle there meanwhile.
+        // If that start would miss an admitted deadline, running jobs will be preempted. Book from the latest start
+        // that meets it, so that no other job takes the freed capacity.
         let from = entry.hasAdmittedDeadline ? min(start, entry.deadline - entry.expectedDuration) : start
         if entry.size.gpus > 0 {
             let ids = gpus(for: entry, on: places, start: start, now: pass.now)
@@ -296,7 +306,7 @@ extension SchedulingQueue {
 
     func earliestStart(for entry: QueueEntry, now: Double) -> (nodes: [Int], start: Double)? {
         var allowed = quotaStart(of: entry, from: now, now: now)
-        // Each round begins at a later end of something.
+        // Alternate between quota and nodes until they agree. Each round moves to a later release, so the loop ends.
         while let from = allowed, let best = earliestStart(for: entry, from: from, now: now) {
             allowed = quotaStart(of: entry, from: best.start, now: now)
             if allowed == best.start { return best }
@@ -347,21 +357,21 @@ extension SchedulingQueue {
 // MARK: Why a job waits
 
 extension SchedulingQueue {
-    /// What keeps a job waiting.
+    /// The reason why a job cannot start.
     package enum Blocker: Sendable, Equatable {
-        /// Its account would hold so much with it.
+        /// The quota does not allow this total, which includes the job.
         case quota(ResourceVector)
-        /// No node is for it, or has the memory or the GPUs.
+        /// No node is eligible, or none has enough free memory or GPUs.
         case nodes
-        /// The node that lacks nothing else and has most vCPUs free, in thousandths.
+        /// Only CPU is missing; this node has the most free, in thousandths of a vCPU.
         case vcpus(node: Int, free: Int64)
-        /// The node runs as many jobs as it may, or this job or one there is exclusive.
+        /// The node is at its job limit, or either this job or a running one is exclusive.
         case jobs(node: Int)
-        /// The node has room, which is reserved from some moment on.
+        /// The node has capacity now, but the job would overlap a reservation.
         case reservation(node: Int, from: Double)
-        /// These nodes have room, which jobs before it need.
+        /// These nodes have capacity, but jobs further ahead in the queue need it.
         case priority([Int])
-        /// Only so many members of a gang have capacity now or, if it is not possible, on empty nodes.
+        /// Only this many members of the gang fit now or, if `isPossible` is false, on empty nodes.
         case members(Int, isPossible: Bool)
     }
 

@@ -1,20 +1,24 @@
 package import ClusterModel
 
-/// Who waits, who runs where, and what nodes and accounts have.
+/// The scheduler's model of waiting jobs, running jobs, node capacity and account usage.
 ///
-/// Nodes, pools and accounts are numbered from 0 by the caller. A copy is cheap, and answers "what if".
+/// Jobs are ordered by admitted deadline, priority, fair share and ``Rank``, and started by a ``SchedulingPass``. A job
+/// is either waiting in exactly one subqueue, or running and counted against its nodes and its account.
+///
+/// The caller identifies nodes, pools and accounts by indices from 0. Copies are cheap, so dry runs and simulations
+/// work on a copy.
 package struct SchedulingQueue: Sendable {
     struct Account {
         var weight = 1.0
         var used = Usage()
         var held = ResourceVector()
-        /// Seconds that its jobs have taken lately.
+        /// The moving average of the account's job run times, in seconds.
         var averageRunTime: Double?
         var hasQuota = false
         var quota = Timeline()
     }
 
-    /// Nodes that are alike to a gang.
+    /// The properties that make nodes interchangeable for a gang.
     struct NodeKind: Hashable {
         var site: Int
         var capacity: ResourceVector
@@ -23,9 +27,9 @@ package struct SchedulingQueue: Sendable {
     struct Pool {
         var nodes = NodeSet()
         var capacity = ResourceVector()
-        /// Each kind of its nodes once; a job may ask for any number of vCPUs.
+        /// The distinct node capacities, with unlimited CPU because a CPU request is capped to fit its node.
         var kinds: [ResourceVector] = []
-        /// How many nodes it has of each kind.
+        /// The number of nodes of each kind.
         var nodeCounts: [NodeKind: Int] = [:]
     }
 
@@ -42,34 +46,34 @@ package struct SchedulingQueue: Sendable {
         var rank: Rank
     }
 
-    /// What runs counts as used for so many seconds ahead, so that one pass does not give all to one account.
+    /// The seconds of future usage that running jobs add to fair share, so that one account cannot take a whole pass.
     static var usageLookahead: Double { 60 }
 
-    /// Seconds after which usage counts half.
+    /// The half-life of fair-share usage, in seconds.
     package var halfLife = 7.0 * 86400
-    /// What shares are parts of.
+    /// The cluster's total resources, against which fair shares are measured; job slots do not count.
     package var capacity = ResourceVector() { didSet { capacity.jobs = 0 } }
-    /// Whether a job is offered only the first node that has room, so that the last ones fall idle.
+    /// Whether a job is offered only the first node that fits, so that the last nodes become idle and can be stopped.
     package var usesFirstFit = false
-    /// Jobs that wait.
+    /// The number of waiting jobs.
     package private(set) var waitingCount = 0
     var nodes: [Timeline] = []
-    /// By node.
+    /// The site of each node.
     private(set) var sites: [Int] = []
     var accounts: [Account] = []
     var sizeClasses: [SizeClass] = []
-    /// By machine.
+    /// The GPU timeline of each machine.
     var gpuTimelines: [Int: GPUTimeline] = [:]
     /// The machine of each node that lists its GPUs.
     var gpuMachines: [Int: Int] = [:]
-    /// By pool.
+    /// The GPU request of each pool.
     var gpuRequests: [Int: GPURequest] = [:]
     private(set) var services = ServiceHoldings()
-    /// By node: a number that rises with each ``open(_:to:)``.
+    /// A sequence number for each node that was added with ``open(_:to:)``.
     private(set) var openingOrder: [Int: Int] = [:]
     private(set) var pools: [Pool] = []
     private(set) var subqueues: [Subqueue] = []
-    /// The waiting jobs with admitted deadlines, by rank; they are in lanes as well.
+    /// The waiting jobs with admitted deadlines, sorted by rank; they are also in their subqueues.
     private(set) var admittedEntries: [QueueEntry] = []
     private(set) var runningJobs = JobMap<RunningJob>()
     private var places = JobMap<Position>()
@@ -79,12 +83,12 @@ package struct SchedulingQueue: Sendable {
 
     package init() {}
 
-    /// Whether so many kinds of jobs have come and gone that a new line would be faster.
+    /// Whether so many unused subqueues, size classes and pools have accumulated that a new queue would be faster.
     package var needsRebuild: Bool { subqueues.count + sizeClasses.count + pools.count > 1024 + 6 * waitingCount }
 
     // MARK: Nodes and accounts
 
-    /// Adds or changes a node; set the pools that have it afterwards.
+    /// Adds or updates a node; afterwards, call ``setPool(_:nodes:)`` for each pool that contains it.
     package mutating func setNode(_ node: Int, capacity: ResourceVector, site: Int = 0, reserved: [Booking] = []) {
         while nodes.count <= node { nodes.append(Timeline()) }
         while sites.count <= node { sites.append(0) }
@@ -94,7 +98,7 @@ package struct SchedulingQueue: Sendable {
 
     private func nodeKind(_ node: Int) -> NodeKind { NodeKind(site: sites[node], capacity: nodes[node].capacity) }
 
-    /// Says on which nodes the jobs of a pool may start now.
+    /// Sets the nodes on which the jobs of a pool may start.
     package mutating func setPool(_ number: Int, nodes members: some Sequence<Int>) {
         var pool = Pool()
         var kinds = Set<ResourceVector>()
@@ -111,7 +115,7 @@ package struct SchedulingQueue: Sendable {
         for sizeClass in sizeClasses.indices where sizeClasses[sizeClass].key.pool == number { sizeClasses[sizeClass].candidateNodes = pool.nodes }
     }
 
-    /// Lets the jobs of these pools start on a node, without a look at their other nodes.
+    /// Adds a node to the given pools without rebuilding them.
     package mutating func open(_ node: Int, to numbers: [Int]) {
         serial += 1
         openingOrder[node] = serial
@@ -126,7 +130,7 @@ package struct SchedulingQueue: Sendable {
         for sizeClass in sizeClasses.indices where pools[sizeClasses[sizeClass].key.pool].nodes[node] { sizeClasses[sizeClass].candidateNodes[node] = true }
     }
 
-    /// Lets no job start on a node any more; those that run there stay.
+    /// Removes a node from all pools, like a cordon; its running jobs stay.
     package mutating func close(_ node: Int) {
         for number in pools.indices where pools[number].nodes[node] {
             pools[number].nodes[node] = false
@@ -139,15 +143,15 @@ package struct SchedulingQueue: Sendable {
     /// The pools whose jobs may start on a node now.
     package func pools(with node: Int) -> [Int] { pools.indices.filter { pools[$0].nodes[node] } }
 
-    /// Whether a job of one of these pools waits.
+    /// Whether any job is waiting in the given pools.
     package func hasWaiting(in numbers: [Int]) -> Bool {
         sizeClasses.contains { $0.count > 0 && numbers.contains($0.key.pool) }
     }
 
-    /// Whether a job with several members waits.
+    /// Whether any gang is waiting.
     package var hasWaitingGang: Bool { subqueues.contains { $0.count > 0 && $0.key.gang != nil } }
 
-    /// Adds an account, and gives its number.
+    /// Adds an account and returns its index.
     @discardableResult
     package mutating func addAccount(weight: Double = 1, quota: ResourceVector = .unlimited) -> Int {
         var account = Account(weight: weight, hasQuota: quota != .unlimited)
@@ -156,23 +160,25 @@ package struct SchedulingQueue: Sendable {
         return accounts.count - 1
     }
 
-    /// Says what an account has used so far, faded by the half-life.
+    /// Sets an account's past usage, already decayed by the half-life.
     package mutating func setUsage(_ used: Usage, of account: Int) { accounts[account].used = used }
 
-    /// Takes note of how long a job of an account ran, for those that do not say.
+    /// Adds a finished job's run time to its account's average.
     package mutating func recordRunTime(_ seconds: Double, of account: Int) {
         accounts[account].averageRunTime = 0.8 * (accounts[account].averageRunTime ?? seconds) + 0.2 * seconds
     }
 
-    /// How long a job is taken to run that does not say: an hour, until one of its account has ended.
+    /// The duration assumed for a job that declares none: its account's average, or an hour before there is one.
     func guessedDuration(for account: Int) -> Double { accounts[account].averageRunTime ?? 3600 }
 
-    /// Seconds that a job is taken to run.
+    /// A job's expected run time in seconds, guessed if the job declares none.
     package func expectedDuration(of entry: QueueEntry) -> Double {
         entry.expectedDuration == QueueEntry.unknownDuration ? guessedDuration(for: entry.account) : entry.expectedDuration
     }
 
-    /// Lets time pass for the usage, where nobody else keeps it.
+    /// Decays each account's usage and adds that of its running jobs.
+    ///
+    /// Only simulations need this; a real cluster keeps usage in the replicated state.
     package mutating func accrueUsage(seconds: Double) {
         let meanLifetime = halfLife / 0.693_147_180_559_945_3
         // exp(-x) by squaring its Padé approximant: pure targets have no libm.
@@ -184,7 +190,7 @@ package struct SchedulingQueue: Sendable {
         }
     }
 
-    /// An account's use of its dominant resource, over its weight; less goes first.
+    /// An account's usage of its dominant resource, divided by its weight; the lowest goes first.
     func dominantShare(of account: Int) -> Double {
         (accounts[account].used + Usage(accounts[account].held, for: Self.usageLookahead)).dominantSeconds(of: capacity)
             / accounts[account].weight
@@ -192,7 +198,9 @@ package struct SchedulingQueue: Sendable {
 
     // MARK: Jobs
 
-    /// Lets a job wait that the line does not have; `before` is the ticket with which it waited until now.
+    /// Enqueues a job that is not in the queue.
+    ///
+    /// When a job is re-added after an update, pass its previous entry as `before` to keep its position.
     package mutating func add(_ entry: QueueEntry, like before: QueueEntry? = nil) {
         var entry = entry
         serial += 1
@@ -217,9 +225,10 @@ package struct SchedulingQueue: Sendable {
         waitingCount += 1
     }
 
-    /// Gives a job room on nodes, whether they have it or not; one that moves has two, a gang one for each member.
+    /// Records a job as running on nodes, without checking their capacity.
     ///
-    /// `gpus` are its devices on each; without them it gets the best that are free.
+    /// A migrating job has two nodes, and a gang has one per member. `gpus` lists the job's devices on each node; if it
+    /// is nil, the best free devices are chosen.
     package mutating func run(_ entry: QueueEntry, on numbers: [Int], gpus: [[String]]? = nil, since: Double) {
         var entry = entry
         remove(entry.id)
@@ -248,7 +257,7 @@ package struct SchedulingQueue: Sendable {
         runningJobs[entry.id] = run
     }
 
-    /// Forgets a job, whether it waits or runs.
+    /// Removes a waiting job, or releases the resources of a running one.
     package mutating func remove(_ id: JobID) {
         if let place = places.remove(id) {
             let entry = subqueues[place.subqueue].buckets[place.bucket].remove(place.rank)
@@ -272,10 +281,10 @@ package struct SchedulingQueue: Sendable {
         }
     }
 
-    /// The ticket of a job that waits.
+    /// The entry of a job, if it is waiting.
     package func waitingEntry(_ id: JobID) -> QueueEntry? { places[id].map { subqueues[$0.subqueue].buckets[$0.bucket][$0.rank] } }
 
-    /// Whether a job has room.
+    /// Whether a job has resources allocated.
     package func isRunning(_ id: JobID) -> Bool { runningJobs[id] != nil }
 
     private mutating func addToSizeClass(_ entry: QueueEntry) -> Int {
@@ -297,9 +306,11 @@ package struct SchedulingQueue: Sendable {
         return sizeClass
     }
 
-    /// A promise goes before older ones only if they can all be kept one after the other from its deadline on.
+    /// The sort key of an admitted job: earliest deadline first, as far as that endangers no earlier admission.
     ///
-    /// Tasks stand behind all others, since they would leave no vCPUs to them; admission sees that this is enough.
+    /// A job overtakes older admitted jobs only if they would all still be on time when run one after another from its
+    /// deadline. Array tasks sort behind all other admitted jobs, because they would otherwise take every vCPU. Their
+    /// admission allows for that.
     private func effectiveDeadline(of entry: QueueEntry) -> Double {
         guard entry.array == nil else { return entry.deadline + 1000 * QueueEntry.unknownDuration }
         var latest = Double.infinity

@@ -1,15 +1,15 @@
 package import ClusterModel
 
-/// What the instances of services hold of nodes and quotas; no waiting frees it.
+/// The node capacity and quota that service instances hold, which waiting will not free.
 struct ServiceHoldings: Sendable {
-    /// What the instances on one node hold.
+    /// The resources that the instances on one node hold.
     struct Node {
         var resources = ResourceVector()
-        /// With the vCPUs that they share with other jobs.
+        /// The resources including guaranteed CPU, which ordinary jobs may share but gangs may not take.
         var withGuarantees = ResourceVector()
     }
 
-    /// Only those that have an instance.
+    /// The holdings on each node that has an instance.
     private(set) var nodes: [Int: Node] = [:]
     private(set) var accounts: [Int: ResourceVector] = [:]
 
@@ -28,10 +28,12 @@ struct ServiceHoldings: Sendable {
 }
 
 extension SchedulingQueue {
-    /// A moment at which only services are left.
+    /// A time by which all jobs except services have ended.
     private static var distantFuture: Double { 1e12 }
 
-    /// Whether a job can start once all other jobs have ended; only then it books capacity and has an estimate.
+    /// Whether a job could start once all jobs except services have ended.
+    ///
+    /// Only such a job books capacity and gets an estimate.
     func isPossible(_ size: ResourceVector, _ key: Subqueue.Key) -> Bool {
         guard fitsEmptyCluster(size, key) else { return false }
         return services.nodes.isEmpty || fitsQuotaBesideServices(size, key) && fitsPoolBesideServices(size, key)

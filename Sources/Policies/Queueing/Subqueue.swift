@@ -1,10 +1,12 @@
 import ClusterModel
 
-/// The waiting jobs whose order among each other never changes: those of one account, priority, pool and gang size.
+/// The waiting jobs that share an account, priority, pool and kind of request.
+///
+/// Fair share never reorders the jobs within a subqueue, so a pass sorts subqueues instead of jobs.
 struct Subqueue: Sendable {
     struct Key: Hashable {
         var account: Int
-        /// `Int.max` for promises.
+        /// The priority, or `Int.max` for admitted deadlines.
         var priority: Int
         var pool: Int
         var holdsCPU: Bool
@@ -26,7 +28,7 @@ struct Subqueue: Sendable {
     let key: Key
     var buckets: [SizeBucket] = []
     var count = 0
-    /// What its jobs are expected to use, and what those that do not say use in a second.
+    /// The expected usage of the jobs whose duration is known.
     private var knownWork = Usage()
     private var unknownWorkRate = Usage()
 
@@ -41,11 +43,12 @@ struct Subqueue: Sendable {
     func work(guessing seconds: Double) -> Usage { knownWork + unknownWorkRate * seconds }
 }
 
-/// The jobs of a lane that are of about one size, by rank.
+/// The jobs of a subqueue that belong to one size class, sorted by rank.
 ///
-/// It and each of its pieces know the least that any of their jobs asks for, so a search passes over most of them.
+/// The jobs are stored in chunks. The bucket and each chunk keep a lower bound on size and duration, so the backfill
+/// search skips a whole chunk if even that bound does not fit.
 struct SizeBucket: Sendable {
-    /// No job asks for less.
+    /// The smallest amount of each resource, and the shortest duration, among some jobs.
     struct LowerBound {
         var size = ResourceVector.unlimited
         var duration = Double.infinity
@@ -57,7 +60,7 @@ struct SizeBucket: Sendable {
     }
 
     private struct Chunk {
-        /// Never empty.
+        /// Sorted by rank, and never empty.
         var entries: [QueueEntry]
         var minimum = LowerBound()
 
@@ -108,7 +111,9 @@ struct SizeBucket: Sendable {
         return chunks[chunk].entries[index]
     }
 
-    /// The first job before `limit` that passes a test of size and length, which all smaller ones must pass too.
+    /// The rank of the first job before `limit` whose size and duration satisfy a predicate.
+    ///
+    /// The predicate must be monotonic: if it accepts a job, it accepts every smaller and shorter one.
     func first(before limit: Rank?, where passes: (ResourceVector, Double) -> Bool) -> Rank? {
         for chunk in chunks.indices {
             if let limit, limit < chunks[chunk].entries[0].rank { return nil }
@@ -128,7 +133,7 @@ struct SizeBucket: Sendable {
     }
 }
 
-/// The jobs of all lanes that are of about one size and one pool, with the nodes that may have room for one.
+/// The waiting jobs of one pool whose requests are within a factor of two, and the nodes that may fit one of them.
 struct SizeClass: Sendable {
     struct Key: Hashable {
         var pool: Int
@@ -138,12 +143,14 @@ struct SizeClass: Sendable {
 
     let key: Key
     var count = 0
-    /// None needs less.
+    /// A lower bound on the requests of the waiting jobs.
     var minimum = ResourceVector.unlimited
-    /// None needs more.
+    /// An upper bound on the requests of the waiting jobs.
     var maximum = ResourceVector()
-    /// None has ever needed less; so what is known of the nodes still holds after a time in which no job waited.
+    /// A lower bound on all requests ever seen, which keeps `candidateNodes` valid while the class is empty.
     var allTimeMinimum = ResourceVector.unlimited
-    /// A node enters when an end leaves room there for the floor, and leaves when a pass finds it too full for that.
+    /// A superset of the pool's nodes that have capacity for `allTimeMinimum`.
+    ///
+    /// A node is added when a job ends there, and removed when a pass finds it too full.
     var candidateNodes = NodeSet()
 }

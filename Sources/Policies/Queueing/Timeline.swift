@@ -1,13 +1,13 @@
 import ClusterModel
 
-/// Room of a node that is kept from jobs for a time.
+/// Resources that are set aside for an interval, by a reservation or by backfill.
 package struct Booking: Sendable, Equatable {
     package var resources: ResourceVector
-    /// Its first moment.
+    /// The start of the interval.
     package var from: Double
-    /// The first moment after it.
+    /// The end of the interval, exclusive.
     package var until: Double
-    /// Whether jobs that make way may still start.
+    /// Whether the booking is so far ahead that preemptible jobs may ignore it.
     package var isDistant: Bool
 
     package init(_ resources: ResourceVector, from: Double, until: Double, isDistant: Bool = false) {
@@ -18,9 +18,12 @@ package struct Booking: Sendable, Equatable {
     }
 }
 
-/// What is free of a node or of a quota, now and later.
+/// The free resources of a node or a quota as a step function of time.
+///
+/// `free` is always the capacity minus the running jobs. Later values follow by adding the ends of those jobs and the
+/// bookings, both of which are kept sorted by time.
 struct Timeline: Sendable {
-    /// A job that should have ended is taken to end in so many seconds.
+    /// An overdue job is assumed to end in this many seconds.
     static var overdueDelay: Double { 0.001 }
 
     private struct Change {
@@ -33,11 +36,11 @@ struct Timeline: Sendable {
 
     private(set) var capacity = ResourceVector()
     private(set) var free = ResourceVector()
-    /// What running jobs give back, by time.
+    /// The resources that running jobs release when they end.
     private var ends: [Change] = []
-    /// Of `ends`; a search of all nodes finds it here without a miss of the processor's cache for each.
+    /// The last element of `ends`, stored inline so that a scan of all nodes avoids a cache miss for each.
     private var lastEnd = Change.never
-    /// What bookings take and give back, by time.
+    /// A negative change at the start of each booking, and a positive one at its end.
     private var changes: [Change] = []
     private var reserved: [Change] = []
 
@@ -51,10 +54,10 @@ struct Timeline: Sendable {
 
     func clamped(_ need: ResourceVector) -> ResourceVector { need.clamped(to: capacity) }
 
-    /// Whether so much is free now, whatever is booked.
+    /// Whether a request fits now, ignoring bookings.
     func hasCapacity(for need: ResourceVector) -> Bool { clamped(need).fits(free) }
 
-    /// Whether the job that ends last leaves too little until a moment: most nodes need no closer look than this.
+    /// A quick test that rules out most nodes: whether the last job to end alone blocks a request until `limit`.
     func isTooFull(for need: ResourceVector, before limit: Double) -> Bool {
         lastEnd.time >= limit && !need.fits(capacity - lastEnd.resources)
     }
@@ -80,17 +83,19 @@ struct Timeline: Sendable {
         }
     }
 
-    /// Forgets all bookings but the reservations.
+    /// Removes the backfill bookings and keeps the reservations.
     mutating func clearBookings() { changes = reserved }
 
-    /// Until when so much stays free; minus infinity when it is not free now.
+    /// The time until which a request fits, or minus infinity if it does not fit now.
     func freeUntil(for need: ResourceVector, isPreemptible: Bool = false, now: Double) -> Double {
         guard need.fits(free) else { return -.infinity }
         if changes.isEmpty { return .infinity }
         return firstGap(for: need, duration: 0, isPreemptible: isPreemptible, from: now, before: now, now: now)?.until ?? -.infinity
     }
 
-    /// The first stretch of this length in which so much is free; it begins at `from`, or later and before `limit`.
+    /// The first interval of at least `duration` in which a request fits.
+    ///
+    /// The interval begins at `from`, or later but before `limit`.
     func firstGap(
         for need: ResourceVector,
         duration: Double,
