@@ -32,7 +32,7 @@ struct MigrationOperationTests {
         #expect(
             effects == [
                 .prepare, .freeze, .liftQuota, .dump, .captureLayer, .mark, .serve,
-                .handOver(stoodStill: .zero), .serve, .stopServing, .stop, .removeWorkFiles, .finished(.released),
+                .handOver(downtime: .zero), .serve, .stopServing, .stop, .removeWorkFiles, .finished(.released),
             ]
         )
     }
@@ -189,7 +189,7 @@ struct MigrationOperationTests {
 
         // The state was ahead of the answer.
         var late = MigrationSourceOperation(Self.addressed, now: Self.start)
-        #expect(tell(&late, Self.untilMarked + [.destinationRuns]).last == .handOver(stoodStill: .zero))
+        #expect(tell(&late, Self.untilMarked + [.destinationRuns]).last == .handOver(downtime: .zero))
         #expect(tell(&late, [.handedOver]) == [.serve, .offerNetwork, .leaveNetwork])
     }
 

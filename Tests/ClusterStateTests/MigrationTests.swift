@@ -41,7 +41,7 @@ extension Bench {
                 number: number,
                 handover: Migration.Handover(
                     frozen: Self.at(seconds - 0.2),
-                    stoodStill: .milliseconds(200),
+                    downtime: .milliseconds(200),
                     bytes: .mebibytes(64),
                     isLazy: isLazy,
                     consumed: consumed
@@ -107,7 +107,7 @@ struct MigrationTests {
         )
         #expect(drained.requiredVersion == 11)
         bench.apply(.migration(drained))
-        #expect(abs((bench.job.lastMove?.stoodStill.inSeconds ?? 0) - 3.5) < 0.001)
+        #expect(abs((bench.job.lastMove?.downtime.inSeconds ?? 0) - 3.5) < 0.001)
         #expect(bench.decisions.last?.sentence.contains("total downtime was 3.5") == true)
     }
 

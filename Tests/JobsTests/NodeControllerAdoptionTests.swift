@@ -224,7 +224,7 @@ struct NodeControllerAdoptionTests {
                 .handOver(
                     job: id,
                     number: 1,
-                    handover: Migration.Handover(frozen: now, stoodStill: .milliseconds(200), bytes: .mebibytes(64)),
+                    handover: Migration.Handover(frozen: now, downtime: .milliseconds(200), bytes: .mebibytes(64)),
                     time: now
                 )
             ),

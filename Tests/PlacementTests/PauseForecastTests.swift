@@ -9,7 +9,7 @@ extension Bench {
     fileprivate mutating func movedJob(
         _ number: Int,
         at seconds: Double,
-        stoodStill: Double,
+        downtime: Double,
         _ bytes: ByteCount,
         isLazy: Bool = false
     ) {
@@ -18,7 +18,7 @@ extension Bench {
         let order = MigrationOrder(job: job, to: Self.node(2), by: nil, reason: "So.", time: Self.at(seconds))
         let handover = Migration.Handover(
             frozen: Self.at(seconds + 1),
-            stoodStill: .milliseconds(100),
+            downtime: .milliseconds(100),
             bytes: bytes,
             isLazy: isLazy
         )
@@ -26,7 +26,7 @@ extension Bench {
         apply(.migration(.migrationPrepared(job: job, number: 1, time: Self.at(seconds + 1))))
         apply(.migration(.handOver(job: job, number: 1, handover: handover, time: Self.at(seconds + 1.1))))
         let incarnation = state.job(job)?.incarnation ?? Incarnation(rawValue: 0)
-        apply(.job(.started(job: job, incarnation: incarnation, time: Self.at(seconds + 1 + stoodStill))))
+        apply(.job(.started(job: job, incarnation: incarnation, time: Self.at(seconds + 1 + downtime))))
     }
 
     fileprivate func pause(of number: Int, _ size: ByteCount) -> PauseForecast.Pause {
@@ -52,8 +52,8 @@ struct PauseForecastTests {
 
     @Test func aJobsOwnLastMoveComesFirst() {
         var bench = Bench.two
-        bench.movedJob(2, at: 10, stoodStill: 0.5, .mebibytes(64))
-        bench.movedJob(3, at: 20, stoodStill: 2, .mebibytes(64))
+        bench.movedJob(2, at: 10, downtime: 0.5, .mebibytes(64))
+        bench.movedJob(3, at: 20, downtime: 2, .mebibytes(64))
         let same = bench.pause(of: 2, .mebibytes(64))
         #expect(same == PauseForecast.Pause(duration: .milliseconds(500), source: ", judging by its last migration,"))
         let more = bench.pause(of: 2, .mebibytes(1064)).duration
@@ -64,7 +64,7 @@ struct PauseForecastTests {
         var bench = Bench.two
         var last = bench.pause(of: 1, .mebibytes(64)).duration
         for number in 2...12 {
-            bench.movedJob(number, at: Double(10 * number), stoodStill: 0.4, .mebibytes(64))
+            bench.movedJob(number, at: Double(10 * number), downtime: 0.4, .mebibytes(64))
             let pause = bench.pause(of: 1, .mebibytes(64))
             #expect(pause.duration < last)
             #expect(
@@ -78,17 +78,17 @@ struct PauseForecastTests {
         // Of what is much larger than all that moved, the assumption tells more than they do.
         let large = bench.pause(of: 1, .gibibytes(1)).duration
         #expect(large > .seconds(5) && large < .seconds(12), "\(large)")
-        bench.movedJob(13, at: 200, stoodStill: 2, .gibibytes(1))
-        bench.movedJob(14, at: 210, stoodStill: 2, .gibibytes(1))
-        bench.movedJob(15, at: 220, stoodStill: 2, .gibibytes(1))
+        bench.movedJob(13, at: 200, downtime: 2, .gibibytes(1))
+        bench.movedJob(14, at: 210, downtime: 2, .gibibytes(1))
+        bench.movedJob(15, at: 220, downtime: 2, .gibibytes(1))
         #expect(bench.pause(of: 1, .gibibytes(1)).duration < .seconds(4))
     }
 
     @Test func whereMemoryFollowsLaterSizeIsNothing() {
         var bench = Bench.two
-        bench.movedJob(2, at: 10, stoodStill: 20, .gibibytes(2))
+        bench.movedJob(2, at: 10, downtime: 20, .gibibytes(2))
         for (number, seconds) in [(3, 0.3), (4, 0.2), (5, 0.7)] {
-            bench.movedJob(number, at: Double(10 * number), stoodStill: seconds, .mebibytes(1), isLazy: true)
+            bench.movedJob(number, at: Double(10 * number), downtime: seconds, .mebibytes(1), isLazy: true)
         }
         let pause = bench.pause(of: 1, .gibibytes(64))
         #expect(

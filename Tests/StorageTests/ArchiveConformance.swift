@@ -39,7 +39,7 @@ import Testing
         let next = try await archive.summaries(list, limit: 2)
         (list.after, list.states, list.array) = (nil, [.completed, .failed], id(1))
         let tasks = try await archive.summaries(list, limit: 2)
-        #expect((first + next + tasks).map(\.key.mark.id) == [7, 3, 1, 6].map(id))
+        #expect((first + next + tasks).map(\.key.sortKey.id) == [7, 3, 1, 6].map(id))
         let orders: [(JobOrder, [UInt64])] = [
             (JobOrder(.submitted, isDescending: true), [1, 2, 3, 7]), (JobOrder(.name), [2, 7, 3, 1]),
             (JobOrder(.ended, isDescending: true), [7, 3, 2, 1]),
@@ -48,7 +48,7 @@ import Testing
             var search = ArchiveSearch(order: order)
             let page = try await archive.summaries(search, limit: 3)
             search.after = page.last?.key
-            #expect(try await (page + archive.summaries(search, limit: 3)).map(\.key.mark.id) == numbers.map(id))
+            #expect(try await (page + archive.summaries(search, limit: 3)).map(\.key.sortKey.id) == numbers.map(id))
         }
         let old = try await archive.expired(endedBy: Timestamp(rawValue: 2), orBelow: 2, limit: 9)
         let many = try await archive.expired(endedBy: .epoch, orBelow: 4, limit: 9)

@@ -2,7 +2,7 @@ import ClusterModel
 
 // The keys that say how jobs are run, kept and ended.
 extension ConfigurationField {
-    static let decisions: [ConfigurationField] = [
+    static let allocation: [ConfigurationField] = [
         .duration(
             .sampling,
             "period",
@@ -63,7 +63,7 @@ extension ConfigurationField {
         ),
     ]
 
-    static let keeping: [ConfigurationField] = [
+    static let storage: [ConfigurationField] = [
         .path(
             .checkpoints,
             "tmpfs",
@@ -169,7 +169,7 @@ extension ConfigurationField {
         ),
     ]
 
-    static let ending: [ConfigurationField] = [
+    static let operation: [ConfigurationField] = [
         .choice(.log, "level", \.log.level, "The minimum log level."),
         .choice(.log, "format", \.log.format, "Plain text, or one JSON object per line."),
         .path(

@@ -18,7 +18,7 @@ package struct ConfigurationField: Sendable {
     package var path: String { "\(section.rawValue).\(key)" }
 
     /// The variable of the environment that overrides the key: `GODWIT_QOS_CONTROL_PERIOD`.
-    package var variable: String { section.variablePrefix + screaming(key) }
+    package var variable: String { section.variablePrefix + upperSnakeCase(key) }
 
     /// The value of a configuration as it stands in a document.
     package func text(in configuration: AgentConfiguration) -> String { show(configuration) }

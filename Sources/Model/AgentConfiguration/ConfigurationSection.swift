@@ -5,7 +5,7 @@ package enum ConfigurationSection: String, Sendable, CaseIterable {
     case machines, batch, notify, shutdown, limits
 
     /// How variables of the environment for this section begin: `GODWIT_CONTAINER_LOGS_`.
-    var variablePrefix: String { "GODWIT_\(screaming(rawValue))_" }
+    var variablePrefix: String { "GODWIT_\(upperSnakeCase(rawValue))_" }
 
     /// What the section is about, one line.
     package var summary: String {
@@ -42,6 +42,6 @@ package enum ConfigurationSection: String, Sendable, CaseIterable {
 }
 
 /// A key in capitals with `_` between its words: `controlPeriod` -> `CONTROL_PERIOD`.
-func screaming(_ key: String) -> String {
+func upperSnakeCase(_ key: String) -> String {
     key.map { $0.isUppercase ? "_\($0)" : $0.uppercased() }.joined()
 }

@@ -23,7 +23,7 @@ extension JobSpecificationParser {
             reader.report(node.place, path, "write `name` and `to`, as in {name: scans, to: /data}")
             return nil
         }
-        guard let text = reader.text(name, path: "\(path).name"), let target = ownPath(to, "\(path).to") else {
+        guard let text = reader.text(name, path: "\(path).name"), let target = unmountedPath(to, "\(path).to") else {
             return nil
         }
         guard let reference = DatasetReference(text: text) else {

@@ -40,7 +40,7 @@ extension JobSpecificationParser {
             reader.report(node.place, path, "write `from` and `to`, as in {from: /out/a.csv, to: /srv/a.csv}")
             return nil
         }
-        guard let source = ownPath(from, "\(path).from"), let destination = destination(to, "\(path).to") else {
+        guard let source = unmountedPath(from, "\(path).from"), let destination = destination(to, "\(path).to") else {
             return nil
         }
         var output = StagedOutput(source, to: destination)

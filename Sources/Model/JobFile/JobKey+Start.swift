@@ -7,7 +7,7 @@ extension JobKey {
             .extra(
                 since: 10,
                 ValueFormat(
-                    read: { $0.reader.flag($1, path: $2) == true && $0.runsOnce($1, $2) ? "true" : nil },
+                    read: { $0.reader.flag($1, path: $2) == true && $0.requireSingleRun($1, $2) ? "true" : nil },
                     write: { _ in .flag(true) }
                 )
             ),
@@ -25,13 +25,13 @@ extension JobKey {
 
 extension JobSpecificationParser {
     fileprivate mutating func startBound(_ node: DocumentNode, _ path: String) -> String? {
-        guard let text = reader.text(node, path: path), runsOnce(node, path) else { return nil }
+        guard let text = reader.text(node, path: path), requireSingleRun(node, path) else { return nil }
         if let moment = WrittenMoment(text: text)?.moment { return moment.secondsText }
         reader.report(node.place, path, "write a date and time with its offset, such as 2027-12-19 18:00 +01:00")
         return nil
     }
 
-    fileprivate mutating func runsOnce(_ node: DocumentNode, _ path: String) -> Bool {
+    fileprivate mutating func requireSingleRun(_ node: DocumentNode, _ path: String) -> Bool {
         if job.schedule == nil, !job.type.isApplied { return true }
         reader.report(node.place, path, "a schedule, service or function cannot have this key; remove it")
         return false

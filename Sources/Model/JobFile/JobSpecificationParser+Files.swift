@@ -94,24 +94,24 @@ extension JobSpecificationParser {
             }
             source = .text(text)
         }
-        guard let target = ownPath(place, "\(path).to"), let source else { return nil }
+        guard let target = unmountedPath(place, "\(path).to"), let source else { return nil }
         var input = InputFile(source, target: target)
         input.digest = mapping["sha256"].flatMap { digest($0, "\(path).sha256") }
         input.login = mapping["login"].flatMap { secretName($0, "\(path).login") }
         input.unpacks = flag("unpack", &reader)
 input.isTemplate = flag("template", &reader)
         input.isExecutable = flag("executable", &reader)
-        var idle = input.unpacks ? ["template", "executable"] : []
+        var ineffectiveKeys = input.unpacks ? ["template", "executable"] : []
         switch source {
-        case .folder, .node: idle = ["sha256", "login", "unpack", "template", "executable"]
-        case .text: idle = ["sha256", "login", "unpack"]
-        case .upload: idle.append("login")
+        case .folder, .node: ineffectiveKeys = ["sha256", "login", "unpack", "template", "executable"]
+        case .text: ineffectiveKeys = ["sha256", "login", "unpack"]
+        case .upload: ineffectiveKeys.append("login")
         case .storage where mapping["login"] == nil, .storageFolder where mapping["login"] == nil:
             reader.report(node.place, "\(path).login", Self.storageNeedsLogin)
-        case .storageFolder: idle = ["sha256", "unpack", "template"]
+        case .storageFolder: ineffectiveKeys = ["sha256", "unpack", "template"]
         case .storage, .url: break
         }
-        for key in idle {
+        for key in ineffectiveKeys {
             if let node = mapping[key] {
                 reader.report(node.place, "\(path).\(key)", "this key has no effect here; remove it")
             }
@@ -157,8 +157,8 @@ place = mapping["to"]
             if name == nil { reader.report(node.place, "\(path).name", "say which, as in {name: db, env: PGPASSWORD}") }
         }
         guard let text = name.flatMap({ secretName($0, path) }) else { return nil }
-        let usual = DocumentNode(content: .scalar(text: "/run/secrets/\(text)", isQuoted: true), place: node.place)
-        let target = (place ?? (variable == nil ? usual : nil)).flatMap { ownPath($0, "\(path).to") }
+        let defaultTarget = DocumentNode(content: .scalar(text: "/run/secrets/\(text)", isQuoted: true), place: node.place)
+        let target = (place ?? (variable == nil ? defaultTarget : nil)).flatMap { unmountedPath($0, "\(path).to") }
         var use = SecretUse(text, variable: variable, target: target)
         if let mode, variable != nil, place == nil {
             reader.report(mode.place, "\(path).mode", "only a file has a mode; remove it, or add `to`")
@@ -224,18 +224,18 @@ login = mapping["login"]
     }
 
     private mutating func outputPath(_ node: DocumentNode, _ path: String) -> (path: String, isRequired: Bool)? {
-        guard case .mapping = node.content else { return ownPath(node, path).map { ($0, false) } }
+        guard case .mapping = node.content else { return unmountedPath(node, path).map { ($0, false) } }
         guard let mapping = reader.mapping(node, path: path) else { return nil }
         let isRequired = mapping["required"].flatMap { reader.flag($0, path: "\(path).required") } ?? false
         guard let place = mapping["path"] else {
             reader.report(node.place, "\(path).path", "name the path, as in {path: /results/model.pt, required: true}")
             return nil
         }
-        return ownPath(place, "\(path).path").map { ($0, isRequired) }
+        return unmountedPath(place, "\(path).path").map { ($0, isRequired) }
     }
 
     /// A path among the container's own files: nothing is mounted over it.
-    mutating func ownPath(_ node: DocumentNode, _ path: String) -> String? {
+    mutating func unmountedPath(_ node: DocumentNode, _ path: String) -> String? {
         guard let text = containerPath(node, path) else { return nil }
         let covered =
             job.mounts.map(\.target) + job.volumes.map(\.target) + [

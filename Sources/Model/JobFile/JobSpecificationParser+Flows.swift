@@ -37,7 +37,7 @@ extension JobSpecificationParser {
     }
 
     /// The value of the one key that a mapping must have, which may stand in the mapping's place.
-    private mutating func main(
+    private mutating func primaryValue(
         _ key: String,
         of node: DocumentNode,
         _ path: String
@@ -52,7 +52,7 @@ extension JobSpecificationParser {
     }
 
     mutating func array(_ node: DocumentNode) -> JobSpecification.TaskArray? {
-        guard let (text, place, rest) = main("indices", of: node, "array") else { return nil }
+        guard let (text, place, rest) = primaryValue("indices", of: node, "array") else { return nil }
         job.reusesContainer = rest?["reuse"].flatMap { reader.flag($0, path: "array.reuse") } ?? false
         let counts = 1...TaskIndices.countLimit
         let groups = text.split { ",.".contains($0) }
@@ -76,7 +76,7 @@ extension JobSpecificationParser {
     }
 
     mutating func schedule(_ node: DocumentNode) -> JobSpecification.Schedule? {
-        guard let (text, place, rest) = main("when", of: node, "schedule") else { return nil }
+        guard let (text, place, rest) = primaryValue("when", of: node, "schedule") else { return nil }
         var result = JobSpecification.Schedule(when: text)
         do { _ = try Recurrence(text: text) } catch { reader.report(place, "schedule", error.description) }
         if let node = rest?["zone"] { result.zone = reader.text(node, path: "schedule.zone") }
@@ -94,7 +94,7 @@ extension JobSpecificationParser {
         var result: [JobSpecification.Dependency] = []
         for (position, element) in node.oneOrSeveral.enumerated() {
             let path = "after[\(position)]"
-            guard let (job, place, rest) = main("job", of: element, path) else { continue }
+            guard let (job, place, rest) = primaryValue("job", of: element, path) else { continue }
             if splitIndex(job)?.parent ?? job == name {
                 reader.report(place, path, "'\(name)' cannot wait for itself; name an earlier job by its ID")
             } else if job.isEmpty || job.contains(where: { " ,".contains($0) }) {

@@ -52,18 +52,18 @@ extension JobSpecificationParser {
         switch path {
         case "objective.deadline":
             return length.map { $0 < .seconds(20) } ?? false ? "cpuTime: 1s" : "cpuTime: 10s"
-        case "objective.cpuTime": return "deadline: \(frame(for: length ?? .seconds(60), on: 1))"
+        case "objective.cpuTime": return "deadline: \(exampleDeadline(for: length ?? .seconds(60), on: 1))"
         case "objective.iterations":
             let all = Duration.seconds(Int64(value) ?? 10)
-            return "iterationTime: 1s, deadline: \(frame(for: all, on: 1))"
+            return "iterationTime: 1s, deadline: \(exampleDeadline(for: all, on: 1))"
         case "objective.iterationTime":
-            return "iterations: 10, deadline: \(frame(for: (length ?? .seconds(60)) * 10, on: 1))"
+            return "iterations: 10, deadline: \(exampleDeadline(for: (length ?? .seconds(60)) * 10, on: 1))"
         default: return nil
         }
     }
 
     /// Twice what so much CPU time takes on these vCPUs, as a document has it.
-    private static func frame(for amount: Duration, on vcpus: VCPUCount) -> String {
+    private static func exampleDeadline(for amount: Duration, on vcpus: VCPUCount) -> String {
         let seconds = max(10, amount.inSeconds * 2 / max(0.01, vcpus.rawValue))
         if seconds >= 7200 { return "\(Int(saturating: (seconds / 3600).rounded(.up)))h" }
         return seconds >= 120 ? "\(Int((seconds / 60).rounded(.up)))m" : "\(Int(seconds.rounded(.up)))s"
@@ -89,7 +89,7 @@ extension JobSpecificationParser {
             in: .milliseconds(1) ... .seconds(4096 * 365 * 86400)
         )
         let usable = resources.map { min($0.cpus, $0.cpuLimit ?? $0.cpus) } ?? 1
-        let example = Self.frame(for: amount ?? .seconds(60), on: usable)
+        let example = Self.exampleDeadline(for: amount ?? .seconds(60), on: usable)
         let frame = required(mapping, "deadline", "when the job must have had its CPU time", example) {
             $0.deadline($1)
         }

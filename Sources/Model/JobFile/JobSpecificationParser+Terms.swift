@@ -11,21 +11,21 @@ extension JobSpecificationParser {
     }
 
     mutating func schedulingWithTimeLimit(_ node: DocumentNode) -> SchedulingOptions {
-        var terms = job.scheduling
-        timeLimit(node, into: &terms)
-        return terms
+        var options = job.scheduling
+        timeLimit(node, into: &options)
+        return options
     }
 
-    private mutating func timeLimit(_ node: DocumentNode, into terms: inout SchedulingOptions) {
+    private mutating func timeLimit(_ node: DocumentNode, into options: inout SchedulingOptions) {
         guard case .mapping = node.content, let mapping = reader.mapping(node, path: "timeLimit") else {
-            terms.timeLimit = reader.duration(node, path: "timeLimit", in: SchedulingOptions.timeLimits)
+            options.timeLimit = reader.duration(node, path: "timeLimit", in: SchedulingOptions.timeLimits)
             return
         }
         guard let given = mapping["time"] else {
             return reader.report(node.place, "timeLimit.time", "say how long the job may run; add time: 2h")
         }
-        terms.timeLimit = reader.duration(given, path: "timeLimit.time", in: SchedulingOptions.timeLimits)
-        guard let time = terms.timeLimit, (mapping["signal"] ?? mapping["grace"]) != nil else { return }
+        options.timeLimit = reader.duration(given, path: "timeLimit.time", in: SchedulingOptions.timeLimits)
+        guard let time = options.timeLimit, (mapping["signal"] ?? mapping["grace"]) != nil else { return }
         var warning = SchedulingOptions.Warning(
             signal: SignalName.terminate,
             grace: min(.seconds(30), .nanoseconds(time.nanoseconds / 2))
@@ -43,7 +43,7 @@ extension JobSpecificationParser {
                 reader.report(node.place, "timeLimit.grace", "the grace period is part of the time limit; \(remedy)")
             }
         }
-        terms.warning = warning
+        options.warning = warning
     }
 
     /// `names` are the only ones that are taken; nil takes all.

@@ -209,7 +209,7 @@ extension JobSpecificationParser {
         var words: [String] = []
         for (index, element) in elements.enumerated() {
             let path = "\(path)[\(index)]"
-            if let word = reader.text(element, path: path), isPlain(word, at: element.place, path) {
+            if let word = reader.text(element, path: path), hasNoZeroByte(word, at: element.place, path) {
                 // A shell takes the first half of a Windows line end for a part of the command. Programs that write
                 // JSON keep it.
                 let isScript = (words.last ?? before).map(Self.isScriptOption) ?? false
@@ -229,11 +229,11 @@ extension JobSpecificationParser {
         var result: [JobSpecification.EnvironmentVariable] = []
         for (key, value) in pairs(node, "env", example: "env: {THREADS: 4}") {
             let path = "env.\(key.text)"
-            guard !key.text.isEmpty, !key.text.contains("="), isPlain(key.text, at: key.place, path) else {
+            guard !key.text.isEmpty, !key.text.contains("="), hasNoZeroByte(key.text, at: key.place, path) else {
                 reader.report(key.place, path, "an environment variable's name must not be empty or contain =")
                 continue
             }
-            guard let text = reader.text(value, path: path), isPlain(text, at: value.place, path) else { continue }
+            guard let text = reader.text(value, path: path), hasNoZeroByte(text, at: value.place, path) else { continue }
             result.append(JobSpecification.EnvironmentVariable(name: key.text, value: value.isNull ? "" : text))
         }
         return result.sorted { $0.name < $1.name }
@@ -329,7 +329,7 @@ extension JobSpecificationParser {
 
     /// An absolute path inside the container, without `.` and `..`.
     mutating func containerPath(_ node: DocumentNode, _ path: String) -> String? {
-        guard let text = reader.text(node, path: path, expected: "a path"), isPlain(text, at: node.place, path) else {
+        guard let text = reader.text(node, path: path, expected: "a path"), hasNoZeroByte(text, at: node.place, path) else {
             return nil
         }
         guard text.hasPrefix("/") || !job.execution.hasRootFolder else {
@@ -353,7 +353,7 @@ extension JobSpecificationParser {
             reader.report(place, path, "the path is empty")
             return nil
         }
-        guard isPlain(text, at: place, path) else { return nil }
+        guard hasNoZeroByte(text, at: place, path) else { return nil }
         guard !text.hasPrefix("~") else {
             reader.report(place, path, "'\(text)': the agent does not know your home folder; write the whole path")
             return nil
@@ -370,7 +370,7 @@ extension JobSpecificationParser {
     }
 
     /// Refuses what no kernel interface can carry.
-    private mutating func isPlain(_ text: String, at place: DocumentPlace, _ path: String) -> Bool {
+    private mutating func hasNoZeroByte(_ text: String, at place: DocumentPlace, _ path: String) -> Bool {
         guard text.utf8.contains(0) else { return true }
         reader.report(place, path, "the text contains a zero byte, which no program can receive; remove it")
         return false

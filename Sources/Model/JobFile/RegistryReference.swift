@@ -50,8 +50,8 @@ enum RegistryReference {
 
     /// Small letters and digits, with `.`, `_`, `__` or hyphens between them.
     private static func isComponent(_ text: Substring) -> Bool {
-        guard let first = text.first, let last = text.last, isSmall(first), isSmall(last) else { return false }
-        let separators = text.split(whereSeparator: isSmall)
+        guard let first = text.first, let last = text.last, isLowercaseOrDigit(first), isLowercaseOrDigit(last) else { return false }
+        let separators = text.split(whereSeparator: isLowercaseOrDigit)
         return separators.allSatisfy { $0 == "." || $0 == "_" || $0 == "__" || $0.allSatisfy { $0 == "-" } }
     }
 
@@ -66,7 +66,7 @@ enum RegistryReference {
             && parts[1].allSatisfy { $0.isASCII && $0.isHexDigit }
     }
 
-    private static func isSmall(_ character: Character) -> Bool { isLetterOrDigit(character) && !character.isUppercase }
+    private static func isLowercaseOrDigit(_ character: Character) -> Bool { isLetterOrDigit(character) && !character.isUppercase }
 
     private static func isLetterOrDigit(_ character: Character) -> Bool {
         character.isASCII && (character.isLetter || character.isNumber)

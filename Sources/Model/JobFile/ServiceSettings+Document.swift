@@ -11,14 +11,14 @@ extension ServiceSettings.Instances {
 extension HealthCheck {
     var document: DocumentNode {
         let standard = HealthCheck(probe)
-        let tried: (String, DocumentNode?) =
+        let probeEntry: (String, DocumentNode?) =
             switch probe {
             case .http(let path): ("http", .text(path))
             case .tcp: ("tcp", .flag(true))
             case .command(let words): ("command", .texts(words))
             }
         return .mapping([
-            tried, ("port", port.map { .plain("\($0)") }),
+            probeEntry, ("port", port.map { .plain("\($0)") }),
             ("headers", headers.map { .mapping($0.map { ($0.key, .text($0.value)) }) }),
             ("interval", interval == standard.interval ? nil : .duration(interval)),
             ("timeout", timeout == standard.timeout ? nil : .duration(timeout)),

@@ -73,7 +73,7 @@ package enum MigrationSourceEffect: Sendable, Equatable {
     /// Give nothing any more. No answer.
     case stopServing
     /// Propose the hand-over until it is known whether it was accepted. Answer: `handedOver`, `isOurs`.
-    case handOver(stoodStill: Duration)
+    case handOver(downtime: Duration)
     /// Find out, through the replicated log and not from memory, whose the container is. Answer: `handedOver`,
     /// `isOurs`.
     case settle
@@ -222,8 +222,8 @@ package struct MigrationSourceOperation: Sendable {
         case (.capturingLayer, .layerCaptured):
             effects.append(.mark)
         case (.capturingLayer, .marked):
-            let stoodStill = frozenAt?.duration(to: now) ?? .zero
-            enter(.handingOver, until: now + Self.handOverTimeout, [.serve, .handOver(stoodStill: stoodStill)])
+            let downtime = frozenAt?.duration(to: now) ?? .zero
+            enter(.handingOver, until: now + Self.handOverTimeout, [.serve, .handOver(downtime: downtime)])
         case (.handingOver, .handedOver):
             // Also after a restart, when nothing is served yet; serving twice is serving once.
             enter(.holding, until: nil, request.hasAddress ? [.serve, .offerNetwork] : [.serve])

@@ -35,10 +35,10 @@ struct PauseForecast: Sendable {
         let isLazy = known.last?.isLazy ?? false
         let alike = known.filter { $0.isLazy == isLazy }
         count = alike.count
-        lazy = isLazy ? alike.map(\.stoodStill).sorted()[alike.count / 2] : nil
+        lazy = isLazy ? alike.map(\.downtime).sorted()[alike.count / 2] : nil
         samples = (isLazy ? [] : alike).map { move in
             let bytes = Double(move.bytes.rawValue)
-            return (bytes, move.stoodStill.inSeconds / max(0.001, assumed.base + bytes * assumed.perByte))
+            return (bytes, move.downtime.inSeconds / max(0.001, assumed.base + bytes * assumed.perByte))
         }
         self.assumed = assumed
     }
@@ -53,7 +53,7 @@ struct PauseForecast: Sendable {
             // More than it had then takes longer, unless it need not come along.
             let more = own.isLazy ? 0 : max(0, fullCopySeconds(bytes) - fullCopySeconds(Double(own.bytes.rawValue)))
             return Pause(
-                duration: own.stoodStill + .seconds(saturating: more),
+                duration: own.downtime + .seconds(saturating: more),
                 source: ", judging by its last migration,"
             )
         }

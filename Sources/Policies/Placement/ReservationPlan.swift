@@ -108,7 +108,7 @@ package enum ReservationPlan {
             $0.nodes.contains(node.node) && ($0.start..<$0.end).contains(moment)
         }
         func rank(_ job: JobRecord) -> (Int, JobSortKey) {
-            (job.deadline == nil ? -state.shares.priority(of: job.specification) : .min, job.mark)
+            (job.deadline == nil ? -state.shares.priority(of: job.specification) : .min, job.sortKey)
         }
         let jobs = state.activeJobs(on: node.node).filter { job in
             // Its clock starts a moment after it was placed.

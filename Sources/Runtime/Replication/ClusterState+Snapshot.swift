@@ -31,11 +31,11 @@ extension ClusterState {
         guard isLarge else { return try StateCoding.encode(self) }
         var parts = PackedParts()
         try parts.append(replacingJobs(by: []))
-        var mark: JobSortKey?
-        while case let part = Array(jobs(in: .all, after: mark).prefix(Self.jobsPerPart)), let last = part.last {
+        var sortKey: JobSortKey?
+        while case let part = Array(jobs(in: .all, after: sortKey).prefix(Self.jobsPerPart)), let last = part.last {
             try Task.checkCancellation()
             try parts.append(part)
-            mark = last.mark
+            sortKey = last.sortKey
             await Task.yield()
         }
         return parts.bytes

@@ -50,17 +50,17 @@ extension ClusterState {
     package var waitingJobCount: Int { count(of: .waiting) }
 
     /// The jobs of a group by rising submission time, all or those after a mark.
-    package func jobs(in group: JobGroup, after mark: JobSortKey? = nil) -> JobSequence {
-        jobTable.jobs(in: group, after: mark)
+    package func jobs(in group: JobGroup, after sortKey: JobSortKey? = nil) -> JobSequence {
+        jobTable.jobs(in: group, after: sortKey)
     }
 
     /// Shows the jobs of a group in the order of their submission, without the cost of copying their records.
     package func visit(
         _ group: JobGroup,
-        beyond mark: JobSortKey? = nil,
+        beyond sortKey: JobSortKey? = nil,
         newestFirst: Bool = false,
         while goesOn: (JobRecord) -> Bool
-    ) { jobTable.visit(group, beyond: mark, newestFirst: newestFirst, while: goesOn) }
+    ) { jobTable.visit(group, beyond: sortKey, newestFirst: newestFirst, while: goesOn) }
 
     /// How many jobs a group has.
     package func count(of group: JobGroup) -> Int { jobTable.count(of: group) }

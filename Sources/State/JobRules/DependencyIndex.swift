@@ -14,14 +14,14 @@ struct DependencyIndex: Sendable {
         let before = Self.dependencies(of: old)
         let after = Self.dependencies(of: new)
         guard !before.isEmpty || !after.isEmpty else { return }
-        if let mark = new?.mark, mark == old?.mark, before.count == after.count {
+        if let sortKey = new?.sortKey, sortKey == old?.sortKey, before.count == after.count {
             for position in before.indices where before[position] != after[position] {
-                add(-1, before[position], of: mark)
-                add(1, after[position], of: mark)
+                add(-1, before[position], of: sortKey)
+                add(1, after[position], of: sortKey)
             }
         } else {
-            if let old { for awaited in before { add(-1, awaited, of: old.mark) } }
-            if let new { for awaited in after { add(1, awaited, of: new.mark) } }
+            if let old { for awaited in before { add(-1, awaited, of: old.sortKey) } }
+            if let new { for awaited in after { add(1, awaited, of: new.sortKey) } }
         }
     }
 
@@ -29,12 +29,12 @@ struct DependencyIndex: Sendable {
         job?.state.isFinal == false ? job?.flow?.awaited ?? [] : []
     }
 
-    private mutating func add(_ change: Int, _ awaited: DependencyStatus, of mark: JobSortKey) {
+    private mutating func add(_ change: Int, _ awaited: DependencyStatus, of sortKey: JobSortKey) {
         guard !awaited.isMet else { return }
         for name in awaited.index == nil ? [awaited.name] : [awaited.name, awaited.reference] {
             waiting.update(name) { members in
                 if members == nil { members = SortedMap() }
-                members?.update(mark) { count in
+                members?.update(sortKey) { count in
                     let sum = (count ?? 0) + change
                     count = sum == 0 ? nil : sum
                 }

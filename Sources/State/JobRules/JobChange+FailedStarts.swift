@@ -59,7 +59,7 @@ extension JobChange {
         if has(.startTimeouts), waited >= limit {
             return finish(.startsGivenUp(tries + 1, in: waited, after: reason))
         }
-        waitOut(reason, .startFailed(record, reason, timeout: has(.startTimeouts) ? limit : nil))
+        requeueWithBackoff(reason, .startFailed(record, reason, timeout: has(.startTimeouts) ? limit : nil))
     }
 }
 

@@ -72,7 +72,7 @@ extension JobChange {
         if record.state != .stopping { record.message = status.sentence }
         // Reasons and estimates change too often for the history.
         guard before?.id != status.id || before?.state != status.state else { return }
-        decide(JobEvent(before == nil ? .placed : .queued, reason: status.asReason, status.sentence))
+        emit(JobEvent(before == nil ? .placed : .queued, reason: status.asReason, status.sentence))
     }
 
     /// Whether the node that follows the batch job is lost.
@@ -85,7 +85,7 @@ extension JobChange {
         record.mirror?.isOutdated = true
         let sentence = "\(cause) The batch job is not affected, and is followed again when the node is back."
         record.message = sentence
-        decide(.reported(.warned, sentence))
+        emit(.reported(.warned, sentence))
     }
 
     /// Retries or ends a mirrored job that did not succeed.

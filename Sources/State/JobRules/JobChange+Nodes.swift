@@ -47,7 +47,7 @@ extension JobChange {
         record.assignment = nil
         enter(.queued, reason)
         report(wait: cause)
-        decide(.reported(.placed, reason, reason: cause))
+        emit(.reported(.placed, reason, reason: cause))
     }
 
     /// Refuses a start on any node but the assigned one; a single agent without a node record may start any job.
@@ -86,7 +86,7 @@ extension JobChange {
         if record.assignedNode == node {
             record.assignment = nil
             enter(.queued, cause)
-            decide(.assignedNodeGone(because: cause))
+            emit(.assignedNodeGone(because: cause))
         }
         guard record.role.hasOwnLifecycle, let entry = chosenEntry, entry.holders.contains(node), !nodes.holds(entry) else {
             return
@@ -94,25 +94,25 @@ extension JobChange {
         if record.state == .queued, let resumption = record.resumption {
             let why = cause + " Checkpoint \(entry.generation) is there."
             // The checkpoint is only unreachable, so it is not added to the failed restores.
-            if keepsWaitingRestores, resumption.origin == .recovery, let other = restorable(before: nil) {
-                return goOn(from: other, because: why)
+            if keepsWaitingRestores, resumption.origin == .recovery, let other = newestRestorable(before: nil) {
+                return requeueToRestore(from: other, because: why)
             }
-            if keepsWaitingRestores, restorable(before: nil) == nil, mayReturn(entry) {
-                return waitForNode(with: resumption.origin == .recovery ? absent ?? entry : entry, because: cause)
+            if keepsWaitingRestores, newestRestorable(before: nil) == nil, mayReturn(entry) {
+                return waitForNode(with: resumption.origin == .recovery ? checkpointOnLostNode ?? entry : entry, because: cause)
             }
-            next(after: resumption, because: why)
+            chooseFallback(after: resumption, because: why)
         } else if !record.role.isReplacedByParent {
-            let other = restorable(before: nil).map { (generation: $0.generation, holders: nodes.liveHolders(of: $0)) }
+            let other = newestRestorable(before: nil).map { (generation: $0.generation, holders: nodes.liveHolders(of: $0)) }
             enter(record.state, .holderGone(of: entry.generation, other: other, because: cause))
         }
     }
 
     /// Restores a checkpoint from a returning node, if the job was waiting for another lost node.
     mutating func nodeReturned(_ node: NodeID) {
-        guard keepsWaitingRestores, record.resumption?.origin == .recovery, let entry = restorable(before: nil) else {
+        guard keepsWaitingRestores, record.resumption?.origin == .recovery, let entry = newestRestorable(before: nil) else {
             return
         }
-        goOn(from: entry, because: "Node \(node) is back.")
+        requeueToRestore(from: entry, because: "Node \(node) is back.")
     }
 
     /// The checkpoint that a queued job will restore, or that a suspended job would.
@@ -129,7 +129,7 @@ extension JobChange {
     }
 
     /// The newest checkpoint that can be restored once a lost node returns, and has not failed to restore.
-    var absent: CatalogEntry? {
+    var checkpointOnLostNode: CatalogEntry? {
         record.catalog.last {
             $0.state == .complete && !nodes.holds($0) && mayReturn($0) && !record.failedRestores.contains($0.generation)
                 && $0.completedIterations == record.completedIterations
@@ -167,7 +167,7 @@ extension JobChange {
 
     /// Stops the job without a checkpoint, to start it on another node; false if its state or recovery rule forbids
     /// that.
-    mutating func requestMove(graceLimit: Duration = ContainerSetup.graces.upperBound, by user: UserID) -> Bool {
+    mutating func requestEviction(graceLimit: Duration = ContainerSetup.graces.upperBound, by user: UserID) -> Bool {
         guard !drainInstance(), record.specification.checkpoint.recovery != .fail else { return false }
         // The job is about to be suspended with a checkpoint, as its user asked.
         if case .checkpoint(stops: true, _, let moves, _) = record.request, moves != true { return false }
@@ -184,7 +184,7 @@ extension JobChange {
     }
 
     /// Requests a final checkpoint of a job on a draining node, from which it resumes on another node.
-    mutating func moveAway() throws(Refusal) {
+    mutating func evictWithCheckpoint() throws(Refusal) {
         guard nodes.isDraining(record.node) else {
             throw refuse("its node is not being drained", "There is nothing to do.")
         }
@@ -200,27 +200,27 @@ extension JobChange {
             throw refuse("it cannot be preempted with a checkpoint now", "Wait.")
         }
         record.request = .checkpoint(stops: true, requested: time, moves: true, yieldsTo: other)
-        decide(.reported(.preempted, reason))
+        emit(.reported(.preempted, reason))
     }
 
     /// Preempts a job whose capacity a reservation needs; it continues when capacity is free.
     mutating func preemptForReservation(checkpoints: Bool, because reason: String) throws(Refusal) {
-        if drainInstance() { return decide(.reported(.preempted, reason)) }
+        if drainInstance() { return emit(.reported(.preempted, reason)) }
         if checkpoints, record.canEvictWithCheckpoint(at: time) {
             record.request = .checkpoint(stops: true, requested: time, moves: true, yieldsTo: record.id)
         } else if !checkpoints, record.state == .running, record.request == nil, record.migration == nil,
             // The grace period is short, because the reservation is guaranteed the capacity.
-            requestMove(graceLimit: ContainerSetup.standardGrace, by: UserID(rawValue: "A reservation"))
+            requestEviction(graceLimit: ContainerSetup.standardGrace, by: UserID(rawValue: "A reservation"))
         {
             enter(.stopping, reason)
         } else {
             throw refuse("it cannot be preempted now", "Wait.")
         }
-        decide(.reported(.preempted, reason))
+        emit(.reported(.preempted, reason))
     }
 
     /// Cancels the job's eviction from a node, unless its final checkpoint or its handover has begun.
-    mutating func stay() {
+    mutating func cancelEviction() {
         if let migration = record.migration, migration.by == nil, !migration.isHandedOver {
             abandonMigration(because: "node \(migration.source) is not being drained any more")
         }
@@ -228,7 +228,7 @@ extension JobChange {
         record.request = nil
     }
 
-    mutating func moved(by user: UserID, cause: String?) {
+    mutating func requeueAfterEviction(by user: UserID, cause: String?) {
         record.quickLosses = 0
         let place = record.node.map { " on node \($0)" } ?? ""
         let why = cause ?? "\(user) stopped it\(place)."
@@ -239,9 +239,9 @@ extension JobChange {
             return requeue("\(why) It waits to resume from checkpoint \(resumption.generation) elsewhere.")
         }
         // The job must leave this node, and only an encrypted checkpoint can be copied to another.
-        if record.specification.checkpoint.recovery == .restore, let entry = restorable(before: nil), entry.seal != nil
+        if record.specification.checkpoint.recovery == .restore, let entry = newestRestorable(before: nil), entry.seal != nil
         {
-            return goOn(from: entry, because: why)
+            return requeueToRestore(from: entry, because: why)
         }
         let lost = lostWork(since: record.iterationBase)
         fallBack(to: record.iterationBase)

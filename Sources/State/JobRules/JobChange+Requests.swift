@@ -9,7 +9,7 @@ extension JobChange {
         try record.requireNoParent()
         try record.requireNoMember("checkpointed")
         try record.requireUnmirrored("checkpointed")
-        try requireUnended(else: "nothing is left to checkpoint.")
+        try requireLive(else: "nothing is left to checkpoint.")
         if let obstacle = record.specification.checkpointObstacle {
             throw refuse("it cannot be checkpointed: \(obstacle)", "Let the program write its own checkpoints.")
         }
@@ -48,16 +48,16 @@ extension JobChange {
         if !isWaitingWorkspace { try record.requireNoService("restored") }
         try record.requireNoMember("restored")
         try record.requireUnmirrored("restored")
-        try requireUnended(else: "its checkpoints are deleted. Submit it again.")
+        try requireLive(else: "its checkpoints are deleted. Submit it again.")
         if generation != .beginning { try requireRestorable(generation) }
         switch record.state {
         case .suspended, .queued:
             // An explicit request also retries the generations that have failed before.
             if keepsWaitingRestores { record.failedRestores = [] }
             // A job in automatic recovery stays in it, whatever the outcome of the requested attempt.
-            let triesByItself =
+            let isRecovering =
                 keepsWaitingRestores && record.state == .queued && record.resumption?.origin == .recovery
-            resume(from: generation, origin: generation != nil ? .named : triesByItself ? .recovery : .newest)
+            resume(from: generation, origin: generation != nil ? .named : isRecovering ? .recovery : .newest)
         case .running:
             guard record.request == nil else {
                 throw refuse("another request is being carried out", "Try again when that is done.")
@@ -112,8 +112,8 @@ extension JobChange {
     /// Requeues the job to restore a generation, or the newest complete one; suspends the job if none is available.
     mutating func resume(from generation: CheckpointGeneration?, origin: Resumption.Origin) {
         record.restoreObstacle = nil
-        guard generation != .beginning else { return beginAnew(JobEvent.restartsOnRequest) }
-        let entry = generation.flatMap { record.checkpoint($0) } ?? restorable(before: nil)
+        guard generation != .beginning else { return restartFromBeginning(JobEvent.restartsOnRequest) }
+        let entry = generation.flatMap { record.checkpoint($0) } ?? newestRestorable(before: nil)
         guard let entry, entry.state == .complete, nodes.holds(entry) else {
             record.incarnationStarted = nil
             guard let entry = unreachable else {
@@ -135,8 +135,8 @@ extension JobChange {
     }
 
     /// Requeues the job to start from its beginning, and retires all its checkpoints.
-    mutating func beginAnew(_ event: (LostWork) -> JobEvent) {
-        let lost = lostWork(since: record.iterationBase, isTold: true)
+    mutating func restartFromBeginning(_ event: (LostWork) -> JobEvent) {
+        let lost = lostWork(since: record.iterationBase, isAlwaysReported: true)
         fallBack(to: record.iterationBase)
         record.resumption = nil
         record.failedRestores = []
@@ -145,7 +145,7 @@ extension JobChange {
     }
 
     mutating func resize(_ resize: Resize) throws(Refusal) {
-        try requireUnended(else: "nothing is left to resize.")
+        try requireLive(else: "nothing is left to resize.")
         if !record.role.isRunnable { try record.requireNoService("resized") }
         try record.requireUnmirrored("resized")
         try record.requireResizable()
@@ -186,7 +186,7 @@ extension JobChange {
             throw Refusal(.invalid, "Say what to change: the vCPUs, the CPU limit or the memory.")
         }
         numbers.insert(.init(name: "allocationVCPUs", value: record.allocation.rawValue), at: 0)
-        decide(.resized(by: resize.by, parts, numbers: numbers))
+        emit(.resized(by: resize.by, parts, numbers: numbers))
     }
 
     private func checkVCPUs(_ vcpus: VCPUCount, _ what: String) throws(Refusal) {
@@ -197,7 +197,7 @@ extension JobChange {
 
     mutating func requestCancel(grace: Duration?, by user: UserID) throws(Refusal) {
         let grace = max(.zero, grace ?? record.specification.stopGrace)
-        try requireUnended(else: "nothing is left to cancel.")
+        try requireLive(else: "nothing is left to cancel.")
         try record.requireNoMember("cancelled")
         if record.role.isTemplate {
             try record.requireNoService("cancelled")
@@ -205,7 +205,7 @@ extension JobChange {
         }
         // The first cancellation lets an instance finish its requests. A second one stops it at once.
         if record.instance?.retirement?.purpose != .stop {
-            if owesStopSignal { return try retireInstance(to: .stop) }
+            if needsStopSignal { return try retireInstance(to: .stop) }
             if drainInstance() { return }
         }
         switch record.state {
@@ -225,7 +225,7 @@ extension JobChange {
             enter(.stopping, "Is being stopped: \(user) cancelled it.")
             if let exit = open?.exit { ended(exit) }
             guard isMirrorUnreachable else { return }
-            decide(.reported(.warned, "Its node is lost, and cancels the batch job when it is back."))
+            emit(.reported(.warned, "Its node is lost, and cancels the batch job when it is back."))
             ended(.lost)
         }
     }

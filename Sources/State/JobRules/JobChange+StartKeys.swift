@@ -32,7 +32,7 @@ extension JobChange {
         }
         guard job.startsHeld else { return }
         record.hold = JobHalt(by: record.submitter, isAdministrator: false)
-        decide(.halted(JobControl(.hold, by: record.submitter, time: time)))
+        emit(.halted(JobControl(.hold, by: record.submitter, time: time)))
     }
 
     /// Shortens the time limit of a starting job, so that the job ends by its `notAfter`.
@@ -59,7 +59,7 @@ extension JobTable {
             }
         }
         if let array = records[id], array.tasks != nil {
-            tellDependents(of: array, at: time, in: cluster, into: &acceptance)
+            updateDependents(of: array, at: time, in: cluster, into: &acceptance)
         }
         return acceptance
     }

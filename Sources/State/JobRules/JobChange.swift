@@ -40,7 +40,7 @@ struct JobChange {
     func has(_ feature: StateFeature) -> Bool { feature.exists(in: stateVersion) }
 
     /// Adds an event to the job's history.
-    mutating func decide(_ event: JobEvent) {
+    mutating func emit(_ event: JobEvent) {
         let cause = trigger ?? Reason(event.kind.code, node: record.state.mayHaveContainer ? record.node : nil)
         decisions.append(event.decision(for: record.id, at: time, cause: cause))
     }
@@ -49,7 +49,7 @@ struct JobChange {
     mutating func note(_ decision: Decision) {
         var decision = decision
         decision.job = record.id
-        oweMail(about: decision)
+        queueWarningMail(about: decision)
         if decision.kind == .deadlineMissed || decision.kind == .deadlineMet {
             // A deadline has one outcome, so only the first report counts.
             guard record.metDeadline == nil else { return }
@@ -88,7 +88,7 @@ struct JobChange {
     }
 
     /// Refuses the operation if the job has ended; `what` completes the message.
-    func requireUnended(else what: String) throws(Refusal) {
+    func requireLive(else what: String) throws(Refusal) {
         guard record.state.isFinal else { return }
         throw Refusal(.conflict, "Job '\(record.specification.name)' has ended (\(record.state.rawValue)): \(what)")
     }
@@ -103,10 +103,10 @@ extension JobChange {
             var reason = submission.waitReason ?? (isPlain ? Reason(.noDeadline) : nil)
             // An older leader may have written the submission, without a wait reason.
             if !has(.storedReasons) { reason = LegacyMessages.reason(ofDecision: "admitted", admission.reason) }
-            decide(.admitted(admission, reason: reason))
+            emit(.admitted(admission, reason: reason))
             enter(.queued, admission.reason)
         } else {
-            decide(.accepted(from: record.submitter))
+            emit(.accepted(from: record.submitter))
             enter(.queued, "Waits for its first start.")
         }
     }
@@ -119,7 +119,7 @@ extension JobChange {
         }
         enter(.queued, reason)
         report(wait: cause)
-        decide(.reported(.queued, reason, reason: cause))
+        emit(.reported(.queued, reason, reason: cause))
     }
 
     /// Puts the job back into the queue, without an assigned node.
@@ -133,14 +133,14 @@ extension JobChange {
 
     /// Records an event, and puts the job back into the queue with its message.
     mutating func requeue(_ event: JobEvent, notBefore: Timestamp? = nil) {
-        decide(event)
+        emit(event)
         requeue(event.sentence, notBefore: notBefore)
     }
 
     /// Enters a state, and records the event that leads to it.
     mutating func enter(_ state: JobState, _ event: JobEvent) {
         enter(state, event.sentence)
-        decide(event)
+        emit(event)
     }
 }
 
@@ -195,10 +195,10 @@ extension JobChange {
         let isFirst = record.firstStarted == time
         if let resumption = record.resumption {
             record.resumption = nil
-            decide(.restored(record, from: resumption.generation, in: waited))
+            emit(.restored(record, from: resumption.generation, in: waited))
             consumeSleepCheckpoint()
         } else if isFirst || record.totalIterations <= 1 {
-            decide(.started(record, in: waited, queued: isFirst ? time - record.submitted : nil))
+            emit(.started(record, in: waited, queued: isFirst ? time - record.submitted : nil))
         }
     }
 
@@ -212,7 +212,7 @@ extension JobChange {
         if let migration = record.migration, migration.phase == .prepared {
             abandonMigration(because: "the agent of node \(migration.source) was restarted")
         }
-        decide(.adopted)
+        emit(.adopted)
     }
 
     mutating func exited(
@@ -269,7 +269,7 @@ extension JobChange {
             resume(from: generation, origin: generation == nil ? .newest : .named)
         case .move(_, _, let user):
             record.request = nil
-            moved(by: user, cause: cause)
+            requeueAfterEviction(by: user, cause: cause)
         case .checkpoint, nil:
             if record.instance != nil {
                 restartInstance(after: exit, ran: ran, cause: cause)
@@ -317,7 +317,7 @@ extension JobChange {
         record.measuredIterations.removeFirst(
             max(0, record.measuredIterations.count - JobRecord.measuredIterationLimit)
         )
-        decide(.iterationCompleted(record, in: ran, consumed: consumed))
+        emit(.iterationCompleted(record, in: ran, consumed: consumed))
         guard record.completedIterations < total else {
             return finish(.completed(record, after: ran))
         }
@@ -366,11 +366,11 @@ extension JobChange {
         let began = ran.map { time - $0 }
         record.quickLosses = (ran ?? .zero) < JobRecord.quickLoss && exit != .shutdown ? record.quickLosses + 1 : 0
         let rule = record.specification.checkpoint.recovery
-        let entry = rule == .restore ? restorable(before: nil) : nil
-        let absent = rule == .restore && keepsWaitingRestores ? self.absent : nil
+        let entry = rule == .restore ? newestRestorable(before: nil) : nil
+        let checkpointOnLostNode = rule == .restore && keepsWaitingRestores ? self.checkpointOnLostNode : nil
         // Repeated fencing is not the job's fault, and checkpointed work is not given up for external failures. Such a
         // job backs off, but never reaches the limit at which it would fail.
-        if exit == .fenced || keepsWaitingRestores && (entry ?? absent) != nil {
+        if exit == .fenced || keepsWaitingRestores && (entry ?? checkpointOnLostNode) != nil {
             record.quickLosses = min(record.quickLosses, JobRecord.quickLossLimit)
         }
         guard rule != .fail else {
@@ -386,11 +386,11 @@ extension JobChange {
             : Backoff(first: .seconds(1), maximum: .seconds(300)).delay(attempt: record.quickLosses - 1)
         let notBefore = delay > .zero ? time + delay : nil
         if let entry {
-            goOn(from: entry, because: diagnosis, notBefore: notBefore, ranSince: began)
-        } else if let absent {
-            waitForNode(with: absent, because: diagnosis, notBefore: notBefore, ranSince: began)
+            requeueToRestore(from: entry, because: diagnosis, notBefore: notBefore, ranSince: began)
+        } else if let checkpointOnLostNode {
+            waitForNode(with: checkpointOnLostNode, because: diagnosis, notBefore: notBefore, ranSince: began)
         } else {
-            let lost = lostWork(since: record.iterationBase, from: began, isTold: true)
+            let lost = lostWork(since: record.iterationBase, from: began, isAlwaysReported: true)
             fallBack(to: record.iterationBase)
             record.resumption = nil
             requeue(.restarts(record, unreachable: unreachable, because: diagnosis, lost), notBefore: notBefore)
@@ -400,7 +400,7 @@ extension JobChange {
     /// Puts the job back into the queue, to be restored from a checkpoint.
     ///
     /// `ranSince` is the start time of the container that was just lost.
-    mutating func goOn(
+    mutating func requeueToRestore(
         from entry: CatalogEntry,
         because why: String,
         notBefore: Timestamp? = nil,
@@ -417,11 +417,11 @@ extension JobChange {
     ///
     /// `from` is when the lost container began the work that no checkpoint has. A single agent without a node record
     /// reports the loss only with `isAlwaysReported`.
-    func lostWork(since consumed: Duration, from: Timestamp? = nil, isTold: Bool = false) -> LostWork {
+    func lostWork(since consumed: Duration, from: Timestamp? = nil, isAlwaysReported: Bool = false) -> LostWork {
         LostWork(
             cpuTime: max(.zero, record.ledger.total - consumed),
             runTime: from.map { time - $0 },
-            isReported: isTold || !nodes.all.isEmpty
+            isReported: isAlwaysReported || !nodes.all.isEmpty
         )
     }
 }
@@ -461,15 +461,15 @@ extension JobChange {
         guard let deadline = record.deadline, record.metDeadline == nil else { return }
         let slack = deadline - time
         record.metDeadline = slack >= .zero
-        decide(.deadlineSettled(slack: slack, cpuTime: cpuTime))
+        emit(.deadlineSettled(slack: slack, cpuTime: cpuTime))
     }
 
     /// Rolls the CPU ledger back to `consumed`, and counts the difference as lost work.
     mutating func fallBack(to consumed: Duration) {
         let lost = record.ledger.total - consumed
         // If the job has not run since it fell back to an older checkpoint, retrying a newer one regains that work.
-        let mayGiveBack = keepsWaitingRestores && record.incarnationStarted == nil
-        record.lost = mayGiveBack ? max(.zero, record.lost + lost) : record.lost + max(.zero, lost)
+        let mayRegainWork = keepsWaitingRestores && record.incarnationStarted == nil
+        record.lost = mayRegainWork ? max(.zero, record.lost + lost) : record.lost + max(.zero, lost)
         record.ledger.rollBack(to: consumed)
     }
 

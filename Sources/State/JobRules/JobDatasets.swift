@@ -71,8 +71,8 @@ extension JobTable {
         change.record.datasets = JobDatasets(inputs: inputs)
         change.record.specification.allowedSites = sites
         if job.awaitsDatasets { change.enter(.queued, "Waits for its first start.") }
-        if !inputs.isEmpty, !job.role.isSummarizedByParent { change.decide(.pinned(to: inputs)) }
-        take(change, into: &acceptance)
+        if !inputs.isEmpty, !job.role.isSummarizedByParent { change.emit(.pinned(to: inputs)) }
+        store(change, into: &acceptance)
     }
 
     /// Changes what a pinned job has recorded about its data sets.
@@ -103,7 +103,7 @@ extension JobTable {
         } else {
             change.stop(for: JobDatasets.Denial(reason: refusal.reason, sentence: refusal.message))
         }
-        take(change, into: &acceptance)
+        store(change, into: &acceptance)
     }
 }
 

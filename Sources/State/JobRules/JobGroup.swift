@@ -140,5 +140,5 @@ extension JobRecord {
     }
 
     /// The key by which jobs are listed in the order of their submission.
-    package var mark: JobSortKey { JobSortKey(time: submitted, id: id) }
+    package var sortKey: JobSortKey { JobSortKey(time: submitted, id: id) }
 }

@@ -23,9 +23,9 @@ extension JobTable {
                 change.record.specification.network = JobSpecification.Network()
             }
             if !record.specification.isIsolated, record.parent == nil {
-                change.decide(.isolated(change.record.specification))
+                change.emit(.isolated(change.record.specification))
             }
-            take(change, into: &acceptance)
+            store(change, into: &acceptance)
         }
         acceptance.changed.sort()
     }

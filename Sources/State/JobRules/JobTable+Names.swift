@@ -9,7 +9,7 @@ extension JobTable {
         let live = records.jobs(named: name).prefix(while: \.isLive)
         // After privacy was relaxed several users may still have the name.
         return (live.first { $0.owner == user } ?? (cluster.isPrivate ? nil : live.first)).flatMap {
-            records[$0.mark.id]
+            records[$0.sortKey.id]
         }
     }
 
@@ -23,11 +23,11 @@ extension JobTable {
         where wanted.owner ?? key.owner == key.owner && viewer.includes(owner: key.owner, account: key.account) {
             // Without privacy a name belongs to the cluster, and its ended jobs replace each other.
             if !viewer.isPrivate, !key.isLive, !matches.isEmpty { break }
-            if key.owner == viewer.user { return records[key.mark.id] }
+            if key.owner == viewer.user { return records[key.sortKey.id] }
             if key.isLive == matches.first?.isLive ?? key.isLive { matches.append(key) }
         }
         try wanted.requireOneOwner(among: matches.map(\.owner))
-        return matches.first.flatMap { records[$0.mark.id] }
+        return matches.first.flatMap { records[$0.sortKey.id] }
     }
 
     /// Finds the job that a user refers to.
@@ -60,7 +60,7 @@ extension JobTable {
         let matches = records.ids(beginningWith: reference).filter {
             $0.lineage == nil && (!viewer.isRestricted || visible(records[$0]) != nil)
         }
-        let first = matches.prefix(5).compactMap { records[$0] }.sorted { $0.mark < $1.mark }
+        let first = matches.prefix(5).compactMap { records[$0] }.sorted { $0.sortKey < $1.sortKey }
         if matches.count == 1 { return first[0] }
         if matches.count > 1 {
             let some = first.map { "\($0.id) (\($0.specification.name))" }.joined(separator: ", ")

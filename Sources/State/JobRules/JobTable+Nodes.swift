@@ -56,11 +56,11 @@ extension JobTable {
         in cluster: JobContext,
         into acceptance: inout Acceptance
     ) {
-        tendGangs(withPartsOn: node, at: time, in: cluster, into: &acceptance)
+        reconcileGangs(withPartsOn: node, at: time, in: cluster, into: &acceptance)
         for job in activeJobs where !job.specification.type.isCoscheduled && !absentHolders(for: job, in: cluster).isEmpty {
             var change = JobChange(job, at: time, in: cluster)
             change.nodeReturned(node)
-            take(change, into: &acceptance)
+            store(change, into: &acceptance)
         }
     }
 
@@ -80,7 +80,7 @@ extension JobTable {
                 change.record.catalog[index].node = node
                 if !job.catalog[index].holders.isEmpty { change.record.catalog[index].copies?.holders = [node] }
             }
-            take(change, into: &acceptance)
+            store(change, into: &acceptance)
         }
     }
 
@@ -119,11 +119,11 @@ extension JobTable {
         in cluster: JobContext,
         into acceptance: inout Acceptance
     ) {
-        goOn(without: node, cause: "Node \(node) left the cluster.", at: time, in: cluster, into: &acceptance)
+        recoverJobs(from: node, cause: "Node \(node) left the cluster.", at: time, in: cluster, into: &acceptance)
         for job in jobs(in: .checkpointOn(node)) {
             var change = JobChange(job, at: time, in: cluster)
             change.forgetFiles(of: node)
-            take(change, into: &acceptance)
+            store(change, into: &acceptance)
         }
         acceptance.changed = Set(acceptance.changed).sorted()
     }
@@ -136,13 +136,13 @@ extension JobTable {
         in cluster: JobContext,
         into acceptance: inout Acceptance
     ) {
-        goOn(without: node, cause: cause, at: time, in: cluster, into: &acceptance)
-        tendGangs(withPartsOn: node, at: time, in: cluster, into: &acceptance)
+        recoverJobs(from: node, cause: cause, at: time, in: cluster, into: &acceptance)
+        reconcileGangs(withPartsOn: node, at: time, in: cluster, into: &acceptance)
         for job in jobs(in: .checkpointOn(node))
         where job.catalog.contains(where: { $0.state == .retiring && $0.holders.contains(node) }) {
             var change = JobChange(job, at: time, in: cluster)
             change.forgetRetiringFiles(of: node)
-            take(change, into: &acceptance)
+            store(change, into: &acceptance)
         }
         acceptance.changed = Set(acceptance.changed).sorted()
     }
@@ -162,9 +162,9 @@ extension JobTable {
             if job.state == .queued, job.assignedNode == node {
                 try change.unassign(because: "Waits for another node, because \(user) drains \(node).")
             } else if restartsJobs, job.node == node {
-                _ = change.requestMove(by: user)
+                _ = change.requestEviction(by: user)
             }
-            take(change, into: &acceptance)
+            store(change, into: &acceptance)
         }
     }
 
@@ -192,9 +192,9 @@ extension JobTable {
             )
             // The leader evaluates every array, but a single job only when its deadline is at risk.
             if record.id == id {
-                change.decide(.reported(end != nil ? .admitted : job.role.isRunnable ? .warned : .queued, sentence))
+                change.emit(.reported(end != nil ? .admitted : job.role.isRunnable ? .warned : .queued, sentence))
             }
-            take(change, into: &acceptance)
+            store(change, into: &acceptance)
         }
         return acceptance
     }
@@ -219,9 +219,9 @@ extension JobTable {
             change.record.admission?.verdict = .infeasible
             change.record.admission?.predictedEnd = end
             change.record.admission?.reason = sentence
-            if member == id { change.decide(.reported(record.awaitsMachine ? .deadlineAtRisk : .warned, sentence)) }
+            if member == id { change.emit(.reported(record.awaitsMachine ? .deadlineAtRisk : .warned, sentence)) }
             if record.awaitsMachine { change.record.message = sentence }
-            take(change, into: &acceptance)
+            store(change, into: &acceptance)
         }
         return acceptance
     }
@@ -236,14 +236,14 @@ extension JobTable {
         for job in jobs(in: .on(node))
         where job.node == node && (job.request?.isEviction == true || job.migration?.source == node) {
             var change = JobChange(job, at: time, in: cluster)
-            change.stay()
-            take(change, into: &acceptance)
+            change.cancelEviction()
+            store(change, into: &acceptance)
         }
     }
 
     /// Recovers every job that depends on a node that is gone, in the order of submission.
-    private mutating func goOn(
-        without node: NodeID,
+    private mutating func recoverJobs(
+        from node: NodeID,
         cause: String,
         at time: Timestamp,
         in cluster: JobContext,
@@ -251,11 +251,11 @@ extension JobTable {
     ) {
         revokeTasks(leasedTo: node, at: time, in: cluster, into: &acceptance)
         let others = jobs(in: .checkpointOn(node)).filter { !$0.state.isFinal && !$0.groups.contains(.on(node)) }
-        for job in (Array(jobs(in: .on(node))) + others).sorted(by: { $0.mark < $1.mark }) {
+        for job in (Array(jobs(in: .on(node))) + others).sorted(by: { $0.sortKey < $1.sortKey }) {
             var change = JobChange(job, at: time, in: cluster)
             guard change.depends(on: node) else { continue }
             change.nodeGone(node, cause: cause)
-            take(change, into: &acceptance)
+            store(change, into: &acceptance)
         }
     }
 

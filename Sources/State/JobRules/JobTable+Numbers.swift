@@ -4,7 +4,7 @@ package import StateCore
 // Job numbers. The tasks of an array have the numbers that follow its own, so they need no record to be found.
 extension JobTable {
     /// Numbers a new job, and one from before version 10 at its next change.
-    mutating func giveNumber(to record: inout JobRecord, after old: JobRecord?) {
+    mutating func assignNumber(to record: inout JobRecord, after old: JobRecord?) {
         guard record.number == nil, !record.role.isTask else { return }
         if let known = old?.number { return record.number = known }
         if let gang = record.gangID { return record.number = records[gang]?.number }

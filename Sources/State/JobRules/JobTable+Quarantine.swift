@@ -21,7 +21,7 @@ extension JobTable {
         var acceptance = try change(held, at: time, in: cluster) { (change) throws(Refusal) in
             change.record.hold = hold
             if change.record.state == .queued { change.record.assignment = nil }
-            change.decide(.reported(.warned, "\(cause) The job is held.", reason: Reason(.agentCrashed, node: node)))
+            change.emit(.reported(.warned, "\(cause) The job is held.", reason: Reason(.agentCrashed, node: node)))
         }
         if let record = records[id], record.state.mayHaveContainer || !record.role.hasOwnLifecycle {
             var change = JobChange(record, at: time, in: cluster)
@@ -30,10 +30,10 @@ extension JobTable {
             } else {
                 change.stopMember(grace: .zero)
             }
-            take(change, into: &acceptance)
+            store(change, into: &acceptance)
         }
         let control = JobControl(.hold, by: hold.by, isAdministrator: true, time: time)
-        steerChildren(of: held, control, shares: ShareTable(), in: cluster, into: &acceptance)
+        applyToChildren(of: held, control, shares: ShareTable(), in: cluster, into: &acceptance)
         acceptance.changed = Set(acceptance.changed).sorted()
         return acceptance
     }

@@ -31,7 +31,7 @@ extension JobTable {
                 } else if isReady, job.awaitedWriter != nil {
                     change.enter(.queued, "Waits for its first start.")
                 }
-                take(change, into: &acceptance)
+                store(change, into: &acceptance)
             }
         }
     }

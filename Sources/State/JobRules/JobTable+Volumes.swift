@@ -15,7 +15,7 @@ extension JobTable {
         change.record.specification.volumes = mounts
         // A refusal means that the job is not queued with an assignment, so there is nothing to undo.
         if !job.specification.type.isCoscheduled { try? change.unassign(because: "Its volumes are on other nodes now.") }
-        take(change, into: &acceptance)
+        store(change, into: &acceptance)
     }
 
     /// Confines a job to sites, because one of its volumes may now hold restricted data.
@@ -28,6 +28,6 @@ extension JobTable {
     ) {
         var change = JobChange(job, at: time, in: cluster)
         change.record.specification.allowedSites = sites
-        take(change, into: &acceptance)
+        store(change, into: &acceptance)
     }
 }

@@ -81,13 +81,13 @@ extension JobTable {
     package var activeJobs: [JobRecord] { Array(jobs(in: .active)) }
 
     /// The jobs of a group, oldest first, optionally starting after a sort key.
-    package func jobs(in group: JobGroup, after mark: JobSortKey? = nil) -> JobSequence {
-        records.jobs(in: group, after: mark)
+    package func jobs(in group: JobGroup, after sortKey: JobSortKey? = nil) -> JobSequence {
+        records.jobs(in: group, after: sortKey)
     }
 
     /// Iterates over the jobs of a group in the order of submission, without copying their records.
-    package func visit(_ group: JobGroup, beyond mark: JobSortKey?, newestFirst: Bool, while goesOn: (JobRecord) -> Bool) {
-        records.visit(group, beyond: mark, newestFirst: newestFirst, while: goesOn)
+    package func visit(_ group: JobGroup, beyond sortKey: JobSortKey?, newestFirst: Bool, while continues: (JobRecord) -> Bool) {
+        records.visit(group, beyond: sortKey, newestFirst: newestFirst, while: continues)
     }
 
     /// How many jobs a group has.
@@ -149,12 +149,12 @@ extension JobTable {
         var change = JobChange(record, at: time, in: cluster)
         try body(&change)
         var acceptance = Acceptance()
-        take(change, into: &acceptance)
+        store(change, into: &acceptance)
         return acceptance
     }
 
     /// Stores a changed record and numbers its decisions.
-    mutating func take(_ change: JobChange, into acceptance: inout Acceptance) {
+    mutating func store(_ change: JobChange, into acceptance: inout Acceptance) {
         var change = change
         let id = change.record.id
         let old = records[id]
@@ -168,9 +168,9 @@ extension JobTable {
     /// Completes a transition without storing its record: its run time, usage and decisions.
     mutating func account(for change: inout JobChange, after old: JobRecord?, into acceptance: inout Acceptance) {
         change.stopIfGPUFailed()
-        change.alignInstance()
+        change.reconcileInstance()
         change.count(in: &usage)
-        if change.has(.jobNumbers) { giveNumber(to: &change.record, after: old) }
+        if change.has(.jobNumbers) { assignNumber(to: &change.record, after: old) }
         if let used = change.takeUsage(after: old) { acceptance.usage.append(used) }
         for decision in change.decisions { acceptance.decisions.append(number(decision)) }
     }
@@ -255,8 +255,8 @@ extension JobTable {
         try link(&change)
         var acceptance = Acceptance()
         acceptance.submitted = submission.id
-        take(change, into: &acceptance)
-        succeed(with: change.record, at: submission.time, in: cluster, into: &acceptance)
+        store(change, into: &acceptance)
+        replacePredecessor(with: change.record, at: submission.time, in: cluster, into: &acceptance)
         return acceptance
     }
 
@@ -270,7 +270,7 @@ extension JobTable {
             var change = JobChange(record, at: time, in: cluster)
             change.record.ledger.record(reading.consumed)
             change.checkObjective()
-            take(change, into: &acceptance)
+            store(change, into: &acceptance)
         }
         acceptance.changed = Set(acceptance.changed).sorted()
         return acceptance
@@ -290,7 +290,7 @@ extension JobTable {
             var change = JobChange(record, at: time, in: cluster)
             change.record.allocation = record.pinnedAllocation ?? allocation.allocation
             if let decision = allocation.decision { change.note(decision) }
-            take(change, into: &acceptance)
+            store(change, into: &acceptance)
         }
         acceptance.changed = Set(acceptance.changed).sorted()
         return acceptance
@@ -302,7 +302,7 @@ extension JobTable {
             guard let record = records[decision.job] else { continue }
             var change = JobChange(record, at: decision.time, in: cluster)
             change.note(decision)
-            take(change, into: &acceptance)
+            store(change, into: &acceptance)
         }
         acceptance.changed = Set(acceptance.changed).sorted()
         return acceptance

@@ -59,6 +59,6 @@ extension JobChange {
 
     mutating func warn(_ text: String) {
         guard record.addFileWarning(text), let warning = record.fileWarnings?.last else { return }
-        decide(.filesInDoubt(warning))
+        emit(.filesInDoubt(warning))
     }
 }

@@ -36,7 +36,7 @@ extension JobChange {
     /// Queues a mail if the decision warns about an idle GPU.
     ///
     /// No webhook is called, since receivers would take it for the job's end.
-    mutating func oweMail(about decision: Decision) {
+    mutating func queueWarningMail(about decision: Decision) {
         guard decision.reason?.code == .gpuIdle, record.specification.notify?.channels.contains(.mail) == true,
             !record.role.isSummarizedByParent
         else { return }
@@ -55,7 +55,7 @@ extension JobChange {
                 (record.settledNotifications ?? []).filter { $0.end == notification.end } + [notification]
         }
         let reason = isSent ? nil : Reason(.notificationFailed)
-        decide(.reported(isSent ? .notified : .warned, sentence, reason: reason))
+        emit(.reported(isSent ? .notified : .warned, sentence, reason: reason))
     }
 }
 

@@ -9,7 +9,7 @@ struct RecordTable: Sendable, Equatable {
     fileprivate final class Box: Sendable {
         let record: JobRecord
         // These are cached, since they are needed again when the record is replaced.
-        let places: [(group: JobGroup, mark: JobSortKey)]
+        let places: [(group: JobGroup, sortKey: JobSortKey)]
         let textByteCount: Int
         let listByteCount: Int
 
@@ -25,7 +25,7 @@ struct RecordTable: Sendable, Equatable {
     struct NameKey: Comparable {
         let name: String
         let rank: Int
-        let mark: JobSortKey
+        let sortKey: JobSortKey
         let owner: UserID
         let account: AccountID?
 
@@ -34,13 +34,13 @@ struct RecordTable: Sendable, Equatable {
         init(_ record: JobRecord) {
             name = record.specification.name
             rank = record.state.isFinal ? 1 : 0
-            mark = record.mark
+            sortKey = record.sortKey
             owner = record.submitter
             account = record.specification.scheduling.account
         }
 
         static func < (left: Self, right: Self) -> Bool {
-            (left.name, left.rank, right.mark) < (right.name, right.rank, left.mark)
+            (left.name, left.rank, right.sortKey) < (right.name, right.rank, left.sortKey)
         }
     }
 
@@ -85,14 +85,14 @@ stored = box
         let places = new?.places ?? []
         for place in old?.places ?? [] where !places.contains(where: { $0 == place }) {
             groups.update(place.group) { members in
-                members?[place.mark] = nil
+                members?[place.sortKey] = nil
                 if members?.isEmpty == true { members = nil }
             }
         }
         for place in places {
             groups.update(place.group) { members in
                 if members == nil { members = SortedMap() }
-                members?[place.mark] = new
+                members?[place.sortKey] = new
             }
         }
     }
@@ -102,21 +102,21 @@ stored = box
         return groups[group]?.count ?? 0
     }
 
-    func jobs(in group: JobGroup, after mark: JobSortKey? = nil) -> JobSequence {
+    func jobs(in group: JobGroup, after sortKey: JobSortKey? = nil) -> JobSequence {
         var members = groups[group] ?? SortedMap()
         if case .after(let name) = group {
-            for (mark, _) in dependents[name] { members[mark] = boxes[mark.id.rawValue] }
+            for (sortKey, _) in dependents[name] { members[sortKey] = boxes[sortKey.id.rawValue] }
         }
-        return JobSequence(entries: members.entries { key in mark.map { key > $0 } ?? true })
+        return JobSequence(entries: members.entries { key in sortKey.map { key > $0 } ?? true })
     }
 
-    func visit(_ group: JobGroup, beyond mark: JobSortKey?, newestFirst: Bool, while goesOn: (JobRecord) -> Bool) {
+    func visit(_ group: JobGroup, beyond sortKey: JobSortKey?, newestFirst: Bool, while continues: (JobRecord) -> Bool) {
         guard let members = groups[group] else { return }
         if newestFirst {
-            let entries = members.reversed(before: { key in mark.map { key >= $0 } ?? false })
-            _ = entries.allSatisfy { goesOn($0.value.record) }
+            let entries = members.reversed(before: { key in sortKey.map { key >= $0 } ?? false })
+            _ = entries.allSatisfy { continues($0.value.record) }
         } else {
-            _ = members.entries { key in mark.map { key > $0 } ?? true }.allSatisfy { goesOn($0.value.record) }
+            _ = members.entries { key in sortKey.map { key > $0 } ?? true }.allSatisfy { continues($0.value.record) }
         }
     }
 
@@ -194,7 +194,7 @@ extension JobRecord {
     /// The owner and the idempotency key; this is unambiguous because a user's name has no space.
     fileprivate var submissionKey: String? { idempotencyKey.map { "\(submitter) \($0)" } }
 
-    fileprivate var places: [(group: JobGroup, mark: JobSortKey)] {
+    fileprivate var places: [(group: JobGroup, sortKey: JobSortKey)] {
         groups.map { group in
             let time = group == .archivable ? ended : group == .expiring ? latestStart : nil
             return (group, JobSortKey(time: time ?? submitted, id: id))

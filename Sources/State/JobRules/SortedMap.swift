@@ -39,8 +39,8 @@ chunk -= 1
 index = chunks[chunk].count
 }
         count -= chunks[chunk].count
-        let isThere = index < chunks[chunk].count && chunks[chunk][index].key == key
-        var value = isThere ? chunks[chunk].remove(at: index).value : nil
+        let exists = index < chunks[chunk].count && chunks[chunk][index].key == key
+        var value = exists ? chunks[chunk].remove(at: index).value : nil
         change(&value)
         if let value { chunks[chunk].insert((key, value), at: index) }
         count += chunks[chunk].count

@@ -64,15 +64,15 @@ extension JobChange {
     mutating func takeUsage(after old: JobRecord?) -> UsageRecord? {
         guard time != .epoch, record.role.isRunnable else { return nil }
         let now = UsageMeter(since: time, cpuTime: record.consumedCPUTime)
-        let goesOn = record.openMeter != nil && record.incarnationStarted == old?.incarnationStarted
+        let continues = record.openMeter != nil && record.incarnationStarted == old?.incarnationStarted
         var usage: UsageRecord?
         if let old, let meter = old.openMeter {
             let isResized = record.demand != old.demand || record.mirror?.cpus != old.mirror?.cpus
             let isCut = has(.usageIntervals) && (isResized || old.mirror == nil && time.day > meter.since.day)
-            guard !goesOn || isCut else { return nil }
+            guard !continues || isCut else { return nil }
             usage = old.usage(from: meter, to: now, nodes: nodes, machines: machines)
         }
-        record.meter = goesOn && has(.usageIntervals) ? now : nil
+        record.meter = continues && has(.usageIntervals) ? now : nil
         guard record.state.isFinal, old?.state.isFinal != true, record.role.countsAsJob else { return usage }
         var last =
             usage ?? UsageRecord(user: record.submitter, account: record.shareAccount.rawValue, start: time, end: time)

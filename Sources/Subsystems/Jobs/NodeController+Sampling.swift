@@ -147,7 +147,7 @@ extension NodeController {
         // Each group is in order, and records are dear to move.
         guard !others.isEmpty else { return own }
         var seen: Set<JobID> = []
-        return (own + others).filter { seen.insert($0.id).inserted }.sorted { $0.mark < $1.mark }
+        return (own + others).filter { seen.insert($0.id).inserted }.sorted { $0.sortKey < $1.sortKey }
     }
 
     /// Where the jobs are that no node has and that every node looks at.

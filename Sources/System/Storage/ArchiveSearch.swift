@@ -10,12 +10,12 @@ package struct JobOrder: Sendable {
     package struct Key: Sendable, Equatable {
         /// Empty unless the list is sorted by name.
         package var name: String
-        package var mark: JobSortKey
+        package var sortKey: JobSortKey
 
         /// Takes the values as they are.
-        package init(name: String = "", mark: JobSortKey) {
+        package init(name: String = "", sortKey: JobSortKey) {
             self.name = name
-            self.mark = mark
+            self.sortKey = sortKey
         }
     }
 
@@ -30,11 +30,11 @@ package struct JobOrder: Sendable {
     }
 
     /// The key of a job; one that has not ended counts as ending last.
-    package func key(name: String, mark: JobSortKey, ended: Timestamp?) -> Key {
+    package func key(name: String, sortKey: JobSortKey, ended: Timestamp?) -> Key {
         switch field {
-        case .submitted: Key(mark: mark)
-        case .name: Key(name: name, mark: mark)
-        case .ended: Key(mark: JobSortKey(time: ended ?? Timestamp(rawValue: .max), id: mark.id))
+        case .submitted: Key(sortKey: sortKey)
+        case .name: Key(name: name, sortKey: sortKey)
+        case .ended: Key(sortKey: JobSortKey(time: ended ?? Timestamp(rawValue: .max), id: sortKey.id))
         }
     }
 
@@ -42,7 +42,7 @@ package struct JobOrder: Sendable {
     package func precedes(_ first: Key, _ second: Key) -> Bool {
         let (low, high) = isDescending ? (second, first) : (first, second)
         // By bytes, as SQLite compares.
-        return low.name == high.name ? low.mark < high.mark : low.name.utf8.lexicographicallyPrecedes(high.name.utf8)
+        return low.name == high.name ? low.sortKey < high.sortKey : low.name.utf8.lexicographicallyPrecedes(high.name.utf8)
     }
 }
 

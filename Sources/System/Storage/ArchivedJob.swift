@@ -28,7 +28,7 @@ package struct ArchivedJob: Sendable, Codable, Equatable {
         self.id = id
     }
 
-    var mark: JobSortKey { JobSortKey(time: submitted, id: id) }
+    var sortKey: JobSortKey { JobSortKey(time: submitted, id: id) }
 }
 
 /// Which archived jobs are wanted.

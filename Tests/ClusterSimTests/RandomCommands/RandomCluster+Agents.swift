@@ -76,7 +76,7 @@ extension RandomCluster {
     func handover(of job: JobRecord) -> Migration.Handover {
         Migration.Handover(
             frozen: now,
-            stoodStill: .milliseconds(dice.below(900)),
+            downtime: .milliseconds(dice.below(900)),
             bytes: .mebibytes(64),
             isLazy: dice.oneIn(2),
             consumed: dice.pick([nil, consumed(by: job)])

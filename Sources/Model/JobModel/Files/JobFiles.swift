@@ -127,7 +127,7 @@ package struct InputFile: Sendable, Codable, Equatable {
                 result += "${".utf8
                 rest = rest.dropFirst(2)
             } else if byte == UInt8(ascii: "$"), rest.first == UInt8(ascii: "{"),
-                case let name = rest.dropFirst().prefix(while: isOfName), !name.isEmpty,
+                case let name = rest.dropFirst().prefix(while: isNameCharacter), !name.isEmpty,
                 rest.dropFirst(name.count + 1).first == UInt8(ascii: "}")
             {
                 let text = String(decoding: name, as: UTF8.self)
@@ -143,7 +143,7 @@ package struct InputFile: Sendable, Codable, Equatable {
         return result
     }
 
-    private static func isOfName(_ byte: UInt8) -> Bool {
+    private static func isNameCharacter(_ byte: UInt8) -> Bool {
         switch Unicode.Scalar(byte) {
         case "a"..."z", "A"..."Z", "0"..."9", "_": true
         default: false

@@ -93,7 +93,7 @@ private struct RepeatingInterval {
         let first = exact ?? zone.moment(reaching: clock)
         let date = CivilDate(daysSinceEpoch: clock / 86400)
         // Each is counted from the start: the 31st comes back after a short month.
-        func turn(_ number: Int64) -> Int64 {
+        func occurrence(_ number: Int64) -> Int64 {
             guard number > 0, months + days > 0 else { return first + number * seconds }
             let month = date.month + number * months
             let last = CivilDate.days(toYear: date.year, month: month + 1) - 1
@@ -101,8 +101,8 @@ private struct RepeatingInterval {
             return zone.moment(reaching: day * 86400 + clock % 86400) + number * seconds
         }
         let shortest: Int64 = (months * 28 + days) * 86400 + seconds
-        let number = (0..<(max(0, moment - first) / shortest + 2)).firstSortedIndex { turn($0) > moment }
-        return number < count ?? .max ? turn(number) : nil
+        let number = (0..<(max(0, moment - first) / shortest + 2)).firstSortedIndex { occurrence($0) > moment }
+        return number < count ?? .max ? occurrence(number) : nil
     }
 }
 

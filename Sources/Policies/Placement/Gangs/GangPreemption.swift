@@ -20,7 +20,7 @@ struct GangPreemption {
         let present = state.jobsLeft(on: name).filter { $0.id != job.id }
         let candidates = Set(present.compactMap(\.gangID)).compactMap(state.job)
             .filter { Self.mayPreempt($0, to: job, in: state) }
-            .sorted { ($0.specification.memberCount, $1.mark) < ($1.specification.memberCount, $0.mark) }
+            .sorted { ($0.specification.memberCount, $1.sortKey) < ($1.specification.memberCount, $0.sortKey) }
         func isEnough(_ gangs: [JobRecord]) -> Bool {
             let pause = isUnderWay ? .zero : Self.pause(of: gangs)
             var view = node.withoutJobs

@@ -17,7 +17,7 @@ extension Scheduler {
     /// Judges one array that has become ready, before any of its tasks starts: a promise changes what they hold.
     mutating func admissionOfArray() -> (command: Command, isPromise: Bool)? {
         arraysAwaitingAdmission = arraysAwaitingAdmission.filter { state.job($0).map(awaitsAdmission) == true }
-        guard let id = arraysAwaitingAdmission.compactMap(state.job).min(by: { $0.mark < $1.mark })?.id else { return nil }
+        guard let id = arraysAwaitingAdmission.compactMap(state.job).min(by: { $0.sortKey < $1.sortKey })?.id else { return nil }
         arraysAwaitingAdmission.remove(id)
         dirtyJobs.append(id)
         let now = now

@@ -176,7 +176,7 @@ extension Scheduler {
         let records = unreportedJobs.intersection(explainedJobs).filter { !queue.isRunning($0) }.compactMap(state.job)
         unreportedJobs = []
         // The pause before a next try is told by the rule that set it.
-        return records.filter { $0.notBefore ?? now <= now }.sorted { $0.mark < $1.mark }.map {
+        return records.filter { $0.notBefore ?? now <= now }.sorted { $0.sortKey < $1.sortKey }.map {
             ($0, reason(for: $0, booked))
         }
     }

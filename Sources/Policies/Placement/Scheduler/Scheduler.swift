@@ -101,7 +101,7 @@ package struct Scheduler: Sendable {
             if let record, record.deadline != nil { deadlineJobs.append(record) } else { reload(id, record) }
         }
         // Their order depends on who was there first.
-        for record in deadlineJobs.sorted(by: { $0.mark < $1.mark }) { reload(record.id, record) }
+        for record in deadlineJobs.sorted(by: { $0.sortKey < $1.sortKey }) { reload(record.id, record) }
         updateHeldCPUs()
         queue.halfLife = new.usage.halfLife.inSeconds
         if accounts.count > 1 { for (account, number) in accounts { readUsage(of: account, number) } }

@@ -294,7 +294,7 @@ package struct LeaderReplay {
         else { return }
         let bytes = record.memoryLimit ?? rescue.assumedSize
         let pause = rescue.pause + .seconds(Double(bytes.rawValue) / Double(rescue.bytesPerSecond))
-        let handover = Migration.Handover(frozen: now, stoodStill: .zero, bytes: bytes, consumed: counter(of: resident))
+        let handover = Migration.Handover(frozen: now, downtime: .zero, bytes: bytes, consumed: counter(of: resident))
         try apply(.migration(.migrationPrepared(job: step.job, number: number, time: now)))
         try apply(.migration(.handOver(job: step.job, number: number, handover: handover, time: now)))
         push(.arrival(resident), at: seconds + pause.inSeconds)

@@ -253,10 +253,10 @@ extension MigrationSimulation {
         switch effect {
         case .prepare, .freeze, .dump, .captureLayer, .mark, .thaw, .stop:
             machines[machine].agent?.steps.append(.source(effect))
-        case .handOver(let stoodStill):
+        case .handOver(let downtime):
             let handover = Migration.Handover(
                 frozen: now,
-                stoodStill: stoodStill,
+                downtime: downtime,
                 bytes: .mebibytes(64),
                 isLazy: request.isLazy
             )

@@ -87,7 +87,7 @@ extension JobChange {
         record.catalog = (record.catalog + entries).sorted { $0.generation < $1.generation }
         record.lastGeneration = max(record.lastGeneration, newest.generation)
         if !record.state.mayHaveContainer { record.incarnation = max(record.incarnation, newest.incarnation) }
-        decide(.reported(.checkpointed, "Checkpoint \(newest.generation) was adopted by \(user)."))
+        emit(.reported(.checkpointed, "Checkpoint \(newest.generation) was adopted by \(user)."))
         let hasRunSince = record.state.mayHaveContainer || record.firstStarted ?? .epoch > newest.taken
         if hasRunSince, record.specification.writesMountedFiles {
             try warnAboutFiles(

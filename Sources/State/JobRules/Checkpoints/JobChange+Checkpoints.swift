@@ -12,8 +12,8 @@ extension JobChange {
         guard record.state == .running else { throw refuse("only a running job can be checkpointed", "Try again.") }
         var stops = false
         var isRequested = false
-        if case .checkpoint(let wish, _, _, _) = record.request {
-            stops = wish
+        if case .checkpoint(let requestStops, _, _, _) = record.request {
+            stops = requestStops
             isRequested = true
         }
         record.lastGeneration = record.lastGeneration.next
@@ -50,7 +50,7 @@ extension JobChange {
         retireSurplus()
         record.lastCheckpointAttempt = time
         record.failedCheckpoints = nil
-        decide(.checkpointed(entry))
+        emit(.checkpointed(entry))
         if let open, record.state == .checkpointing { closeCheckpoint(open, with: entry) }
     }
 
@@ -60,9 +60,9 @@ extension JobChange {
         record.openCheckpoint = nil
         var moves = false
         var yieldsTo: JobID?
-        if open.isRequested, case .checkpoint(let stops, _, let wish, let other) = record.request, !stops || open.stops
+        if open.isRequested, case .checkpoint(let stops, _, let requestMoves, let other) = record.request, !stops || open.stops
         {
-            moves = wish ?? false
+            moves = requestMoves ?? false
             yieldsTo = other
             record.request = nil
         }
@@ -79,7 +79,7 @@ extension JobChange {
                     ", preempted by \($0 == record.id ? "a reservation" : isPrivate ? "another job" : "job \($0)")"
                 }
                 ?? record.node.map { ", because node \($0) is being drained" } ?? ""
-            return goOn(from: entry, because: "It was stopped with checkpoint \(entry.generation)\(place).")
+            return requeueToRestore(from: entry, because: "It was stopped with checkpoint \(entry.generation)\(place).")
         }
         if record.instance != nil { return fallAsleep(with: entry) }
         enter(.suspended, .stopped(record, with: entry.generation))
@@ -97,7 +97,7 @@ extension JobChange {
         record.lastCheckpointAttempt = time
         if !isInterrupted { record.failedCheckpoints = (record.failedCheckpoints ?? 0) + 1 }
         if open.isRequested, !isInterrupted { record.request = nil }
-        decide(.checkpointFailed(generation, reason))
+        emit(.checkpointFailed(generation, reason))
         if open.stops, record.specification.isWorkspace { record.flow?.instance?.lastFailure = reason }
         if let exit = open.exit {
             // The dump killed the container without leaving usable images, so the work since the last checkpoint is
@@ -115,9 +115,9 @@ extension JobChange {
         guard record.catalog[index].state == .complete else { return }
         record.catalog[index].state = .damaged
         record.catalog[index].damage = reason
-        decide(.checkpointDamaged(generation, reason))
+        emit(.checkpointDamaged(generation, reason))
         if record.state == .queued, let resumption = record.resumption, resumption.generation == generation {
-            next(after: resumption, because: "Checkpoint \(generation) is damaged.")
+            chooseFallback(after: resumption, because: "Checkpoint \(generation) is damaged.")
         }
     }
 
@@ -148,18 +148,18 @@ extension JobChange {
         let isKnown = record.checkpoint(failure.generation)?.damage != nil && !failure.isDamaged
         let event = JobEvent.restoreFailed(failure.generation, isKnown ? nil : failure.reason)
         if record.request?.isCancel == true {
-            decide(event)
+            emit(event)
             return ended(.notStarted(reason: failure.reason))
         }
         // A drain interrupted the restore, so the checkpoint is not at fault. Earlier versions gave it up.
         if keepsWaitingRestores, case .move = record.request { return ended(.notStarted(reason: failure.reason)) }
         if failure.code == .checkpointOutdated { return dropOutdatedCheckpoints(because: failure.reason) }
         guard failure.isOutside == true, !record.isReplaceable else {
-            return next(after: resumption, because: event.sentence)
+            return chooseFallback(after: resumption, because: event.sentence)
         }
         // The job stays assigned to the node that has the checkpoint's files.
         let assignment = nodes.isDraining(record.node) ? nil : record.assignment
-        waitOut(failure.reason, .restorePostponed(record, resumption, failure.code ?? .restoreBlocked, failure.reason))
+        requeueWithBackoff(failure.reason, .restorePostponed(record, resumption, failure.code ?? .restoreBlocked, failure.reason))
         if record.state == .queued { record.assignment = assignment }
     }
 
@@ -168,17 +168,17 @@ extension JobChange {
         trigger = Reason(.checkpointOutdated, node: record.node)
         record.restoreObstacle = nil
         if record.instance != nil { return startCold(because: why) }
-        beginAnew { .restartsForChangedFiles(because: why, $0) }
+        restartFromBeginning { .restartsForChangedFiles(because: why, $0) }
     }
 
     /// Requeues the job with exponential backoff, because of an external problem.
     ///
     /// The event is recorded once for each kind of obstacle. The job's message always has the latest.
-    mutating func waitOut(_ reason: String, _ event: JobEvent) {
+    mutating func requeueWithBackoff(_ reason: String, _ event: JobEvent) {
         let known = record.restoreObstacle
         let code = event.reason?.code
         // Below version 10, replicas of 0.4.0 must count the same decisions.
-        let isNews =
+        let isNewObstacle =
             known.map { known in
                 known.code.map { $0 != code } ?? !LegacyMessages.areAlike(known.reason, reason)
             } ?? true
@@ -190,7 +190,7 @@ extension JobChange {
         record.restoreObstacle = obstacle
         if abandonRestore(after: obstacle) { return }
         requeue(event.sentence, notBefore: time + obstacle.pause)
-        if isNews { decide(event) }
+        if isNewObstacle { emit(event) }
     }
 
     /// Skips a checkpoint that no node can restore.
@@ -199,7 +199,7 @@ extension JobChange {
             throw Refusal(.stale, "Job \(record.id) does not wait to resume from checkpoint \(generation).")
         }
         record.assignment = nil
-        next(after: resumption, because: reason)
+        chooseFallback(after: resumption, because: reason)
     }
 
     /// Decides how the job continues after a checkpoint has turned out to be unusable.
@@ -208,26 +208,26 @@ extension JobChange {
     /// left, automatic recovery waits for a lost node that has one, or retries all undamaged ones with backoff. It
     /// restarts the job only if neither exists. A restore that a user requested never restarts the job, but suspends
     /// it.
-    mutating func next(after failed: Resumption, because why: String) {
+    mutating func chooseFallback(after failed: Resumption, because why: String) {
         if record.instance != nil { return startCold(because: why) }
         // The gang chooses one generation for all its members.
         guard record.role.hasOwnLifecycle else { return }
         record.failedRestores.append(failed.generation)
-        let goesRound = keepsWaitingRestores && failed.origin == .recovery
+        let retriesAllCheckpoints = keepsWaitingRestores && failed.origin == .recovery
         // While all checkpoints are being retried, the obstacle is kept, because it counts the attempts for the
         // backoff.
-        if !goesRound { record.restoreObstacle = nil }
+        if !retriesAllCheckpoints { record.restoreObstacle = nil }
         record.incarnationStarted = nil
-        if failed.origin != .named, let entry = restorable(before: failed.generation) {
+        if failed.origin != .named, let entry = newestRestorable(before: failed.generation) {
             fallBack(to: entry)
             record.resumption = Resumption(generation: entry.generation, origin: failed.origin)
             let event = JobEvent.olderCheckpointNext(entry.generation, because: why)
             // Only the first round of attempts is recorded in the history.
-            if record.restoreObstacle == nil { decide(event) }
+            if record.restoreObstacle == nil { emit(event) }
             return requeue(event.sentence)
         }
         record.resumption = nil
-        if goesRound, let absent { return waitForNode(with: absent, because: why) }
+        if retriesAllCheckpoints, let checkpointOnLostNode { return waitForNode(with: checkpointOnLostNode, because: why) }
         // Each attempt occupies a GPU and runs the job's other threads for a moment, so the third round is the last.
         if record.specification.resources.checkpointsGPUs, let obstacle = record.restoreObstacle,
             obstacle.code == .restoreFailed, obstacle.tries >= 2
@@ -235,20 +235,20 @@ extension JobChange {
             record.restoreObstacle = nil
             return enter(.suspended, .restoreAbandoned(record, because: why))
         }
-        if goesRound {
+        if retriesAllCheckpoints {
             // An undamaged checkpoint may become restorable later, so the next round starts with the newest.
             record.failedRestores = []
-            if let entry = restorable(before: nil) {
+            if let entry = newestRestorable(before: nil) {
                 fallBack(to: entry)
                 let resumption = Resumption(generation: entry.generation, origin: .recovery)
                 record.resumption = resumption
-                return waitOut(why, .restorePostponed(record, resumption, .restoreFailed, why))
+                return requeueWithBackoff(why, .restorePostponed(record, resumption, .restoreFailed, why))
             }
             record.restoreObstacle = nil
         }
         if awaitAdoption(after: failed, because: why) { return }
         if failed.origin == .recovery {
-            let lost = lostWork(since: record.iterationBase, isTold: true)
+            let lost = lostWork(since: record.iterationBase, isAlwaysReported: true)
             fallBack(to: record.iterationBase)
             requeue(.restartsWithoutOlderCheckpoint(because: why, lost))
         } else {
@@ -257,7 +257,7 @@ extension JobChange {
     }
 
     /// The newest complete generation before `bound` that is on a live node and has not failed to restore.
-    func restorable(before bound: CheckpointGeneration?) -> CatalogEntry? {
+    func newestRestorable(before bound: CheckpointGeneration?) -> CatalogEntry? {
         record.catalog.last { entry in
             entry.state == .complete && nodes.holds(entry) && !record.failedRestores.contains(entry.generation)
                 && entry.completedIterations == record.completedIterations
@@ -276,11 +276,11 @@ extension JobChange {
         let surplus = complete.count - rules.generations
         guard record.role.hasOwnLifecycle, surplus > 0 || rules.spaceLimit != nil else { return }
         let newestSafe = complete.last { $0.isSafe(replicas: rules.replicas) }?.generation
-        let underWay = complete.first { entry in
+        let beingCopied = complete.first { entry in
             !entry.wantedCopies.isEmpty && newestSafe.map { $0 < entry.generation } ?? true
         }?.generation
         // The generation that a queued job is about to restore is kept too, whatever its age.
-        let kept = [record.resumption?.generation, newestSafe, underWay].compactMap { $0 }
+        let kept = [record.resumption?.generation, newestSafe, beingCopied].compactMap { $0 }
         if surplus > 0 {
             let oldestKept = complete[surplus].generation
             for index in record.catalog.indices
@@ -307,7 +307,7 @@ extension JobChange {
             throw refuse("checkpoint \(generation) is needed", "Let another one go.")
         }
         retire(index)
-        decide(.checkpointEvicted(generation, from: node, because: why))
+        emit(.checkpointEvicted(generation, from: node, because: why))
     }
 
     /// Marks a generation for deletion by its holders, and cancels its pending copies.

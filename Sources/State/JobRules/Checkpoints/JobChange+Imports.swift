@@ -60,7 +60,7 @@ package struct CheckpointRelease: Sendable, Codable, Equatable {
 // Checkpoints that users import and remove.
 extension JobChange {
     /// Suspends a new job with its imported checkpoint, as if that checkpoint had stopped it.
-    mutating func begun(with entry: CatalogEntry, by user: UserID) throws(Refusal) {
+    mutating func suspendImported(with entry: CatalogEntry, by user: UserID) throws(Refusal) {
         try record.requireNoParent()
         try record.requireSingleContainer()
         guard entry.completedIterations < record.totalIterations else {
@@ -81,7 +81,7 @@ extension JobChange {
         try record.requireNoParent()
         try record.requireSingleContainer()
         try record.requireNoService("given a checkpoint")
-        try requireUnended(else: "import the checkpoint as a job of its own.")
+        try requireLive(else: "import the checkpoint as a job of its own.")
         guard entry.generation == record.lastGeneration.next else {
             throw Refusal(
                 .stale,
@@ -97,7 +97,7 @@ extension JobChange {
             )
         }
         append(entry)
-        decide(.checkpointImported(entry, by: user))
+        emit(.checkpointImported(entry, by: user))
         retireSurplus()
     }
 
@@ -140,8 +140,8 @@ extension JobChange {
         }
         retire(index)
         let event = JobEvent.checkpointRemoved(generation, by: user)
-        decide(event)
-        if isAwaited, let resumption = record.resumption { next(after: resumption, because: event.sentence) }
+        emit(event)
+        if isAwaited, let resumption = record.resumption { chooseFallback(after: resumption, because: event.sentence) }
     }
 }
 
@@ -163,7 +163,7 @@ extension JobTable {
                 throw Refusal(.conflict, "This checkpoint was imported before, as job \(imported.job).")
             }
             let begun = try change(submission.id, at: imported.time, in: cluster) { (change) throws(Refusal) in
-                try change.begun(with: imported.entry, by: imported.by)
+                try change.suspendImported(with: imported.entry, by: imported.by)
             }
             acceptance.decisions += begun.decisions
             acceptance.usage += begun.usage

@@ -45,13 +45,13 @@ extension JobChange {
         guard record.catalog[index].wantedCopies.contains(node) else {
             throw Refusal(.stale, "Node \(node) is not asked to keep checkpoint \(generation).")
         }
-        let hasSaidSo = record.catalog[index].copies?.declined.contains(node) == true
+        let hasDeclinedBefore = record.catalog[index].copies?.declined.contains(node) == true
         record.catalog[index].changeCopies { copies in
             copies.wanted.removeAll { $0 == node }
             copies.noteDecline(of: node, at: time)
         }
         // The leader asks again later, so only the first refusal goes into the history.
-        if !hasSaidSo { decide(.copyDeclined(generation, by: node, reason)) }
+        if !hasDeclinedBefore { emit(.copyDeclined(generation, by: node, reason)) }
     }
 
     /// Drops a node's corrupt copy, or marks the checkpoint as damaged if that copy was the only one.
@@ -64,8 +64,8 @@ extension JobChange {
         guard entry.holders.count > 1 else { return try checkpointDamaged(generation, reason: reason) }
         forgetCopy(of: index, on: node)
         guard entry.state == .complete else { return }
-        decide(.copyDamaged(record.catalog[index], on: node, reason))
-        goOnWithout(record.catalog[index], because: "The copy of checkpoint \(generation) on node \(node) is damaged.")
+        emit(.copyDamaged(record.catalog[index], on: node, reason))
+        fallBackIfUnavailable(record.catalog[index], because: "The copy of checkpoint \(generation) on node \(node) is damaged.")
     }
 
     /// Removes a node's copy from the catalog; a node deletes all files that the catalog does not list for it.
@@ -119,11 +119,11 @@ extension JobChange {
     }
 
     /// Falls back to an older checkpoint if no live node has the one that the queued job is about to restore.
-    private mutating func goOnWithout(_ entry: CatalogEntry, because why: String) {
+    private mutating func fallBackIfUnavailable(_ entry: CatalogEntry, because why: String) {
         guard record.state == .queued, let resumption = record.resumption, resumption.generation == entry.generation,
             !nodes.holds(entry)
         else { return }
-        next(after: resumption, because: why)
+        chooseFallback(after: resumption, because: why)
     }
 
     /// Lists nodes for a message: "node n1", "nodes n1 and n2".

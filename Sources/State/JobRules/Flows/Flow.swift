@@ -220,12 +220,12 @@ extension JobRecord {
     /// Makes a child as a copy of this parent, with the same owner, scheduling options and encrypted environment.
     func child(_ index: Int, id childID: JobID, variables: [(String, String)]) -> JobRecord {
         var child = self
-        var ties = Flow()
-        ties.parent = id
-        ties.index = index
-        ties.variables = (flow?.variables ?? []) + variables.map { .init(name: $0, value: $1) }
+        var childFlow = Flow()
+        childFlow.parent = id
+        childFlow.index = index
+        childFlow.variables = (flow?.variables ?? []) + variables.map { .init(name: $0, value: $1) }
         child.id = childID
-child.flow = ties
+child.flow = childFlow
 child.idempotencyKey = nil
 child.request = nil
 child.state = .queued

@@ -106,7 +106,7 @@ extension JobTable {
             var acceptance = try change(job, at: time, in: cluster) { (change) throws(Refusal) in
                 try change.restartTasks(range ?? index.map(TaskIndices.init(index:)), onlyFailed: onlyFailed, by: user)
             }
-            if let array = records[job] { succeed(with: array, at: time, in: cluster, into: &acceptance) }
+            if let array = records[job] { replacePredecessor(with: array, at: time, in: cluster, into: &acceptance) }
             return acceptance
         case .cancelRange(let job, let range, let grace, let user, let time):
             return try cancel(range, of: job, grace: grace, by: user, at: time, in: cluster)
@@ -135,7 +135,7 @@ extension JobTable {
                 guard change.record.state.mayHaveContainer else {
                     throw Refusal(.stale, "Job \(job) has no container.")
                 }
-                if change.record.outputWarning != sentence { change.decide(.reported(.warned, sentence)) }
+                if change.record.outputWarning != sentence { change.emit(.reported(.warned, sentence)) }
                 if case .keepOutput = command {
                     change.record.keptOutput = sentence
                 } else {

@@ -26,8 +26,8 @@ extension JobTable {
         let placed = self.count(of: .children(of: array.id)) - self.count(of: .throttled(by: array.id)) - waiting
         let share = (waiting + (array.tasks?.implicitCount ?? 0)) / max(2, placed)
         // Half of the state's limit stays free for submissions.
-        let room = isFull ? 0 : limits.liveJobs / 2 - liveJobCount
-        let followers = leasableTasks(of: array, limit: max(0, min(count, TaskBlock.followerLimit, share, room)))
+        let freeRecords = isFull ? 0 : limits.liveJobs / 2 - liveJobCount
+        let followers = leasableTasks(of: array, limit: max(0, min(count, TaskBlock.followerLimit, share, freeRecords)))
         var acceptance = Acceptance()
         for task in followers.isEmpty ? [] : [first] + followers {
             var change = JobChange(task, at: time, in: cluster)
@@ -38,14 +38,14 @@ extension JobTable {
                 change.record.flow?.isThrottled = true
                 change.record.message = "Waits for the tasks before it on node \(node)."
             }
-            take(change, into: &acceptance)
+            store(change, into: &acceptance)
         }
-        mark(followers, in: array.id, at: time, in: cluster, into: &acceptance)
+        updateStatuses(followers, in: array.id, at: time, in: cluster, into: &acceptance)
         return acceptance
     }
 
     /// Updates the status of many tasks in one change of their array, instead of one change for each.
-    private mutating func mark(
+    private mutating func updateStatuses(
         _ tasks: [JobRecord],
         in id: JobID,
         at time: Timestamp,
@@ -54,8 +54,8 @@ extension JobTable {
     ) {
         guard let array = records[id], !array.state.isFinal else { return }
         var change = JobChange(array, at: time, in: cluster)
-        for task in tasks { change.record.follow(task) }
-        take(change, into: &acceptance)
+        for task in tasks { change.record.update(from: task) }
+        store(change, into: &acceptance)
         // The array is reconciled even if no status has changed, because further tasks may now join the queue.
         acceptance.changed.append(id)
     }
@@ -99,11 +99,11 @@ extension JobTable {
                 acceptance.changed.append(run.job)
                 if let array = task.parent { ended[array, default: []].append(change.record) }
             } else {
-                take(change, into: &acceptance)
+                store(change, into: &acceptance)
             }
         }
         for (array, tasks) in ended.sorted(by: { $0.key < $1.key }) {
-            mark(tasks, in: array, at: time, in: cluster, into: &acceptance)
+            updateStatuses(tasks, in: array, at: time, in: cluster, into: &acceptance)
         }
         // All blocks advance before their arrays give the free slots of `atOnce` to other tasks.
         for block in blocks { advance(block, at: time, in: cluster, into: &acceptance) }
@@ -120,10 +120,10 @@ extension JobTable {
     ) {
         guard count(of: .blockHolder(block.first)) == 0 else { return }
         for task in jobs(in: .blockQueue(block.first)).prefix(1) {
-            guard let array = task.parent.flatMap({ records[$0] }), room(of: array) > 0 else { return }
+            guard let array = task.parent.flatMap({ records[$0] }), freeSlots(of: array) > 0 else { return }
             var change = JobChange(task, at: time, in: cluster)
             change.beginLeased()
-            take(change, into: &acceptance)
+            store(change, into: &acceptance)
         }
     }
 
@@ -140,7 +140,7 @@ extension JobTable {
             guard let task = records[id], task.lease?.first == first, task.lease?.node == node else { continue }
             var change = JobChange(task, at: time, in: cluster)
             change.record.leaveBlock()
-            take(change, into: &acceptance)
+            store(change, into: &acceptance)
         }
         return acceptance
     }
@@ -157,7 +157,7 @@ extension JobTable {
             // The node may have started the task under its next incarnation, so that number is skipped.
             _ = change.record.takeIncarnation()
             change.record.leaveBlock()
-            take(change, into: &acceptance)
+            store(change, into: &acceptance)
         }
     }
 }

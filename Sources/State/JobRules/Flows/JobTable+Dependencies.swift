@@ -37,7 +37,7 @@ extension JobTable {
         }
         change.record.flow = flow
         try requireNoCycle(through: change.record)
-        if !change.record.role.isTemplate { change.judgeDependencies() }
+        if !change.record.role.isTemplate { change.evaluateDependencies() }
     }
 
     /// Refuses a job that would close a cycle of dependencies.
@@ -50,7 +50,7 @@ extension JobTable {
         var seen = Set<JobID>()
         while let next = open.popLast() {
             let unmet = (next.flow?.awaited ?? []).filter { !$0.isMet }
-            guard next.id != job.parent, !unmet.contains(where: { next.means(job, by: $0) }) else {
+            guard next.id != job.parent, !unmet.contains(where: { next.dependsOn(job, through: $0) }) else {
                 throw Refusal(
                     .conflict,
                     "This is a cycle: '\(name)' would wait for '\(next.specification.name)', which waits for "
@@ -63,7 +63,7 @@ extension JobTable {
     }
 
     /// Lets a new or restarted job replace the earlier job of its name, in its workflow and in broken dependencies.
-    mutating func succeed(
+    mutating func replacePredecessor(
         with job: JobRecord,
         at time: Timestamp,
         in cluster: JobContext,
@@ -78,16 +78,16 @@ extension JobTable {
             // Otherwise the workflow could complete although the jobs that were skipped for this one have never run.
             for position in steps.indices where steps[position].cause == name { steps[position].isSkipped = false }
             change.record.flow?.steps = steps
-            take(change, into: &acceptance)
+            store(change, into: &acceptance)
             if cluster.has(.extendedDependencies) {
-                rearmSiblings(of: job, in: workflow.id, at: time, in: cluster, into: &acceptance)
+                resetDependenciesOfSiblings(of: job, in: workflow.id, at: time, in: cluster, into: &acceptance)
             }
         }
-        tellDependents(of: job, at: time, in: cluster, into: &acceptance)
+        updateDependents(of: job, at: time, in: cluster, into: &acceptance)
     }
 
     /// Makes a workflow's unstarted jobs wait for a restarted job again, although their dependency was met before.
-    private mutating func rearmSiblings(
+    private mutating func resetDependenciesOfSiblings(
         of job: JobRecord,
         in workflow: JobID,
         at time: Timestamp,
@@ -102,13 +102,13 @@ extension JobTable {
                 try? change.record.flow?.awaited?[position].update(from: job)
             }
             guard change.record.flow?.awaited != all else { continue }
-            change.judgeDependencies()
-            take(change, into: &acceptance)
+            change.evaluateDependencies()
+            store(change, into: &acceptance)
         }
     }
 
     /// Updates the jobs that depend on this job, or on its task with the name `task`.
-    mutating func tellDependents(
+    mutating func updateDependents(
         of job: JobRecord,
         task: String? = nil,
         at time: Timestamp,
@@ -120,13 +120,13 @@ extension JobTable {
         for dependent in Array(jobs(in: group)) {
             var change = JobChange(dependent, at: time, in: cluster)
             for (position, awaited) in (dependent.flow?.awaited ?? []).enumerated()
-            where !awaited.isMet && dependent.means(job, by: awaited) {
+            where !awaited.isMet && dependent.dependsOn(job, through: awaited) {
                 // If a replacement lacks the awaited task, the dependency stays as it is.
                 try? change.record.flow?.awaited?[position].update(from: job)
             }
             guard change.record.flow?.awaited != dependent.flow?.awaited else { continue }
-            change.judgeDependencies()
-            take(change, into: &acceptance)
+            change.evaluateDependencies()
+            store(change, into: &acceptance)
         }
     }
 }
@@ -143,7 +143,7 @@ extension JobRecord {
     /// Whether a dependency refers to `other`, or is broken and `other` replaces its target.
     ///
     /// Any user can reuse a name, so only a job of the same owner is a replacement.
-    fileprivate func means(_ other: JobRecord, by awaited: DependencyStatus) -> Bool {
+    fileprivate func dependsOn(_ other: JobRecord, through awaited: DependencyStatus) -> Bool {
         awaited.job == other.id
             || awaited.isBroken && awaited.name == other.specification.name && other.submitter == awaited.owner
                 && !other.state.isFinal && other.id != id
@@ -155,7 +155,7 @@ extension JobChange {
         if record.isGated { throw Refusal(.stale, "Job \(record.id) cannot start yet. \(record.message)") }
     }
 
-    mutating func judgeDependencies() {
+    mutating func evaluateDependencies() {
         guard let awaited = record.flow?.awaited else { return }
         if let broken = awaited.first(where: \.isBroken), record.specification.ifNever != .wait {
             record.flow?.tasks?.cancel { $0.end == nil }

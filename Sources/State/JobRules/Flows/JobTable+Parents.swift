@@ -12,39 +12,39 @@ extension JobTable {
         _ acceptance: inout Acceptance,
         at time: Timestamp,
         in cluster: JobContext,
-        tendsGangs: Bool = true
+        reconcilesGangs: Bool = true
     ) {
         let count = acceptance.changed.count
         var position = 0
-        var isTied = false
+        var hasRelatedJobs = false
         var pending = PendingDependents()
         // How much of the work list each gang has seen, so that it is not reconciled once for each member.
-        var tended: [JobID: Int] = [:]
+        var reconciled: [JobID: Int] = [:]
         // The list grows during the loop, so a long chain of dependencies needs no recursion.
         while position < acceptance.changed.count || updateNext(of: &pending, at: time, in: cluster, into: &acceptance)
         {
             guard position < acceptance.changed.count else { continue }
             defer { position += 1 }
             guard let job = records[acceptance.changed[position]] else { continue }
-            isTied = isTied || job.flow != nil
+            hasRelatedJobs = hasRelatedJobs || job.flow != nil
             if job.state.isFinal { noteEnd(of: job, for: &pending, at: time, in: cluster, into: &acceptance) }
             if job.state.isFinal { noteEnd(ofCall: job, at: time, in: cluster, into: &acceptance) }
-            if tendsGangs, let gang = job.role.isGang ? job.id : job.gangID,
-                position >= tended[gang] ?? 0, !awaitsOtherMembers(job)
+            if reconcilesGangs, let gang = job.role.isGang ? job.id : job.gangID,
+                position >= reconciled[gang] ?? 0, !awaitsOtherMembers(job)
             {
-                tended[gang] = acceptance.changed.count
-                tendGang(gang, at: time, in: cluster, into: &acceptance)
+                reconciled[gang] = acceptance.changed.count
+                reconcileGang(gang, at: time, in: cluster, into: &acceptance)
             }
             if let block = job.flow?.block { advance(block, at: time, in: cluster, into: &acceptance) }
             if job.parent != nil, job.role.hasOwnLifecycle { report(job, &pending, at: time, in: cluster, into: &acceptance) }
             if job.firstStarted == time, cluster.has(.extendedDependencies) {
-                tellDependents(of: job, at: time, in: cluster, into: &acceptance)
+                updateDependents(of: job, at: time, in: cluster, into: &acceptance)
             }
-            if !job.role.isRunnable { tend(job.id, at: time, in: cluster, into: &acceptance) }
+            if !job.role.isRunnable { reconcile(job.id, at: time, in: cluster, into: &acceptance) }
             endTokenIfExposed(of: job, into: &acceptance)
         }
         if cluster.has(.exclusiveVolumes) { gateVolumeWriters(at: time, in: cluster, into: &acceptance) }
-        if isTied || acceptance.changed.count > count { acceptance.changed = Set(acceptance.changed).sorted() }
+        if hasRelatedJobs || acceptance.changed.count > count { acceptance.changed = Set(acceptance.changed).sorted() }
     }
 
     /// Updates a parent from the state of its child.
@@ -57,7 +57,7 @@ extension JobTable {
     ) {
         // The array recorded a leased task when the lease began.
         guard child.lease == nil, let parent = child.parent.flatMap({ records[$0] }) else { return }
-        if child.flow?.block != nil, child.state.isFinal, parent.hasMarkedEnd(of: child) {
+        if child.flow?.block != nil, child.state.isFinal, parent.hasRecordedEnd(of: child) {
             let task = child.specification.name
             return noteEnd(of: parent, task: task, for: &pending, at: time, in: cluster, into: &acceptance)
         }
@@ -66,26 +66,26 @@ extension JobTable {
             // The child was running when its parent was held, and has now returned to the queue.
             var change = JobChange(child, at: time, in: cluster)
             change.record.hold = parent.hold
-            take(change, into: &acceptance)
+            store(change, into: &acceptance)
         }
         if child.role.isTask, child.isOnHold, child.awaitsFirstPlacement, !child.isThrottled {
             // A held task must not occupy the queue slot of one that can run.
             var change = JobChange(child, at: time, in: cluster)
             change.record.throttle()
-            take(change, into: &acceptance)
+            store(change, into: &acceptance)
         }
         var change = JobChange(parent, at: time, in: cluster)
-        change.record.follow(child)
-        take(change, into: &acceptance)
+        change.record.update(from: child)
+        store(change, into: &acceptance)
         if child.role.isTask, child.state.isFinal {
             let task = child.specification.name
             noteEnd(of: change.record, task: task, for: &pending, at: time, in: cluster, into: &acceptance)
         }
-        tend(parent.id, at: time, in: cluster, into: &acceptance)
+        reconcile(parent.id, at: time, in: cluster, into: &acceptance)
     }
 
     /// Puts a parent's next children into the queue, and ends the parent after the last.
-    private mutating func tend(
+    private mutating func reconcile(
         _ id: JobID,
         at time: Timestamp,
         in cluster: JobContext,
@@ -98,16 +98,16 @@ extension JobTable {
             // The array ended because its dependency broke, but a command had already given some tasks records.
             return cancelChildren(of: id, grace: .zero, by: parent.submitter, at: time, in: cluster, into: &acceptance)
         }
-        if parent.service != nil { return tendService(parent, at: time, in: cluster, into: &acceptance) }
-        if parent.function != nil { return tendFunction(parent, at: time, in: cluster, into: &acceptance) }
+        if parent.service != nil { return reconcileService(parent, at: time, in: cluster, into: &acceptance) }
+        if parent.function != nil { return reconcileFunction(parent, at: time, in: cluster, into: &acceptance) }
         var change = JobChange(parent, at: time, in: cluster)
-        makeUpRun(of: &change, in: cluster, into: &acceptance)
+        startMissedRun(of: &change, in: cluster, into: &acceptance)
         while let child = nextChild(of: change.record) {
-            change.record.follow(child)
-            take(JobChange(child, at: time, in: cluster), into: &acceptance)
+            change.record.update(from: child)
+            store(JobChange(child, at: time, in: cluster), into: &acceptance)
         }
-        change.sumUp()
-        take(change, into: &acceptance)
+        change.updateTotals()
+        store(change, into: &acceptance)
     }
 
     /// Cancels all descendants of a parent; with a nil `grace`, each uses its own grace period.
@@ -128,7 +128,7 @@ extension JobTable {
                 // The leader stops the instance when its requests have finished.
                 try? change.retireInstance(to: .stop)
             }
-            take(change, into: &acceptance)
+            store(change, into: &acceptance)
             cancelChildren(of: child.id, grace: grace, by: user, at: time, in: cluster, into: &acceptance)
         }
     }
@@ -159,7 +159,7 @@ extension JobTable {
         let children = jobs(in: .children(of: id)).filter { $0.index.flatMap(indices.position(of:)) != nil }
         try children.first?.requireNoMember("cancelled")
         var acceptance = try change(id, at: time, in: cluster) { (change) throws(Refusal) in
-            try change.requireUnended(else: "nothing is left to cancel.")
+            try change.requireLive(else: "nothing is left to cancel.")
             let tasks = change.record.tasks
             let positions = tasks == nil ? [] : try change.record.positions(ofTasks: indices)
             let implicit = positions.filter { tasks?[$0].kind == .implicit }
@@ -170,7 +170,7 @@ extension JobTable {
                 )
             }
             for position in implicit { change.record.flow?.tasks?[position].kind = .cancelled }
-            change.decide(.tasksCancelled(implicit.count + children.count, of: indices, by: user))
+            change.emit(.tasksCancelled(implicit.count + children.count, of: indices, by: user))
         }
         for child in children {
             let one = try? cancel(child.id, grace: grace, by: user, at: time, in: cluster)
@@ -178,17 +178,17 @@ extension JobTable {
             acceptance.decisions += one?.decisions ?? []
             acceptance.usage += one?.usage ?? []
         }
-        if let parent = records[id] { tellDependents(of: parent, at: time, in: cluster, into: &acceptance) }
+        if let parent = records[id] { updateDependents(of: parent, at: time, in: cluster, into: &acceptance) }
         return acceptance
     }
 }
 
 extension JobRecord {
-    fileprivate func hasMarkedEnd(of task: JobRecord) -> Bool {
+    fileprivate func hasRecordedEnd(of task: JobRecord) -> Bool {
         task.index.flatMap { try? position(ofTask: $0) }.flatMap { tasks?[$0].end } != nil
     }
 
-    mutating func follow(_ child: JobRecord) {
+    mutating func update(from child: JobRecord) {
         firstStarted = firstStarted ?? child.firstStarted
         if let instance = child.instance, instance.version == service?.target, let ready = instance.firstReady,
             let progressed = service?.update?.progressed
@@ -202,7 +202,7 @@ extension JobRecord {
         if tasks != nil, let position = child.index.flatMap({ try? self.position(ofTask: $0) }) {
             // The record of a task from before a restart still changes when its checkpoints are deleted, and is
             // ignored.
-            if identity(ofTaskAt: position)?.id == child.id { flow?.tasks?[position].follow(child) }
+            if identity(ofTaskAt: position)?.id == child.id { flow?.tasks?[position].update(from: child) }
         } else if child.state.isFinal, let position = flow?.schedule?.live.firstIndex(where: { $0 == child.index }) {
             flow?.schedule?.live.remove(at: position)
             flow?.schedule?.counts.left -= 1
@@ -230,7 +230,7 @@ extension JobChange {
         record.flow?.schedule?.dropBacklog()
     }
 
-    fileprivate mutating func sumUp() {
+    fileprivate mutating func updateTotals() {
         guard let counts = record.counts else { return }
         let what = "\(record.tasks != nil ? "Tasks" : record.flow?.schedule != nil ? "Runs" : "Jobs"): \(counts)."
         if case .cancel(_, _, let user) = record.request {

@@ -58,7 +58,7 @@ extension JobTable {
     /// The implicit tasks that may start now, in their order; a command that names one creates its record.
     package func upcomingTasks(of id: JobID, limit: Int) -> [JobID] {
         guard let array = records[id], let tasks = array.tasks else { return [] }
-        let count = min(limit, room(of: array), tasks.implicitCount)
+        let count = min(limit, freeSlots(of: array), tasks.implicitCount)
         var found: [JobID] = []
         var position = tasks.firstImplicit
         while found.count < count {
@@ -74,7 +74,7 @@ extension JobTable {
             let position = try? array.position(ofTask: index), array.tasks?[position].kind == .implicit,
             var task = array.task(at: position), task.id == id
         else { return nil }
-        if room(of: array) == 0 { task.throttle() }
+        if freeSlots(of: array) == 0 { task.throttle() }
         return task
     }
 
@@ -82,12 +82,12 @@ extension JobTable {
     func task(named reference: String, for viewer: Visibility) throws(Refusal) -> JobRecord? {
         guard let (name, index) = splitIndex(reference), let array = try? resolve(name, for: viewer) else { return nil }
         if array.role.isGang { return records[try array.id(ofMember: index)] }
-        if let turn = try array.name(ofRun: index) { return try job(named: "\(array.submitter)/\(turn)", for: viewer) }
+        if let run = try array.name(ofRun: index) { return try job(named: "\(array.submitter)/\(run)", for: viewer) }
         return try array.task(at: array.position(ofTask: index)).map { records[$0.id] ?? implicitTask($0.id) ?? $0 }
     }
 
     /// How many more children of a parent may run.
-    func room(of parent: JobRecord) -> Int {
+    func freeSlots(of parent: JobRecord) -> Int {
         guard parent.mayQueueChildren else { return 0 }
         var limit = parent.specification.array?.atOnce ?? parent.specification.function?.atOnce ?? .max
         if let schedule = parent.specification.schedule { limit = schedule.overlap == .allow ? ScheduleStatus.atOnceLimit : 1 }
@@ -96,7 +96,7 @@ extension JobTable {
 
     /// The next child to put into the queue; nil if none is waiting or the parent has no free slot.
     func nextChild(of parent: JobRecord) -> JobRecord? {
-        guard room(of: parent) > 0, parent.tasks == nil || count(of: .queuedChildren(of: parent.id)) < Self.lookahead else {
+        guard freeSlots(of: parent) > 0, parent.tasks == nil || count(of: .queuedChildren(of: parent.id)) < Self.lookahead else {
             return nil
         }
         var throttled: JobRecord?
@@ -126,7 +126,7 @@ extension JobTable {
         for task in Array(jobs(in: .queuedChildren(of: id))).suffix(max(0, excess)) {
             var change = JobChange(task, at: time, in: cluster)
             change.record.throttle()
-            take(change, into: &acceptance)
+            store(change, into: &acceptance)
         }
     }
 }
@@ -141,7 +141,7 @@ extension JobRecord {
 
 extension JobChange {
     mutating func restartTasks(_ indices: TaskIndices?, onlyFailed: Bool, by user: UserID) throws(Refusal) {
-        try requireUnended(else: "that happened just now. Try again.")
+        try requireLive(else: "that happened just now. Try again.")
         guard var tasks = record.tasks, record.request == nil else {
             throw refuse("it cannot be restarted now", "Wait for its end.")
         }
@@ -149,6 +149,6 @@ extension JobChange {
         if let indices { positions = try record.positions(ofTasks: indices) }
         let count = try tasks.restart(onlyFailed: onlyFailed, positions: positions, as: record.id)
         record.flow?.tasks = tasks
-        decide(.tasksRestarted(count, of: tasks.count, by: user))
+        emit(.tasksRestarted(count, of: tasks.count, by: user))
     }
 }

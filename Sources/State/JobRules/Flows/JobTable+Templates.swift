@@ -45,7 +45,7 @@ extension JobTable {
         for template in Array(jobs(in: .templates(of: schedule.id))) {
             var change = JobChange(template, at: time, in: cluster)
             change.finish(.scheduleEnded(schedule))
-            take(change, into: &acceptance)
+            store(change, into: &acceptance)
         }
     }
 }

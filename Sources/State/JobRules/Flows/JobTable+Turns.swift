@@ -38,14 +38,14 @@ extension JobTable {
     /// The commands that the leader proposes for due schedules; `zone` reads the leader's time zone files.
     package func dueRuns(at now: Timestamp, in cluster: JobContext, zone: (String) -> ZoneRules?) -> [FlowCommand] {
         jobs(in: .scheduled).compactMap { job in
-            guard let turns = job.flow?.schedule, let due = turns.due, due <= now, takesTurns(job, in: cluster),
+            guard let status = job.flow?.schedule, let due = status.due, due <= now, acceptsDueRuns(job, in: cluster),
                 let schedule = job.specification.schedule, let recurrence = try? Recurrence(text: schedule.when)
             else { return nil }
             var past = due
-            if now - due > schedule.missedAfter, schedule.missed != .all || turns.backlog?.count == ScheduleStatus.backlogLimit {
+            if now - due > schedule.missedAfter, schedule.missed != .all || status.backlog?.count == ScheduleStatus.backlogLimit {
                 past = schedule.missed == .once ? now : now - schedule.missedAfter
             }
-            let rules = schedule.zone.flatMap(zone) ?? turns.zone
+            let rules = schedule.zone.flatMap(zone) ?? status.zone
             let next = recurrence.next(after: past, submitted: job.submitted, in: rules)
             return .processDueRun(job: job.id, due: due, next: next, time: now)
         }
@@ -55,7 +55,7 @@ extension JobTable {
     ///
     /// At most one run waits for another. Later runs stay due meanwhile, as do all while the cluster is at its job
     /// limit.
-    private func takesTurns(_ job: JobRecord, in cluster: JobContext) -> Bool {
+    private func acceptsDueRuns(_ job: JobRecord, in cluster: JobContext) -> Bool {
         let replacesWaiting = job.hasBacklog(in: cluster) && job.specification.schedule?.overlap == .replace
         return job.mayQueueChildren && !isFull && (replacesWaiting || count(of: .throttled(by: job.id)) == 0)
     }
@@ -71,8 +71,8 @@ extension JobTable {
         at time: Timestamp,
         in cluster: JobContext
     ) throws(Refusal) -> Acceptance {
-        guard let job = records[id], let turns = job.flow?.schedule, let schedule = job.specification.schedule,
-            turns.due == due, next.map({ $0 > due }) ?? true, takesTurns(job, in: cluster)
+        guard let job = records[id], let status = job.flow?.schedule, let schedule = job.specification.schedule,
+            status.due == due, next.map({ $0 > due }) ?? true, acceptsDueRuns(job, in: cluster)
         else { throw Refusal(.stale, "The run of \(due.secondsText) of job \(id) is not due.") }
         var acceptance = Acceptance()
         var change = JobChange(job, at: time, in: cluster)
@@ -81,23 +81,23 @@ extension JobTable {
         // Missed runs become due all at once, and must not skip or replace each other.
         let isBehind =
             hasBacklog
-            ? due <= turns.caughtUp ?? .epoch || isMissed && schedule.overlap == .skip
+            ? due <= status.caughtUp ?? .epoch || isMissed && schedule.overlap == .skip
             : schedule.missed == .all && (isMissed || jobs(in: .children(of: id)).contains { $0.submitted >= due })
         func skip(_ cause: JobEvent.SkipCause) {
             change.record.flow?.schedule?.counts.skipped += 1
-            change.decide(.runSkipped(due: due, cause))
+            change.emit(.runSkipped(due: due, cause))
         }
         change.record.flow?.schedule?.due = next
         if isMissed, schedule.missed == .skip {
             skip(.late(time - due))
-        } else if schedule.overlap == .skip, !isBehind, let other = turns.live.last {
+        } else if schedule.overlap == .skip, !isBehind, let other = status.live.last {
             skip(.overlap(with: "\(job.specification.name)[\(other)]"))
-        } else if isBehind, turns.backlog?.count == ScheduleStatus.backlogLimit {
+        } else if isBehind, status.backlog?.count == ScheduleStatus.backlogLimit {
             skip(.backlogFull)
         } else {
-            if hasBacklog, due > turns.caughtUp ?? .epoch { change.record.flow?.schedule?.caughtUp = time }
+            if hasBacklog, due > status.caughtUp ?? .epoch { change.record.flow?.schedule?.caughtUp = time }
             if hasBacklog, isBehind {
-                change.record.flow?.schedule?.backlog = (turns.backlog ?? []) + [due]
+                change.record.flow?.schedule?.backlog = (status.backlog ?? []) + [due]
                 change.record.flow?.schedule?.counts.left += 1
             } else {
                 let cause = JobEvent.RunCause.due(
@@ -109,7 +109,7 @@ extension JobTable {
                 addRun(to: &change, due: due, because: cause, replaces: replaces, in: cluster, into: &acceptance)
             }
         }
-        take(change, into: &acceptance)
+        store(change, into: &acceptance)
         return acceptance
     }
 
@@ -124,10 +124,10 @@ extension JobTable {
         var change = JobChange(job, at: time, in: cluster)
         var acceptance = Acceptance()
         let name = job.specification.name
-        guard let turns = job.flow?.schedule, let overlap = job.specification.schedule?.overlap else {
+        guard let status = job.flow?.schedule, let overlap = job.specification.schedule?.overlap else {
             throw Refusal(.conflict, "'\(name)' is not a schedule. `godwit job restart` runs an ended job again.")
         }
-        try change.requireUnended(else: "`godwit job restart \(name)` starts the schedule again.")
+        try change.requireLive(else: "`godwit job restart \(name)` starts the schedule again.")
         try job.requireUnlocked()
         if job.isOnHold {
             throw change.refuse("it is held or paused", "Continue it with `godwit job release` or `resume` first.")
@@ -136,7 +136,7 @@ extension JobTable {
         guard !isFull else {
             throw Refusal(.exhausted, "The cluster has reached its limit of jobs. Wait for some to end.")
         }
-        if let other = turns.live.last, overlap == .skip || count(of: .throttled(by: id)) > 0 {
+        if let other = status.live.last, overlap == .skip || count(of: .throttled(by: id)) > 0 {
             let why = overlap == .skip ? "has not ended, and the schedule says `overlap: skip`" : "has not begun yet"
             throw Refusal(.conflict, "No run was started: '\(name)[\(other)]' \(why). Wait for it, or cancel it.")
         }
@@ -149,13 +149,13 @@ extension JobTable {
             into: &acceptance
         )
         acceptance.submitted = change.record.flow?.schedule.map { id.child($0.last) }
-        take(change, into: &acceptance)
+        store(change, into: &acceptance)
         return acceptance
     }
 
     /// Starts the oldest missed run of a schedule, once no other is live.
-    mutating func makeUpRun(of change: inout JobChange, in cluster: JobContext, into acceptance: inout Acceptance) {
-        guard let turns = change.record.flow?.schedule, let backlog = turns.backlog, turns.live.isEmpty,
+    mutating func startMissedRun(of change: inout JobChange, in cluster: JobContext, into acceptance: inout Acceptance) {
+        guard let status = change.record.flow?.schedule, let backlog = status.backlog, status.live.isEmpty,
             change.record.mayQueueChildren
         else { return }
         change.record.flow?.schedule?.backlog = backlog.count > 1 ? Array(backlog.dropFirst()) : nil
@@ -176,18 +176,18 @@ extension JobTable {
     ) {
         let job = change.record
         let time = change.time
-        guard var turns = job.flow?.schedule else { return }
-        let isReplacing = replaces && !turns.live.isEmpty
+        guard var status = job.flow?.schedule else { return }
+        let isReplacing = replaces && !status.live.isEmpty
         if replaces {
-            turns.dropBacklog()
+            status.dropBacklog()
             cancelChildren(of: job.id, grace: nil, by: job.submitter, at: time, in: cluster, into: &acceptance)
         }
         let templates = templates(of: job)
-        turns.last =
-            cluster.has(.extendedSchedules) ? runNumbers.next(after: turns.last, for: templates, at: time) : turns.last + 1
-        turns.live.append(turns.last)
-        turns.counts.left += 1
-        var run = JobChange(job.turn(turns.last, due: due, at: time), at: time, in: cluster)
+        status.last =
+            cluster.has(.extendedSchedules) ? runNumbers.next(after: status.last, for: templates, at: time) : status.last + 1
+        status.live.append(status.last)
+        status.counts.left += 1
+        var run = JobChange(job.newRun(status.last, due: due, at: time), at: time, in: cluster)
         // A single agent of version 9 recorded a deadline outcome in the schedule itself, which runs must not inherit.
         if cluster.has(.extendedSchedules) { run.record.metDeadline = nil }
         let steps = job.flow?.templates == nil ? [] : steps(of: run.record, from: templates, at: time)
@@ -196,15 +196,15 @@ extension JobTable {
         }
         let name = run.record.specification.name
         let admitted = JobEvent.runStarted(.admitted, name, cause, replaces: isReplacing)
-        run.decide(admitted)
-        change.decide(.runStarted(.queued, name, cause, replaces: isReplacing))
-        change.record.flow?.schedule = turns
-        take(run, into: &acceptance)
+        run.emit(admitted)
+        change.emit(.runStarted(.queued, name, cause, replaces: isReplacing))
+        change.record.flow?.schedule = status
+        store(run, into: &acceptance)
         for record in steps {
             var step = JobChange(record, at: time, in: cluster)
-            step.decide(admitted)
-            step.judgeDependencies()
-            take(step, into: &acceptance)
+            step.emit(admitted)
+            step.evaluateDependencies()
+            store(step, into: &acceptance)
         }
     }
 }
@@ -236,13 +236,13 @@ extension JobRecord {
         return "\(specification.name)[\(number)]"
     }
 
-    fileprivate func turn(_ number: Int, due: Timestamp, at time: Timestamp) -> JobRecord {
+    fileprivate func newRun(_ number: Int, due: Timestamp, at time: Timestamp) -> JobRecord {
         let variables = [("GODWIT_TURN", "\(number)"), ("GODWIT_TURN_TIME", due.secondsText)]
-        var turn = child(number, id: id.child(number), variables: variables)
-        turn.submitted = time
-        turn.stateSince = time
-        turn.flow?.tasks = specification.array.map { TaskTable(count: $0.indices.count, of: id.child(number)) }
-        turn.throttle()
-        return turn
+        var run = child(number, id: id.child(number), variables: variables)
+        run.submitted = time
+        run.stateSince = time
+        run.flow?.tasks = specification.array.map { TaskTable(count: $0.indices.count, of: id.child(number)) }
+        run.throttle()
+        return run
     }
 }

@@ -9,15 +9,15 @@ import StateCore
 struct PendingDependents {
     private struct Key: Comparable {
         let width: Int
-        let mark: JobSortKey
+        let sortKey: JobSortKey
 
-        static func < (left: Self, right: Self) -> Bool { (left.width, left.mark) < (right.width, right.mark) }
+        static func < (left: Self, right: Self) -> Bool { (left.width, left.sortKey) < (right.width, right.sortKey) }
     }
 
     private var ends = SortedMap<Key, [JobID]>()
 
     fileprivate mutating func add(_ ended: JobID, for dependent: JobRecord) {
-        ends.update(Key(width: dependent.flow?.awaited?.count ?? 0, mark: dependent.mark)) { jobs in
+        ends.update(Key(width: dependent.flow?.awaited?.count ?? 0, sortKey: dependent.sortKey)) { jobs in
             if jobs == nil { jobs = [] }
             jobs?.append(ended)
         }
@@ -26,7 +26,7 @@ struct PendingDependents {
     fileprivate mutating func popFirst() -> (dependent: JobID, ended: Set<JobID>)? {
         guard let (key, jobs) = ends.first(where: { _ in true }) else { return nil }
         ends[key] = nil
-        return (key.mark.id, Set(jobs))
+        return (key.sortKey.id, Set(jobs))
     }
 }
 
@@ -42,7 +42,7 @@ extension JobTable {
     ) {
         // Earlier releases record a decision for each end, and all members must number decisions alike.
         guard cluster.has(.extendedDependencies) else {
-            return tellDependents(of: job, task: task, at: time, in: cluster, into: &acceptance)
+            return updateDependents(of: job, task: task, at: time, in: cluster, into: &acceptance)
         }
         for dependent in jobs(in: .after(task ?? job.specification.name)) { pending.add(job.id, for: dependent) }
     }
@@ -65,8 +65,8 @@ extension JobTable {
         guard awaited != before else { return true }
         var change = JobChange(dependent, at: time, in: cluster)
         change.record.flow?.awaited = awaited
-        change.judgeDependencies()
-        take(change, into: &acceptance)
+        change.evaluateDependencies()
+        store(change, into: &acceptance)
         return true
     }
 }

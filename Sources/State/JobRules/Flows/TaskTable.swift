@@ -42,7 +42,7 @@ package struct TaskStatus: Sendable, Equatable {
         }
     }
 
-    mutating func follow(_ task: JobRecord) {
+    mutating func update(from task: JobRecord) {
         switch (task.state, task.lastExit) {
         case (.completed, _): kind = .completed
         case (.cancelled, _): kind = .cancelled
@@ -94,8 +94,8 @@ package struct TaskTable: Sendable, Equatable {
     }
 
     /// The run-length encoding of the table.
-    package var runs: [(positions: Range<Int>, mark: TaskStatus)] {
-        var runs: [(positions: Range<Int>, mark: TaskStatus)] = []
+    package var runs: [(positions: Range<Int>, status: TaskStatus)] {
+        var runs: [(positions: Range<Int>, status: TaskStatus)] = []
         var start = 0
         while start < count {
             var end = start + 1
@@ -129,19 +129,19 @@ package struct TaskTable: Sendable, Equatable {
         for position in 0..<count where isChosen(self[position]) { self[position].kind = .cancelled }
     }
 
-    private mutating func tally(_ mark: TaskStatus, times: Int) {
-        counts.add(times, endedAs: mark.end)
-        if mark.kind == .implicit { implicitCount += times }
+    private mutating func tally(_ status: TaskStatus, times: Int) {
+        counts.add(times, endedAs: status.end)
+        if status.kind == .implicit { implicitCount += times }
     }
 
-    private mutating func append(_ mark: TaskStatus, times: Int) {
-        tally(mark, times: times)
+    private mutating func append(_ status: TaskStatus, times: Int) {
+        tally(status, times: times)
         let end = count + times
         if implicitCount == 0 { firstImplicit = end }
         while count < end {
             if count.isMultiple(of: Self.pageSize) { pages.append([]) }
             let some = min(end - count, Self.pageSize - count % Self.pageSize)
-            pages[pages.count - 1] += [TaskStatus](repeating: mark, count: some)
+            pages[pages.count - 1] += [TaskStatus](repeating: status, count: some)
             count += some
         }
     }
@@ -168,10 +168,10 @@ extension TaskTable: Codable {
 
     package func encode(to encoder: any Encoder) throws {
         var container = encoder.container(keyedBy: CodingKeys.self)
-        let words = runs.map { positions, mark in
-            let code = mark.code > 0 ? "\(mark.code)" : ""
-            let round = mark.round > 0 ? ".\(mark.round)" : ""
-            return "\(positions.count > 1 ? "\(positions.count)" : "")\(mark.kind.rawValue)\(code)\(round)"
+        let words = runs.map { positions, status in
+            let code = status.code > 0 ? "\(status.code)" : ""
+            let round = status.round > 0 ? ".\(status.round)" : ""
+            return "\(positions.count > 1 ? "\(positions.count)" : "")\(status.kind.rawValue)\(code)\(round)"
         }
         try container.encode(rounds, forKey: .rounds)
         try container.encode(words.joined(separator: " "), forKey: .marks)

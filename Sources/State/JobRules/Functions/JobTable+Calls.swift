@@ -68,8 +68,8 @@ extension JobTable {
             var change = JobChange(failed, at: time, in: cluster)
             change.record.flow?.call?.phase = .closed
             let successor = acceptance.submitted.flatMap(job)?.specification.name ?? ""
-            change.decide(JobEvent(.restarted, "It runs again as \(successor)."))
-            take(change, into: &acceptance)
+            change.emit(JobEvent(.restarted, "It runs again as \(successor)."))
+            store(change, into: &acceptance)
         }
         return acceptance
     }
@@ -122,9 +122,9 @@ extension JobTable {
         parent.record.flow?.function?.lastCall = index
         let count = call.specification.files.call?.inputs.count ?? 0
         let files = count == 1 ? "one file" : "\(count) files"
-        child.decide(JobEvent(.admitted, "\(record.caller.map { "Called by \($0)" } ?? "Triggered") with \(files)."))
-        take(parent, into: &acceptance)
-        take(child, into: &acceptance)
+        child.emit(JobEvent(.admitted, "\(record.caller.map { "Called by \($0)" } ?? "Triggered") with \(files)."))
+        store(parent, into: &acceptance)
+        store(child, into: &acceptance)
         acceptance.submitted = record.id
     }
 
@@ -141,7 +141,7 @@ extension JobTable {
         let isListed = call.state != .completed && function.request == nil
         setPhase(isListed ? .failed : .closed, of: [call], at: time, in: cluster, into: &acceptance)
         if call.state == .completed { function.flow?.function?.completed += 1 }
-        take(JobChange(function, at: time, in: cluster), into: &acceptance)
+        store(JobChange(function, at: time, in: cluster), into: &acceptance)
     }
 
     mutating func settleCalls(
@@ -168,8 +168,8 @@ extension JobTable {
         guard !calls.isEmpty else { return acceptance }
         setPhase(retries ? .due : .closed, of: calls, at: time, in: cluster, into: &acceptance)
         let sentence = "\(user) \(retries ? "retried" : "discarded") \(calls.count) of its failed calls."
-        change.decide(JobEvent(.restarted, code: "callsSettled", user: user, sentence))
-        take(change, into: &acceptance)
+        change.emit(JobEvent(.restarted, code: "callsSettled", user: user, sentence))
+        store(change, into: &acceptance)
         return acceptance
     }
 
@@ -182,7 +182,7 @@ extension JobTable {
     ) {
         for var call in calls {
             call.flow?.call?.phase = phase
-            take(JobChange(call, at: time, in: cluster), into: &acceptance)
+            store(JobChange(call, at: time, in: cluster), into: &acceptance)
         }
     }
 }

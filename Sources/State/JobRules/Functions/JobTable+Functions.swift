@@ -75,8 +75,8 @@ extension JobTable {
             let outdated = callsForRetry(of: known.id).filter { $0.caller == nil }
             setPhase(.closed, of: outdated, at: time, in: cluster, into: &acceptance)
         }
-        change.decide(.functionUpdated(to: version, by: submission.submitter))
-        take(change, into: &acceptance)
+        change.emit(.functionUpdated(to: version, by: submission.submitter))
+        store(change, into: &acceptance)
         acceptance.submitted = known.id
         return acceptance
     }
@@ -109,13 +109,13 @@ extension JobTable {
     }
 
     /// Lets the next calls of a function join the queue, and ends a removed one after its last call.
-    mutating func tendFunction(
+    mutating func reconcileFunction(
         _ function: JobRecord,
         at time: Timestamp,
         in cluster: JobContext,
         into acceptance: inout Acceptance
     ) {
-        while let call = nextChild(of: function) { take(JobChange(call, at: time, in: cluster), into: &acceptance) }
+        while let call = nextChild(of: function) { store(JobChange(call, at: time, in: cluster), into: &acceptance) }
         guard case .cancel(_, _, let user) = function.request, count(of: .children(of: function.id)) == 0 else {
             return
         }
@@ -123,7 +123,7 @@ extension JobTable {
         handled[function.id] = nil
         var change = JobChange(function, at: time, in: cluster)
         change.finish(.functionRemoved(by: user))
-        take(change, into: &acceptance)
+        store(change, into: &acceptance)
     }
 }
 

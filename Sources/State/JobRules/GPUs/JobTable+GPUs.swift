@@ -59,7 +59,7 @@ extension JobTable {
             } else if let migration = job.migration, migration.destination == node, !migration.isHandedOver {
                 change.abandonMigration(because: "the GPUs of node \(node) have changed")
             }
-            take(change, into: &acceptance)
+            store(change, into: &acceptance)
         }
     }
 }

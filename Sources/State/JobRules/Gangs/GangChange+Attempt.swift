@@ -71,7 +71,7 @@ extension GangChange {
             gang.ended(end.exit, cause: member.diagnosis(of: end))
         } else if gang.record.incarnationStarted != nil {
             gang.record.request = nil
-            gang.moved(by: gang.record.submitter, cause: gang.record.message)
+            gang.requeueAfterEviction(by: gang.record.submitter, cause: gang.record.message)
         } else {
             gang.record.request = nil
             let event = JobEvent.reported(.queued, "\(gang.record.message) All members are placed again.")

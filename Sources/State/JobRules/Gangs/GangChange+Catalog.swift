@@ -14,7 +14,7 @@ extension GangChange {
     }
 
     /// Updates the gang's entries from their parts, applies its retention, and retires the parts that are left over.
-    mutating func tendCatalog() {
+    mutating func reconcileCatalog() {
         for index in gang.record.catalog.indices where gang.record.catalog[index].state != .retiring { update(index) }
         gang.retireSurplus()
         gang.record.catalog.removeAll { $0.state == .retiring }
@@ -43,7 +43,7 @@ extension GangChange {
         let damage = "member \(number): \(parts[number].damage ?? "no details")"
         gang.record.catalog[index].state = .damaged
         gang.record.catalog[index].damage = damage
-        gang.decide(.checkpointDamaged(entry.generation, damage))
+        gang.emit(.checkpointDamaged(entry.generation, damage))
     }
 
     /// Deletes a whole generation because a node has no space for its part.
@@ -52,7 +52,7 @@ extension GangChange {
             throw gang.refuse("checkpoint \(release.generation) is needed", "Let another one go.")
         }
         try members[number].release(release.generation, from: release.node, because: release.reason)
-        gang.decide(.checkpointEvicted(release.generation, from: release.node, because: release.reason))
+        gang.emit(.checkpointEvicted(release.generation, from: release.node, because: release.reason))
     }
 }
 
@@ -105,13 +105,13 @@ extension JobTable {
     }
 
     /// Updates the gangs with parts on a node that was lost or has returned, which changes no member's record.
-    mutating func tendGangs(
+    mutating func reconcileGangs(
         withPartsOn node: NodeID,
         at time: Timestamp,
         in cluster: JobContext,
         into acceptance: inout Acceptance
     ) {
         let gangs = Set(jobs(in: .checkpointOn(node)).compactMap(\.gangID))
-        for gang in gangs.sorted() { tendGang(gang, at: time, in: cluster, into: &acceptance) }
+        for gang in gangs.sorted() { reconcileGang(gang, at: time, in: cluster, into: &acceptance) }
     }
 }

@@ -7,7 +7,7 @@ import StateCore
 // stored, so a failed checkpoint loses no work.
 extension GangChange {
     /// Begins a requested checkpoint, opens the barrier, and records the checkpoint once all parts are stored.
-    mutating func tendCheckpoint() {
+    mutating func reconcileCheckpoint() {
         if gang.record.state == .running, !isMigrating {
             takeRequestOfMember()
             if case .checkpoint = gang.record.request { try? beginCheckpoint() }
@@ -32,7 +32,7 @@ extension GangChange {
             let member = members.first(where: { $0.record.request?.isEviction == true })?.record
         else { return }
         gang.record.request = member.request
-        gang.decide(.reported(.preempted, "\(member.memberTitle) must leave it, so all stop with a checkpoint."))
+        gang.emit(.reported(.preempted, "\(member.memberTitle) must leave it, so all stop with a checkpoint."))
     }
 
     mutating func beginCheckpoint() throws(Refusal) {
@@ -117,7 +117,7 @@ extension JobTable {
         var change = try gangChange(gang, at: time, in: cluster)
         try body(&change, number)
         var acceptance = Acceptance()
-        take(change, into: &acceptance)
+        store(change, into: &acceptance)
         return acceptance
     }
 }

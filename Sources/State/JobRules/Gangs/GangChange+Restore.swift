@@ -5,11 +5,11 @@ import StateCore
 // The gang chooses the checkpoint for its next attempt, and all members follow, so generations are never mixed.
 extension GangChange {
     /// Between attempts, keeps the gang's choice valid and hands it to the members.
-    mutating func tendResumption() {
+    mutating func reconcileResumption() {
         guard gang.record.state == .queued || gang.record.state == .suspended else { return }
         gang.reviewResumption()
         for number in members.indices { members[number].awaitAttempt(of: gang.record) }
-        sumUp()
+        updateTotals()
     }
 
     /// Requeues the gang if a member's failed restore ended the attempt; returns false otherwise.
@@ -22,9 +22,9 @@ extension GangChange {
         if obstacle.code == .checkpointOutdated {
             gang.dropOutdatedCheckpoints(because: reason)
         } else if let code = obstacle.code {
-            gang.waitOut(reason, .restorePostponed(gang.record, resumption, code, reason))
+            gang.requeueWithBackoff(reason, .restorePostponed(gang.record, resumption, code, reason))
         } else {
-            gang.next(after: resumption, because: JobEvent.restoreFailed(resumption.generation, reason).sentence)
+            gang.chooseFallback(after: resumption, because: JobEvent.restoreFailed(resumption.generation, reason).sentence)
         }
         return true
     }
@@ -50,14 +50,14 @@ extension JobChange {
     /// the fault, so each further retry drops one that the failed attempt was restored from.
     mutating func retryFromCheckpoint(after diagnosis: String, ran: Duration?, in delay: Duration) -> Bool {
         guard record.role.isGang, record.specification.checkpoint.recovery == .restore else { return false }
-        if record.retriesUsed > 1, let used = restorable(before: nil), used.incarnation < record.incarnation,
+        if record.retriesUsed > 1, let used = newestRestorable(before: nil), used.incarnation < record.incarnation,
             let index = record.catalog.firstIndex(of: used)
         {
             retire(index)
         }
-        guard let entry = restorable(before: nil) else { return false }
+        guard let entry = newestRestorable(before: nil) else { return false }
         let why = "\(diagnosis) Retry \(record.retriesUsed) of \(record.specification.retries.limit) in \(delay.text)."
-        goOn(from: entry, because: why, notBefore: time + delay, ranSince: ran.map { time - $0 })
+        requeueToRestore(from: entry, because: why, notBefore: time + delay, ranSince: ran.map { time - $0 })
         return true
     }
 
@@ -65,12 +65,12 @@ extension JobChange {
     fileprivate mutating func reviewResumption() {
         guard record.state == .queued, let resumption = record.resumption else { return }
         guard let entry = record.checkpoint(resumption.generation), entry.state == .complete else {
-            return next(after: resumption, because: "A part of checkpoint \(resumption.generation) is damaged or gone.")
+            return chooseFallback(after: resumption, because: "A part of checkpoint \(resumption.generation) is damaged or gone.")
         }
         guard !nodes.holds(entry) else { return }
         let why = "A part of checkpoint \(entry.generation) is on a lost node."
-        if resumption.origin == .recovery, let other = restorable(before: nil) {
-            goOn(from: other, because: why)
+        if resumption.origin == .recovery, let other = newestRestorable(before: nil) {
+            requeueToRestore(from: other, because: why)
         } else {
             enter(
                 .queued,

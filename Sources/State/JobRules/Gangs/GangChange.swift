@@ -12,17 +12,17 @@ struct GangChange {
     private var isStarting: Bool { gang.record.state == .starting || gang.record.state == .restoring }
 
     /// Makes the gang and its members consistent with each other; idempotent.
-    mutating func tend() {
-        if !gang.record.state.isFinal { sumUp() }
-        tendCatalog()
+    mutating func reconcile() {
+        if !gang.record.state.isFinal { updateTotals() }
+        reconcileCatalog()
         if gang.record.state.mayHaveContainer {
             stopIfOver()
             if isStarting { release() }
-            tendCheckpoint()
+            reconcileCheckpoint()
             if gang.record.state == .stopping, !members.contains(where: \.record.isPlaced) { concludeAttempt() }
         }
-        tendResumption()
-        tendCatalog()
+        reconcileResumption()
+        reconcileCatalog()
         for number in members.indices { members[number].follow(gang: gang.record) }
     }
 
@@ -89,7 +89,7 @@ struct GangChange {
     }
 
     /// Gives the gang the totals of its members.
-    mutating func sumUp() {
+    mutating func updateTotals() {
         let records = members.map(\.record)
         let time = time
         gang.record.ledger.rollBack(to: records.reduce(.zero) { $0 + $1.ledger.total })

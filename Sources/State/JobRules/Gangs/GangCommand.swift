@@ -34,11 +34,11 @@ extension JobTable {
             for node in nodes { try requireSharing(node, with: change.gang.record) }
             try change.assign(to: nodes, because: reason, in: cluster)
             try allocateGPUs(gpus, to: &change, in: cluster)
-            take(change, into: &acceptance)
+            store(change, into: &acceptance)
         case .expireStart(let job, let attempt, let time):
             var change = try gangChange(job, at: time, in: cluster)
             try change.expireStart(of: attempt)
-            take(change, into: &acceptance)
+            store(change, into: &acceptance)
         case .memberReady(let job, let incarnation, let listener, let time):
             return try change(job, at: time, in: cluster) { (change) throws(Refusal) in
                 try change.memberReady(incarnation, listener: listener)
@@ -58,9 +58,9 @@ extension JobTable {
         )
     }
 
-    mutating func take(_ change: GangChange, into acceptance: inout Acceptance) {
-        for member in change.members { take(member, into: &acceptance) }
-        take(change.gang, into: &acceptance)
+    mutating func store(_ change: GangChange, into acceptance: inout Acceptance) {
+        for member in change.members { store(member, into: &acceptance) }
+        store(change.gang, into: &acceptance)
     }
 
     /// Whether a member has only taken a step of a start or stop that another has still to take.
@@ -84,9 +84,9 @@ extension JobTable {
     }
 
     /// Reconciles a gang and all its members after a change of any of them.
-    mutating func tendGang(_ id: JobID, at time: Timestamp, in cluster: JobContext, into acceptance: inout Acceptance) {
+    mutating func reconcileGang(_ id: JobID, at time: Timestamp, in cluster: JobContext, into acceptance: inout Acceptance) {
         guard var change = try? gangChange(id, at: time, in: cluster), !change.members.isEmpty else { return }
-        change.tend()
-        take(change, into: &acceptance)
+        change.reconcile()
+        store(change, into: &acceptance)
     }
 }

@@ -23,7 +23,7 @@ extension JobChange {
         record.openCheckpoint = nil
         record.incarnationStarted = nil
         // The gang's merged log uses this event to show that a part of the output is on a lost node.
-        if let cause { decide(.reported(.restarted, cause)) }
+        if let cause { emit(.reported(.restarted, cause)) }
         let plain = end.wasStopped ? "Stopped with the other members." : "Its command has completed."
         enter(.suspended, end.isFailure ? end.cause ?? ExitDiagnosis(end.exit, of: record).sentence : plain)
     }

@@ -63,10 +63,10 @@ extension JobTable {
         // The time in which a service was locked must not count towards its update's progress timeout.
         change.record.flow?.service?.update?.progressed = time
         if let sentence = change.record.lockMessage {
-            change.tell(JobEvent(.suspended, reason: Reason(.held), sentence))
+            change.emitAndUnassign(JobEvent(.suspended, reason: Reason(.held), sentence))
         } else {
-            change.tell(JobEvent(.admitted, code: "released", "Its owner may run it again."))
+            change.emitAndUnassign(JobEvent(.admitted, code: "released", "Its owner may run it again."))
         }
-        take(change, into: &acceptance)
+        store(change, into: &acceptance)
     }
 }

@@ -5,44 +5,44 @@ import StateCore
 // Holding, releasing, pausing, resuming and updating a job. These operations are idempotent, because a selection by
 // label includes jobs that are in the requested state already.
 extension JobChange {
-    mutating func steer(_ steering: JobControl, shares: ShareTable) throws(Refusal) {
-        try requireUnended(else: "nothing is left to \(steering.verb).")
+    mutating func applyControl(_ control: JobControl, shares: ShareTable) throws(Refusal) {
+        try requireLive(else: "nothing is left to \(control.verb).")
         let name = record.specification.name
-        try record.requireNoMember(steering.verb.past.lowercased())
-        let endsQuarantine = steering.verb == .release && record.isQuarantined
-        if steering.verb != .update, !endsQuarantine { try record.requireNoService(steering.verb.past.lowercased()) }
-        if steering.timeLimit != nil { try record.requireNoService("given a time limit") }
-        switch steering.verb {
+        try record.requireNoMember(control.verb.past.lowercased())
+        let endsQuarantine = control.verb == .release && record.isQuarantined
+        if control.verb != .update, !endsQuarantine { try record.requireNoService(control.verb.past.lowercased()) }
+        if control.timeLimit != nil { try record.requireNoService("given a time limit") }
+        switch control.verb {
         case .hold:
             guard !record.state.mayHaveContainer else {
                 try record.requireUnmirrored("held once it is submitted")
                 throw refuse("only a job that waits is held", "Pause it with `godwit job pause \(name)`.")
             }
-            halt(\.hold, steering)
+            halt(\.hold, control)
         case .pause:
             try record.requireUnmirrored("paused")
             // An array is paused as a whole, including its waiting tasks.
             guard record.state.mayHaveContainer || record.isPaused || !record.role.isRunnable || record.parent != nil else {
                 throw refuse("only a job that runs is paused", "Keep it from starting with `godwit job hold \(name)`.")
             }
-            halt(\.pause, steering)
-        case .release where record.lock == .ownerRevoked && steering.isAdministrator:
+            halt(\.pause, control)
+        case .release where record.lock == .ownerRevoked && control.isAdministrator:
             // The review of access at the end of this log entry removes the lock.
             record.readmitted = time
             record.hold = nil
-            tell(.released(steering))
+            emitAndUnassign(.released(control))
         case .release:
             if record.hold == nil { try record.requireUnlocked() }
             if record.hold == nil, record.isPaused { throw refuse("it is paused", "Run `godwit job resume \(name)`.") }
-            try lift(\.hold, steering)
+            try lift(\.hold, control)
         case .resume:
             if record.pause == nil { try record.requireUnlocked() }
             if !record.isPaused, record.hold != nil { throw refuse("it is held", "Run `godwit job release \(name)`.") }
             if !record.isPaused, record.state == .suspended { throw refuse("it is not paused", remedyUntilItRuns) }
-            try lift(\.pause, steering)
+            try lift(\.pause, control)
         case .update:
-            if let limit = steering.atOnce { try setAtOnce(limit, by: steering.by) }
-            try update(steering, shares: shares)
+            if let limit = control.atOnce { try setAtOnce(limit, by: control.by) }
+            try update(control, shares: shares)
         }
     }
 
@@ -55,74 +55,74 @@ extension JobChange {
         }
         guard limit != array.atOnce ?? 0 else { return }
         record.specification.array?.atOnce = limit > 0 ? limit : nil
-        decide(.updated(by: user, ["\(limit > 0 ? "at most \(limit)" : "any number of") tasks at once"]))
+        emit(.updated(by: user, ["\(limit > 0 ? "at most \(limit)" : "any number of") tasks at once"]))
     }
 
     func requireReleased() throws(Refusal) {
         if record.isOnHold { throw refuse("it is held or paused", "Wait until a user releases or resumes it.") }
     }
 
-    private mutating func halt(_ kind: WritableKeyPath<JobRecord, JobHalt?>, _ steering: JobControl) {
-        if let known = record[keyPath: kind], known.isAdministrator || !steering.isAdministrator { return }
-        record[keyPath: kind] = JobHalt(by: steering.by, isAdministrator: steering.isAdministrator)
-        tell(.halted(steering))
+    private mutating func halt(_ kind: WritableKeyPath<JobRecord, JobHalt?>, _ control: JobControl) {
+        if let known = record[keyPath: kind], known.isAdministrator || !control.isAdministrator { return }
+        record[keyPath: kind] = JobHalt(by: control.by, isAdministrator: control.isAdministrator)
+        emitAndUnassign(.halted(control))
     }
 
-    private mutating func lift(_ kind: WritableKeyPath<JobRecord, JobHalt?>, _ steering: JobControl) throws(Refusal) {
+    private mutating func lift(_ kind: WritableKeyPath<JobRecord, JobHalt?>, _ control: JobControl) throws(Refusal) {
         guard let known = record[keyPath: kind] else { return }
-        guard steering.isAdministrator || !known.isAdministrator else {
+        guard control.isAdministrator || !known.isAdministrator else {
             let cause = known.crashedNode.map { "the agent of node \($0) has crashed on it" }
             throw refuse(
                 cause ?? "the administrator \(known.by) has halted it",
-                "Ask an administrator to \(steering.verb) it."
+                "Ask an administrator to \(control.verb) it."
             )
         }
         record[keyPath: kind] = nil
-        tell(.released(steering))
+        emitAndUnassign(.released(control))
     }
 
     /// Records an event and unassigns a queued job, since the chosen node may no longer suit it.
-    mutating func tell(_ event: JobEvent) {
-        decide(event)
+    mutating func emitAndUnassign(_ event: JobEvent) {
+        emit(event)
         guard record.state == .queued, record.assignment != nil else { return }
         record.assignment = nil
         record.message = "Waits for its turn."
     }
 
-    private mutating func update(_ steering: JobControl, shares: ShareTable) throws(Refusal) {
+    private mutating func update(_ control: JobControl, shares: ShareTable) throws(Refusal) {
         func set<Name: Identifier>(_ name: inout Name?, to new: Name?) {
             if let new { name = new.rawValue.isEmpty ? nil : new }
         }
         let before = record.specification.scheduling
         var wanted = record.specification
-        set(&wanted.scheduling.account, to: steering.account)
-        set(&wanted.scheduling.queue, to: steering.queue)
-        set(&wanted.scheduling.reservation, to: steering.reservation)
-        wanted.scheduling.priority = steering.priority ?? before.priority
-        if let run = steering.timeLimit { wanted.scheduling.timeLimit = run == .zero ? nil : run }
+        set(&wanted.scheduling.account, to: control.account)
+        set(&wanted.scheduling.queue, to: control.queue)
+        set(&wanted.scheduling.reservation, to: control.reservation)
+        wanted.scheduling.priority = control.priority ?? before.priority
+        if let run = control.timeLimit { wanted.scheduling.timeLimit = run == .zero ? nil : run }
         wanted.resources.memory = record.memoryLimit
-        var terms = try shares.admit(
+        var options = try shares.admit(
             wanted,
             of: record.submitter,
-            isAdministrator: steering.isAdministrator,
+            isAdministrator: control.isAdministrator,
             before: before,
             at: time
         ).scheduling
-        guard terms != before else { return }
-        if record.state.mayHaveContainer { try requireHarmless(terms, isAdministrator: steering.isAdministrator) }
-        if let run = terms.timeLimit, let grace = terms.warning?.grace, grace >= run {
+        guard options != before else { return }
+        if record.state.mayHaveContainer { try requireAllowedWhileRunning(options, isAdministrator: control.isAdministrator) }
+        if let run = options.timeLimit, let grace = options.warning?.grace, grace >= run {
             throw refuse("its grace period is \(grace.text)", "Give it a longer time limit than that.")
         }
-        if terms.timeLimit == nil { terms.warning = nil }
-        record.specification.scheduling = terms
-        let changes = zip(Self.words(before), Self.words(terms)).filter { $0 != $1 }.map(\.1)
-        tell(.updated(by: steering.by, changes))
+        if options.timeLimit == nil { options.warning = nil }
+        record.specification.scheduling = options
+        let changes = zip(Self.words(before), Self.words(options)).filter { $0 != $1 }.map(\.1)
+        emitAndUnassign(.updated(by: control.by, changes))
     }
 
-    private func requireHarmless(_ terms: SchedulingOptions, isAdministrator: Bool) throws(Refusal) {
+    private func requireAllowedWhileRunning(_ options: SchedulingOptions, isAdministrator: Bool) throws(Refusal) {
         try record.requireUnmirrored("changed once it is submitted")
         let before = record.specification.scheduling
-        guard (terms.account, terms.queue, terms.reservation) == (before.account, before.queue, before.reservation)
+        guard (options.account, options.queue, options.reservation) == (before.account, before.queue, before.reservation)
         else {
             throw refuse(
                 "account, queue and reservation change only while it waits",
@@ -130,19 +130,19 @@ extension JobChange {
             )
         }
         // The job may have been backfilled because it ends before another job's reserved start.
-        if let old = before.timeLimit, terms.timeLimit.map({ $0 > old }) ?? true, !isAdministrator {
+        if let old = before.timeLimit, options.timeLimit.map({ $0 > old }) ?? true, !isAdministrator {
             throw refuse("other jobs are planned around its time limit", "Ask an administrator to give it more time.")
         }
-        if let run = terms.timeLimit, run != before.timeLimit, run <= record.runTime(at: time) {
+        if let run = options.timeLimit, run != before.timeLimit, run <= record.runTime(at: time) {
             throw refuse("it has run for \(record.runTime(at: time).text)", "Give it more than that, or cancel it.")
         }
     }
 
-    private static func words(_ terms: SchedulingOptions) -> [String] {
+    private static func words(_ options: SchedulingOptions) -> [String] {
         [
-            "priority \(terms.priority)", "account \(terms.account?.rawValue ?? "of its owner")",
-            "queue \(terms.queue?.rawValue ?? "none")", "reservation \(terms.reservation?.rawValue ?? "none")",
-            "time limit \(terms.timeLimit?.text ?? "none")",
+            "priority \(options.priority)", "account \(options.account?.rawValue ?? "of its owner")",
+            "queue \(options.queue?.rawValue ?? "none")", "reservation \(options.reservation?.rawValue ?? "none")",
+            "time limit \(options.timeLimit?.text ?? "none")",
         ]
     }
 }

@@ -15,12 +15,12 @@ package enum JobControlCommand: SubsystemCommand {
     }
 
     package var requiredVersion: Int {
-        if case .steer(let steering, _) = self, steering.atOnce != nil { 10 } else { 9 }
+        if case .steer(let control, _) = self, control.atOnce != nil { 10 } else { 9 }
     }
 
     package var time: Timestamp? {
         switch self {
-        case .steer(let steering, _): steering.time
+        case .steer(let control, _): control.time
         case .frozen(_, _, _, let time): time
         }
     }
@@ -102,7 +102,7 @@ extension JobTable {
         in cluster: JobContext
     ) throws(Refusal) -> Acceptance {
         switch command {
-        case .steer(let steering, let jobs): try steer(jobs, steering, shares: shares, in: cluster)
+        case .steer(let control, let jobs): try applyControl(jobs, control, shares: shares, in: cluster)
         case .frozen(let job, let incarnation, let isFrozen, let time):
             try change(job, at: time, in: cluster) { (change) throws(Refusal) in
                 try change.require(incarnation)
@@ -113,18 +113,18 @@ extension JobTable {
 
     /// Throws the refusal that the operation would get, without changing the job.
     package func check(
-        _ steering: JobControl,
+        _ control: JobControl,
         for record: JobRecord,
         shares: ShareTable,
         in cluster: JobContext
     ) throws(Refusal) {
-        var change = JobChange(record, at: steering.time, in: cluster)
-        try change.steer(steering, shares: shares)
+        var change = JobChange(record, at: control.time, in: cluster)
+        try change.applyControl(control, shares: shares)
     }
 
-    private mutating func steer(
+    private mutating func applyControl(
         _ jobs: [JobID],
-        _ steering: JobControl,
+        _ control: JobControl,
         shares: ShareTable,
         in cluster: JobContext
     ) throws(Refusal) -> Acceptance {
@@ -136,13 +136,13 @@ extension JobTable {
                 if records[job] == nil, isFull {
                     throw Refusal(.exhausted, "The cluster has reached its limit of jobs. Act on the whole array.")
                 }
-                let one = try change(job, at: steering.time, in: cluster) { (change) throws(Refusal) in
-                    try change.steer(steering, shares: shares)
+                let one = try change(job, at: control.time, in: cluster) { (change) throws(Refusal) in
+                    try change.applyControl(control, shares: shares)
                 }
                 all.changed += one.changed
                 all.decisions += one.decisions
                 all.usage += one.usage
-                steerChildren(of: job, steering, shares: shares, in: cluster, into: &all)
+                applyToChildren(of: job, control, shares: shares, in: cluster, into: &all)
             } catch { refusals.append(error) }
         }
         if let first = refusals.first, refusals.count == jobs.count { throw first }
@@ -151,21 +151,21 @@ extension JobTable {
     }
 
     /// Applies an operation to all descendants with a record; later children inherit it as copies of their parent.
-    mutating func steerChildren(
+    mutating func applyToChildren(
         of parent: JobID,
-        _ steering: JobControl,
+        _ control: JobControl,
         shares: ShareTable,
         in cluster: JobContext,
         into acceptance: inout Acceptance
     ) {
         for child in Array(jobs(in: .children(of: parent))) + jobs(in: .templates(of: parent)) {
-            var change = JobChange(child, at: steering.time, in: cluster)
-            var own = steering
+            var change = JobChange(child, at: control.time, in: cluster)
+            var own = control
             if child.specification.array == nil { own.atOnce = nil }
-            guard (try? change.steer(own, shares: shares)) != nil else { continue }
-            take(change, into: &acceptance)
-            steerChildren(of: child.id, steering, shares: shares, in: cluster, into: &acceptance)
+            guard (try? change.applyControl(own, shares: shares)) != nil else { continue }
+            store(change, into: &acceptance)
+            applyToChildren(of: child.id, control, shares: shares, in: cluster, into: &acceptance)
         }
-        if steering.atOnce != nil { throttleExcess(of: parent, at: steering.time, in: cluster, into: &acceptance) }
+        if control.atOnce != nil { throttleExcess(of: parent, at: control.time, in: cluster, into: &acceptance) }
     }
 }

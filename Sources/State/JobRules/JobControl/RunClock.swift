@@ -107,11 +107,11 @@ extension JobChange {
 
     /// The final event of a job that ended at its time limit or after the warning signal; nil for other jobs.
     func timeOut(_ exit: ContainerExit) -> JobEvent? {
-        let terms = record.specification.scheduling
-        guard let limit = terms.timeLimit, !exit.isInterruption else { return nil }
+        let options = record.specification.scheduling
+        guard let limit = options.timeLimit, !exit.isInterruption else { return nil }
         let left = limit - record.runTime(at: time)
         if left <= .zero { return .timeLimit(limit, warning: nil) }
-        guard let warning = terms.warning, left <= warning.grace, !ExitDiagnosis.isLoss(exit) else { return nil }
+        guard let warning = options.warning, left <= warning.grace, !ExitDiagnosis.isLoss(exit) else { return nil }
         return .timeLimit(limit, warning: (warning.signalName, left))
     }
 }

@@ -9,7 +9,7 @@ import StateCore
 // Migrations are numbered, which makes late reports about an earlier one stale.
 extension JobChange {
     mutating func beginMigration(_ order: MigrationOrder) throws(Refusal) {
-        try requireUnended(else: "nothing is left to migrate.")
+        try requireLive(else: "nothing is left to migrate.")
         try record.requireUnmirrored("migrated")
         guard record.state == .running, let source = record.node else {
             throw refuse("only a running job can be migrated", remedyUntilItRuns)
@@ -49,7 +49,7 @@ extension JobChange {
         let number = (record.lastMigration ?? 0) + 1
         record.lastMigration = number
         record.migration = Migration(order, number: number, source: source, incarnation: record.incarnation)
-        decide(.migrationPlanned(order, from: source))
+        emit(.migrationPlanned(order, from: source))
     }
 
     /// The current migration; refuses any other number as stale.
@@ -81,7 +81,7 @@ extension JobChange {
         guard let migration = record.migration else { return }
         record.migration = nil
         noteFailedMigration(reason, declinedBy: node)
-        decide(.migrationAborted(migration, reason))
+        emit(.migrationAborted(migration, reason))
     }
 
     private mutating func noteFailedMigration(_ reason: String, declinedBy node: NodeID?) {
@@ -115,8 +115,8 @@ extension JobChange {
         record.node = migration.destination
         record.assignment = JobAssignment(node: migration.destination, time: time, reason: migration.reason)
         record.assignment?.gpus = migration.destinationGPUs
-        let way = "from node \(migration.source) to node \(migration.destination)"
-        enter(.migrating, "Is frozen while it migrates \(way).")
+        let route = "from node \(migration.source) to node \(migration.destination)"
+        enter(.migrating, "Is frozen while it migrates \(route).")
     }
 
     /// Records that the source kills its container to release file locks; a rollback then needs the dump.
@@ -125,18 +125,18 @@ extension JobChange {
         guard migration.phase == .handedOver, migration.handover?.isLazy == false else {
             throw Refusal(.stale, "Job \(record.id) is not being handed over with all of its memory.")
         }
-        if migration.releasesLocks == nil { decide(.locksReleased(migration)) }
+        if migration.releasesLocks == nil { emit(.locksReleased(migration)) }
         record.migration?.releasesLocks = true
     }
 
     /// Records that the job runs at the destination.
     mutating func migrationStarted() {
         guard let migration = record.migration, let handover = migration.handover else { return }
-        let downtime = max(handover.stoodStill, time - handover.frozen)
+        let downtime = max(handover.downtime, time - handover.frozen)
         if migration.isRollback {
             record.migration = nil
             enter(.running, record.runningMessage)
-            return decide(.migrationRolledBack(migration, downtime: downtime))
+            return emit(.migrationRolledBack(migration, downtime: downtime))
         }
         record.migration?.phase = .running
         record.migration?.phaseSince = time
@@ -144,12 +144,12 @@ extension JobChange {
         record.failedCheckpoints = nil
         record.lastMove = MeasuredMigration(
             at: time,
-            stoodStill: downtime,
+            downtime: downtime,
             bytes: handover.bytes,
             isLazy: handover.isLazy
         )
         enter(.running, record.runningMessage)
-        decide(.migrationResumed(migration, downtime: downtime, as: record.incarnation))
+        emit(.migrationResumed(migration, downtime: downtime, as: record.incarnation))
     }
 
     /// Completes the migration: the destination has all pages, so the source may remove its container.
@@ -164,11 +164,11 @@ extension JobChange {
         if let pageWait, var move = record.lastMove {
             let wait = min(max(.zero, pageWait), total)
             move.at = move.at + wait
-            move.stoodStill += wait
+            move.downtime += wait
             record.lastMove = move
-            waited = (wait, move.stoodStill)
+            waited = (wait, move.downtime)
         }
-        decide(.migrationCompleted(migration, in: total, raw: handover.bytes, sent: sent, waited: waited))
+        emit(.migrationCompleted(migration, in: total, raw: handover.bytes, sent: sent, waited: waited))
     }
 
     /// Records that the destination could not resume the job, and has cleaned up.
@@ -177,11 +177,11 @@ extension JobChange {
         guard migration.phase == .handedOver else {
             throw Refusal(.stale, "Job \(record.id) is not being handed over.")
         }
-        goBack(because: "node \(migration.destination) could not resume it: \(Self.clause(reason))")
+        returnToSource(because: "node \(migration.destination) could not resume it: \(Self.clause(reason))")
     }
 
     /// Returns the job to its frozen container on the source; if the source is gone too, the container counts as lost.
-    private mutating func goBack(because reason: String) {
+    private mutating func returnToSource(because reason: String) {
         guard let migration = record.migration else { return }
         let destination = migration.destination
         if migration.isRollback { return ended(.lost, cause: "Its migration failed, and \(reason).") }
@@ -203,9 +203,9 @@ extension JobChange {
         record.ledger.settled = migration.settled
         record.ledger.current = migration.current
         record.migration = nil
-        let stood = migration.handover.map { max($0.stoodStill, time - $0.frozen) } ?? .zero
+        let downtime = migration.handover.map { max($0.downtime, time - $0.frozen) } ?? .zero
         enter(.running, record.runningMessage)
-        decide(.migrationFailed(migration, reason, downtime: stood))
+        emit(.migrationFailed(migration, reason, downtime: downtime))
     }
 
     /// Hands the job over to its own source, which restores the dump as a destination would.
@@ -226,7 +226,7 @@ extension JobChange {
         record.lastMigration = rollback.number
         record.migration = rollback
         enter(.migrating, "Is being restored on node \(failed.source) after a failed migration.")
-        decide(.migrationRollsBack(failed, sentence))
+        emit(.migrationRollsBack(failed, sentence))
     }
 
     /// Handles the loss of a migration's source or destination; false if the ordinary recovery applies.
@@ -236,11 +236,11 @@ extension JobChange {
         case (.preparing, migration.destination), (.prepared, migration.destination):
             abandonMigration(because: cause, declinedBy: node)
         case (.handedOver, migration.destination):
-            goBack(because: Self.clause(cause))
+            returnToSource(because: Self.clause(cause))
         case (.handedOver, migration.source), (.running, migration.source):
             guard !migration.isSourceLost else { return true }
             record.migration?.isSourceLost = true
-            decide(.migrationSourceGone(migration, because: cause))
+            emit(.migrationSourceGone(migration, because: cause))
         default: return false
         }
         return true

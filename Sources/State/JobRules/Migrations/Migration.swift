@@ -23,7 +23,7 @@ package struct Migration: Sendable, Codable, Equatable {
         /// When the container was frozen, by the source's wall clock.
         package var frozen: Timestamp
         /// The time from the freeze until the handover was proposed.
-        package var stoodStill: Duration
+        package var downtime: Duration
         /// The size of the images and the writable layer.
         package var bytes: ByteCount
         /// Whether the memory is fetched after the job has resumed (post-copy).
@@ -38,13 +38,13 @@ package struct Migration: Sendable, Codable, Equatable {
 
         package init(
             frozen: Timestamp,
-            stoodStill: Duration,
+            downtime: Duration,
             bytes: ByteCount,
             isLazy: Bool = false,
             consumed: Duration? = nil
         ) {
             self.frozen = frozen
-            self.stoodStill = stoodStill
+            self.downtime = downtime
             self.bytes = bytes
             self.isLazy = isLazy
             self.consumed = consumed
@@ -123,7 +123,7 @@ package struct MeasuredMigration: Sendable, Codable, Equatable {
     /// The time of the freeze plus the downtime.
     package var at: Timestamp
     /// How long the job was frozen or waited for pages.
-    package var stoodStill: Duration
+    package var downtime: Duration
     /// The size of the images and the writable layer that were transferred.
     package var bytes: ByteCount
     /// Whether the memory was fetched after the job had resumed (post-copy).

@@ -58,7 +58,7 @@ extension JobTable {
     package mutating func apply(_ command: MigrationCommand, in cluster: JobContext) throws(Refusal) -> Acceptance {
         switch command {
         case .moveAway(let job, let time):
-            try change(job, at: time, in: cluster) { (change) throws(Refusal) in try change.moveAway() }
+            try change(job, at: time, in: cluster) { (change) throws(Refusal) in try change.evictWithCheckpoint() }
         case .preempt(let job, let other, let reason, let time):
             try change(job, at: time, in: cluster) { (change) throws(Refusal) in
                 try change.preempt(for: other, because: reason)

@@ -5,7 +5,7 @@ import StateCore
 // Transitions of an instance: health, restarts, retirement, sleep and wake.
 extension JobChange {
     /// The run time after which a container's restart backoff is reset.
-    private static let forgivenAfter = Duration.seconds(600)
+    private static let backoffResetTime = Duration.seconds(600)
     private static let longestBackoff = Duration.seconds(300)
 
     private func liveInstance() throws(Refusal) -> InstanceStatus {
@@ -28,10 +28,10 @@ extension JobChange {
             guard instance.readySince == nil else { return }
             instance.readySince = time
 instance.firstReady = instance.firstReady ?? time
-            decide(.ready(after: time - (record.incarnationStarted ?? time)))
+            emit(.ready(after: time - (record.incarnationStarted ?? time)))
         case .notReady(let problem):
             let event = JobEvent.notReady(problem)
-            if instance.readySince != nil || instance.lastFailure == nil { decide(event) }
+            if instance.readySince != nil || instance.lastFailure == nil { emit(event) }
             instance.readySince = nil
             instance.lastFailure = event.sentence
         case .notAlive(let problem):
@@ -39,7 +39,7 @@ instance.firstReady = instance.firstReady ?? time
             instance.readySince = nil
             instance.lastFailure = event.sentence
             instance.isNotAlive = true
-            decide(event)
+            emit(event)
         }
         record.flow?.instance = instance
     }
@@ -57,13 +57,13 @@ instance.firstReady = instance.firstReady ?? time
             record.flow?.instance?.restarts += 1
             record.flow?.instance?.lastFailure = why
         }
-        record.quickLosses = (ran ?? .zero) >= Self.forgivenAfter || exit == .shutdown ? 1 : record.quickLosses + 1
+        record.quickLosses = (ran ?? .zero) >= Self.backoffResetTime || exit == .shutdown ? 1 : record.quickLosses + 1
         let delay = Backoff(first: .seconds(1), maximum: Self.longestBackoff).delay(attempt: record.quickLosses - 1)
         let notBefore = delay > .zero ? time + delay : nil
         record.resumption = nil
         let restores = record.specification.checkpoint.recovery == .restore
-        if restores, ExitDiagnosis.isLoss(exit), !instance.isNotAlive, let entry = restorable(before: nil) {
-            return goOn(from: entry, because: why, notBefore: notBefore, ranSince: ran.map { time - $0 })
+        if restores, ExitDiagnosis.isLoss(exit), !instance.isNotAlive, let entry = newestRestorable(before: nil) {
+            return requeueToRestore(from: entry, because: why, notBefore: notBefore, ranSince: ran.map { time - $0 })
         }
         // The checkpoints hold the memory of the process that is being replaced.
         if restores { retireAll() }
@@ -71,13 +71,13 @@ instance.firstReady = instance.firstReady ?? time
         guard delay == .zero, !exit.isInterruption, isNodeUsable, record.lock == nil else {
             return requeueCold(event, notBefore: notBefore)
         }
-        decide(event)
+        emit(event)
         nextIncarnation()
     }
 
     /// Restarts an instance without its checkpoints, since a request may be waiting for it.
     mutating func startCold(because why: String) {
-        if owesStopSignal {
+        if needsStopSignal {
             warnOfDiscardedMemory(because: why)
             if record.instance?.retirement?.purpose == .stop { return finish(.instanceStopped) }
         }
@@ -112,13 +112,13 @@ instance.firstReady = instance.firstReady ?? time
         record.flow?.instance?.retirement = purpose.map {
             .init(purpose: $0, since: instance.retirement?.since ?? time)
         }
-        decide((has(.detailedServiceEvents) ? cause : nil).map(JobEvent.replaced) ?? .retired(to: purpose))
+        emit((has(.detailedServiceEvents) ? cause : nil).map(JobEvent.replaced) ?? .retired(to: purpose))
     }
 
     /// Retires an instance that may have requests, in place of stopping it; false for any other job.
     mutating func drainInstance() -> Bool {
         guard record.isReplaceable, let instance = record.instance, instance.wasReady, !instance.isStopping,
-            hasRunningContainer || owesStopSignal && record.state == .restoring
+            hasRunningContainer || needsStopSignal && record.state == .restoring
         else {
             return false
         }
@@ -128,7 +128,7 @@ instance.firstReady = instance.firstReady ?? time
     mutating func stopInstance() throws(Refusal) {
         let instance = try liveInstance()
         guard let retirement = instance.retirement else { throw Refusal(.stale, "Job \(record.id) is not retired.") }
-        if owesStopSignal {
+        if needsStopSignal {
             warnOfDiscardedMemory(because: "It could not be woken. \(record.lockMessage ?? record.message)")
         }
         guard record.state.mayHaveContainer else { return finish(.instanceStopped) }
@@ -164,27 +164,27 @@ instance.firstReady = instance.firstReady ?? time
         if record.specification.isWorkspace {
             record.flow?.instance?.lastFailure = nil
             record.flow?.instance?.sleepFailed = nil
-            if restorable(before: nil) == nil, let absent {
-                return waitForNode(with: absent, because: "It was opened.")
+            if newestRestorable(before: nil) == nil, let checkpointOnLostNode {
+                return waitForNode(with: checkpointOnLostNode, because: "It was opened.")
             }
         }
         queueWake()
     }
 
     private mutating func queueWake() {
-        guard let entry = restorable(before: nil) else { return startCold(because: "Its checkpoint is not available.") }
+        guard let entry = newestRestorable(before: nil) else { return startCold(because: "Its checkpoint is not available.") }
         record.resumption = Resumption(generation: entry.generation, origin: .newest)
         requeue(.woken(from: entry.generation))
     }
 
     /// Whether the instance must run again before it ends, so that its program gets the stop signal.
-    var owesStopSignal: Bool { has(.wakeToStop) && record.needsWakeToStop }
+    var needsStopSignal: Bool { has(.wakeToStop) && record.needsWakeToStop }
 
     /// Ends a sleeping instance, or wakes it so that the leader can stop it.
     private mutating func discardSleeper() {
-        guard owesStopSignal else { return finish(.instanceStopped) }
+        guard needsStopSignal else { return finish(.instanceStopped) }
         record.flow?.instance?.retirement?.since = time
-        decide(.wakesToStop)
+        emit(.wakesToStop)
         queueWake()
     }
 
@@ -217,11 +217,11 @@ instance.firstReady = instance.firstReady ?? time
         instance.retirement = nil
         instance.sleepFailed = time
         record.flow?.instance = instance
-        decide(.retired(to: nil))
+        emit(.retired(to: nil))
     }
 
     /// Makes an instance's status consistent with its job's state; this runs after every transition.
-    mutating func alignInstance() {
+    mutating func reconcileInstance() {
         guard let instance = record.instance else { return }
         if instance.isStopping, record.state == .running, record.request == nil { sleepFailed() }
         if record.isAsleep, instance.retirement?.purpose == .stop { discardSleeper() }

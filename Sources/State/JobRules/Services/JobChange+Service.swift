@@ -5,7 +5,7 @@ package import StateCore
 extension JobChange {
     /// Records an event, which also becomes the service's message unless that says what it waits for.
     mutating func announce(_ event: JobEvent) {
-        if record.awaitsOthers { decide(event) } else { enter(.queued, event) }
+        if record.awaitsOthers { emit(event) } else { enter(.queued, event) }
     }
 
     /// Begins the update to a version; the parent takes its specification, but keeps its name and dependencies.
@@ -97,7 +97,7 @@ extension JobChange {
         }
         guard isAwake == (record.service?.desired == 0) else { return }
         record.flow?.service?.desired = isAwake ? 1 : 0
-        decide(.workspaceRequested(awake: isAwake, by: user))
+        emit(.workspaceRequested(awake: isAwake, by: user))
     }
 
     mutating func bound(to bounds: ServiceSettings.Instances, by user: UserID) throws(Refusal) {
@@ -115,7 +115,7 @@ extension JobChange {
         }
         record.flow?.service?.scaledTo = bounds
         clampDesired()
-        decide(.bounded(to: bounds, by: user))
+        emit(.bounded(to: bounds, by: user))
     }
 
     mutating func scale(
@@ -129,8 +129,8 @@ extension JobChange {
             throw Refusal(.invalid, "A guarantee is a finite number of vCPUs, at least 0.")
         }
         // The owner of a work space may have opened or stopped it since the leader decided.
-        let isOvertaken = record.specification.isWorkspace && cause != .idle && desired != status.desired
-        guard desired == clamped(desired), !isOvertaken else {
+        let isOutdated = record.specification.isWorkspace && cause != .idle && desired != status.desired
+        guard desired == clamped(desired), !isOutdated else {
             throw Refusal(.stale, "The bounds of service \(record.id) have changed.")
         }
         record.flow?.service?.desired = desired
@@ -139,11 +139,11 @@ extension JobChange {
         // The guarantee follows the load every few seconds; only large steps are worth a line of history.
         let isStep = max(guarantee, status.guarantee).rawValue > 1.5 * min(guarantee, status.guarantee).rawValue
         if desired != status.desired || isStep {
-            decide(
+            emit(
                 .scaled(from: status, to: desired, guarantee: guarantee, cause, record.specification.service?.target)
             )
         }
-        if let limit, limit != status.limit { decide(.scalingLimited(limit)) }
+        if let limit, limit != status.limit { emit(.scalingLimited(limit)) }
     }
 
     private mutating func clampDesired() {

@@ -117,8 +117,8 @@ extension JobTable {
         }
         change.setTarget(number, template, isRollback: false)
         change.announce(.versionAdded(version))
-        take(JobChange(template, at: time, in: cluster), into: &acceptance)
-        take(change, into: &acceptance)
+        store(JobChange(template, at: time, in: cluster), into: &acceptance)
+        store(change, into: &acceptance)
     }
 
     /// Refuses a version with a route that another service has, or would get back by an automatic rollback.

@@ -126,10 +126,10 @@ extension JobTable {
         var parent = JobChange(service, at: time, in: cluster)
         parent.record.flow?.service?.lastInstance = index
         var child = JobChange(instance, at: time, in: cluster)
-        child.decide(.instanceAdded(to: service.specification.name, version: version))
+        child.emit(.instanceAdded(to: service.specification.name, version: version))
         var acceptance = Acceptance()
-        take(parent, into: &acceptance)
-        take(child, into: &acceptance)
+        store(parent, into: &acceptance)
+        store(child, into: &acceptance)
         return acceptance
     }
 
@@ -142,7 +142,7 @@ extension JobTable {
     }
 
     /// Ends a removed service after its last instance, tells its dependents that it is ready, and drops old versions.
-    mutating func tendService(
+    mutating func reconcileService(
         _ service: JobRecord,
         at time: Timestamp,
         in cluster: JobContext,
@@ -154,7 +154,7 @@ extension JobTable {
         if case .cancel(_, _, let user) = service.request {
             if count(of: .children(of: service.id)) == 0 { change.finish(.serviceRemoved(by: user)) }
             change.record.flow?.service?.isReady = false
-            return take(change, into: &acceptance)
+            return store(change, into: &acceptance)
         }
         if instances.contains(where: { $0.instance?.sleepFailed == time }) { change.record.flow?.service?.desired = 1 }
         // A sleeping service answers its next request, which a dependent could never send if it had to wait.
@@ -167,10 +167,10 @@ extension JobTable {
                 guard let template = records[version.template] else { continue }
                 var dropped = JobChange(template, at: time, in: cluster)
                 dropped.finish(.versionDropped(version.number))
-                take(dropped, into: &acceptance)
+                store(dropped, into: &acceptance)
             }
         }
-        take(change, into: &acceptance)
-        if isReady, !status.isReady { tellDependents(of: change.record, at: time, in: cluster, into: &acceptance) }
+        store(change, into: &acceptance)
+        if isReady, !status.isReady { updateDependents(of: change.record, at: time, in: cluster, into: &acceptance) }
     }
 }

@@ -39,7 +39,7 @@ struct GraphHandler: Sendable {
         var reply = WireJobGraphReply.with { $0.isCut = !open.isEmpty }
         var positions: [JobID: Int] = [:]
         var left = Set(records.map(\.id))
-        records.sort { $0.mark < $1.mark }
+        records.sort { $0.sortKey < $1.sortKey }
         // A restarted job is younger than those that wait for it.
         while let next = records.firstIndex(where: { $0.flow?.awaited?.contains { left.contains($0.job) } != true })
             ?? records.indices.first

@@ -28,12 +28,12 @@ struct JobListHandler: Sendable {
     /// The live jobs, as far as one answer holds them.
     static func overview(of state: ClusterState, for viewer: Visibility) -> [JobRecord] {
         let waiting = state.waitingJobs.lazy.filter(viewer.includes).prefix(JobSummaries.unpagedLimit)
-        return (state.activeJobs.filter { viewer.includes($0) && $0.role.countsAsJob } + waiting).sorted { $0.mark < $1.mark }
+        return (state.activeJobs.filter { viewer.includes($0) && $0.role.countsAsJob } + waiting).sorted { $0.sortKey < $1.sortKey }
     }
 
     func list(_ request: WireJobListRequest, _ call: RPCCall) async throws -> WireJobListReply {
         let states = try request.wantedStates()
-        let mark = try JobOrder.Key(token: request.pageToken)?.mark
+        let sortKey = try JobOrder.Key(token: request.pageToken)?.sortKey
         let isPaged = request.pageSize > 0
         // One more tells whether another page follows.
         let limit = isPaged ? min(Int(request.pageSize), Self.pageLimits.jobs) + 1 : Int.max
@@ -50,11 +50,11 @@ struct JobListHandler: Sendable {
         var end: JobSortKey?
         let wantsEnded = states.contains(where: \.isFinal)
         if isPaged, wantsEnded, state.lastArchived > 0 {
-            let found = try await archived(after: mark, in: states, of: array, limit: limit)
+            let found = try await archived(after: sortKey, in: states, of: array, limit: limit)
             // What has left the state since it was read would be there twice.
-            rows = found.filter { state.job($0.mark.id) == nil }
-            if found.count == limit { end = found.last?.mark }
-            reply.nextPageToken = end.map { JobOrder.Key(mark: $0).token } ?? ""
+            rows = found.filter { state.job($0.sortKey.id) == nil }
+            if found.count == limit { end = found.last?.sortKey }
+            reply.nextPageToken = end.map { JobOrder.Key(sortKey: $0).token } ?? ""
         }
         func isWanted(_ job: JobRecord) -> Bool {
             // An array speaks for its tasks that have no container, and a gang for its members.
@@ -64,8 +64,8 @@ struct JobListHandler: Sendable {
         }
         func add(_ group: JobGroup, limit: Int) {
             var left = limit
-            for job in state.jobs(in: group, after: mark) {
-                if let end, job.mark > end { break }
+            for job in state.jobs(in: group, after: sortKey) {
+                if let end, job.sortKey > end { break }
                 guard isWanted(job) else { continue }
                 if job.state.mayHaveContainer {
                     placed.append(job)
@@ -82,14 +82,14 @@ struct JobListHandler: Sendable {
         if wantsEnded { add(.ended, limit: limit) }
         await summaries.addEstimates(to: &rows)
         let summaries = await summaries.summaries(placed, summaries.statuses(of: placed, for: call))
-        rows += placed.indices.map { JobRow(mark: placed[$0].mark, summary: summaries[$0]) }
-        rows.sort { $0.mark < $1.mark }
+        rows += placed.indices.map { JobRow(sortKey: placed[$0].sortKey, summary: summaries[$0]) }
+        rows.sort { $0.sortKey < $1.sortKey }
         var room = isPaged ? Self.pageLimits.bytes : Int.max
         for (rank, row) in rows.enumerated() {
             room -= 400 + row.summary.message.utf8.count + row.summary.waitsFor.utf8.count
             room -= row.summary.warnings.joined().utf8.count
             guard rank == 0 || room >= 0 && rank < limit - 1 else {
-                reply.nextPageToken = JobOrder.Key(mark: rows[rank - 1].mark).token
+                reply.nextPageToken = JobOrder.Key(sortKey: rows[rank - 1].sortKey).token
                 break
             }
             reply.jobs.append(row.summary)
@@ -104,7 +104,7 @@ struct JobListHandler: Sendable {
     }
 
     private func archived(
-        after mark: JobSortKey?,
+        after sortKey: JobSortKey?,
         in states: Set<JobState>,
         of array: JobID?,
         limit: Int
@@ -112,7 +112,7 @@ struct JobListHandler: Sendable {
         let viewer = await replica.visibility
         var rows = [JobRow]()
         var search = ArchiveSearch(order: JobOrder(.submitted))
-        search.after = mark.map { JobOrder.Key(mark: $0) }
+        search.after = sortKey.map { JobOrder.Key(sortKey: $0) }
         search.states = states
         search.array = array
         try search.narrow(to: viewer)
@@ -120,9 +120,9 @@ struct JobListHandler: Sendable {
         while rows.count < limit {
             try Task.checkCancellation()
             let found = try await replica.archive().summaries(search, limit: limit)
-            for (mark, bytes) in found.map({ ($0.key.mark, $0.summary) }) {
-                let summary = try await replica.summary(ofArchived: mark.id, stored: bytes, now: now())
-                if viewer.includes(summary) { rows.append(JobRow(mark: mark, summary: summary)) }
+            for (sortKey, bytes) in found.map({ ($0.key.sortKey, $0.summary) }) {
+                let summary = try await replica.summary(ofArchived: sortKey.id, stored: bytes, now: now())
+                if viewer.includes(summary) { rows.append(JobRow(sortKey: sortKey, summary: summary)) }
             }
             guard found.count == limit else { break }
             search.after = found.last?.key

@@ -49,11 +49,11 @@ struct JobQuery {
         let live = parent.map { [JobGroup.children(of: $0)] } ?? [.active] + waiting
         for group in live + (states.contains(where: \.isFinal) ? [.ended] : []) {
             var left = limit
-            state.visit(group, beyond: isSorted ? after?.mark : nil, newestFirst: order.isDescending) { job in
+            state.visit(group, beyond: isSorted ? after?.sortKey : nil, newestFirst: order.isDescending) { job in
                 guard matches(job), group != .startedParents || !job.role.isAlwaysActive else {
                     return true
                 }
-                let key = order.key(name: job.specification.name, mark: job.mark, ended: job.ended)
+                let key = order.key(name: job.specification.name, sortKey: job.sortKey, ended: job.ended)
                 if let after, !order.precedes(after, key) { return true }
                 first.add(key)
                 left -= 1
@@ -152,7 +152,7 @@ extension ArchiveSearch {
 
 extension JobOrder.Key {
     /// It means the same to every agent, so a list goes on across a change of leader.
-    var token: String { "\(mark.time.rawValue):\(mark.id)\(name.isEmpty ? "" : ":\(name)")" }
+    var token: String { "\(sortKey.time.rawValue):\(sortKey.id)\(name.isEmpty ? "" : ":\(name)")" }
 
     /// Nil for an empty token.
     init?(token: String) throws {
@@ -161,8 +161,8 @@ extension JobOrder.Key {
         guard parts.count >= 2, let time = Int64(parts[0]) else {
             throw RPCFailure(.invalid, "the page token is not valid; start without one")
         }
-        let mark = JobSortKey(time: Timestamp(rawValue: time), id: JobID(rawValue: String(parts[1])))
-        self.init(name: parts.dropFirst(2).joined(), mark: mark)
+        let sortKey = JobSortKey(time: Timestamp(rawValue: time), id: JobID(rawValue: String(parts[1])))
+        self.init(name: parts.dropFirst(2).joined(), sortKey: sortKey)
     }
 }
 

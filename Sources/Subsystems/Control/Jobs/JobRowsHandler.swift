@@ -61,7 +61,7 @@ struct JobRowsHandler: Sendable {
 
     private func sendArchived(since: Timestamp, _ listing: Listing) async throws {
         var search = ArchiveSearch(order: JobOrder(.ended))
-        search.after = JobOrder.Key(mark: JobSortKey(time: since, id: JobID(rawValue: "")))
+        search.after = JobOrder.Key(sortKey: JobSortKey(time: since, id: JobID(rawValue: "")))
         search.name = listing.request.namePrefix
         if (1...100).contains(listing.request.users.count) {
             search.fragments = [try listing.request.users.map { try ArchiveSearch.fragment(\.user, $0) }]
@@ -70,7 +70,7 @@ struct JobRowsHandler: Sendable {
         while search.after != nil {
             let keys = try await replica.archive().summaries(search, limit: 2000).map(\.key)
             var jobs: [JobRecord] = []
-            for id in keys.map(\.mark.id) where listing.state.job(id) == nil {
+            for id in keys.map(\.sortKey.id) where listing.state.job(id) == nil {
                 if let job = try await replica.job(id) { jobs.append(job) }
             }
             try await send(jobs, listing)

@@ -36,7 +36,7 @@ struct JobSearchHandler: Sendable {
         let keys =
             query.isQueue
             ? await head(of: query, in: state, limit: size + 1) : query.firstKeys(in: state, limit: size + 1)
-        let records = keys.compactMap { state.job($0.mark.id) }
+        let records = keys.compactMap { state.job($0.sortKey.id) }
         var rows: [Row] = Array(
             zip(keys, await summaries.summaries(records, summaries.statuses(of: records, for: call)))
         )
@@ -68,7 +68,7 @@ struct JobSearchHandler: Sendable {
             .filter {
                 $0.shownState == .queued || $0.tasks?.implicitCount ?? 0 > 0 || state.count(of: .queuedChildren(of: $0.id)) > 0
             }
-            .map { JobOrder.Key(mark: $0.mark) }
+            .map { JobOrder.Key(sortKey: $0.sortKey) }
     }
 
     private func archived(_ query: JobQuery, limit: Int, besides state: ClusterState) async throws -> [Row] {
@@ -80,8 +80,8 @@ struct JobSearchHandler: Sendable {
             let batch = search.after == query.after ? limit : max(limit, 1000)
             let found = try await replica.archive().summaries(search, limit: batch)
             // A job that has left the state since it was read would be listed twice.
-            for (key, bytes) in found where state.job(key.mark.id) == nil {
-                let summary = try await replica.summary(ofArchived: key.mark.id, stored: bytes, now: now())
+            for (key, bytes) in found where state.job(key.sortKey.id) == nil {
+                let summary = try await replica.summary(ofArchived: key.sortKey.id, stored: bytes, now: now())
                 if query.matches(summary) { rows.append((key, summary)) }
             }
             guard found.count == batch else { break }

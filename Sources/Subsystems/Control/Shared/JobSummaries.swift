@@ -82,8 +82,8 @@ package struct JobSummaries: Sendable {
         await addEstimates(to: &rows)
         return rows.map { row in
             var summary = row.summary
-            if let reason = held[row.mark.id] { summary.waitsFor = reason }
-            guard let reason = unsure[row.mark.id] else {
+            if let reason = held[row.sortKey.id] { summary.waitsFor = reason }
+            guard let reason = unsure[row.sortKey.id] else {
                 let isPlaced = JobState(rawValue: summary.state)?.mayHaveContainer == true
                 summary.nodeSuspect = isPlaced && suspects.contains(NodeID(rawValue: summary.node))
                 return summary
@@ -135,7 +135,7 @@ package struct JobSummaries: Sendable {
             }
             return
         }
-        let found = await controller.estimator.estimates(of: waiting.map { rows[$0].mark.id })
+        let found = await controller.estimator.estimates(of: waiting.map { rows[$0].sortKey.id })
         let state = await replica.state
         let viewer = await replica.visibility
         for case (let index, let estimate?) in zip(waiting, found) {
@@ -147,12 +147,12 @@ package struct JobSummaries: Sendable {
         }
         let arrays = waiting.filter { index in
             rows[index].isArray
-                && !state.jobs(in: .children(of: rows[index].mark.id)).contains(where: \.state.mayHaveContainer)
+                && !state.jobs(in: .children(of: rows[index].sortKey.id)).contains(where: \.state.mayHaveContainer)
         }.prefix(Self.explainedArrayLimit)
         guard !arrays.isEmpty else { return }
         for case (let index, let wait?) in zip(
             arrays,
-            await controller.estimator.reasons(for: arrays.map { rows[$0].mark.id })
+            await controller.estimator.reasons(for: arrays.map { rows[$0].sortKey.id })
         ) {
             rows[index].summary.waitsFor = wait.message
             rows[index].summary.waitReason = wait.reason.wire
@@ -162,7 +162,7 @@ package struct JobSummaries: Sendable {
 
 /// What a list keeps of a job: a record is large, and to copy it takes as long as to sum it up.
 struct JobRow {
-    let mark: JobSortKey
+    let sortKey: JobSortKey
     var summary: WireJobSummary
     var standsInLine = false
     var isArray = false
@@ -171,7 +171,7 @@ struct JobRow {
 extension JobRow {
     /// With all that can be said without asking the job's node or the queue.
     init(_ record: JobRecord, status: JobRuntimeStatus?, now: Timestamp) {
-        self.init(mark: record.mark, summary: record.wireSummary(status: status, now: now))
+        self.init(sortKey: record.sortKey, summary: record.wireSummary(status: status, now: now))
         guard record.state == .queued else { return }
         if record.shownState == .queued { summary.waitsFor = record.haltSentence ?? record.message }
         if let reason = record.waitReason { summary.waitReason = reason.wire }

@@ -111,7 +111,7 @@ struct BlockRun {
         // A task that may run again keeps its slot of `atOnce`, so the log decides whether another one is free.
         guard case .exited(let code) = exit, code == 0 || record.specification.retries.limit == 0, record.request == nil
         else { return false }
-        var waiting = state.jobs(in: .blockQueue(block.first), after: block.first == job ? nil : record.mark)
+        var waiting = state.jobs(in: .blockQueue(block.first), after: block.first == job ? nil : record.sortKey)
         guard let next = waiting.next(), let lease = next.lease, controller.mayStart(leased: next, state),
             controller.runners[next.id]?.isIdle != false
         else { return false }

@@ -27,7 +27,7 @@ struct TimeLimitHook: JobHook {
         }
         var warning = record.specification.scheduling.warning
         // What was due before this container took over was told to the one before.
-        let moved = record.migration?.handover?.frozen ?? record.lastMove.map { $0.at - $0.stoodStill } ?? began
+        let moved = record.migration?.handover?.frozen ?? record.lastMove.map { $0.at - $0.downtime } ?? began
         if let grace = warning?.grace, end - grace < max(began, moved) { warning = nil }
         setAlarm(
             ContainerAlarm(end: end, warning: warning, overtime: record.specification.overtime),

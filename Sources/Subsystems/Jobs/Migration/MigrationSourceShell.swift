@@ -199,10 +199,10 @@ actor MigrationSourceShell {
                 try await host.network?.announce(key)
                 try await host.network?.inject(handedOverFrames, into: key)
             } catch { warn("migration.network.failed", error) }
-        case .handOver(let stoodStill):
+        case .handOver(let downtime):
             let handover = Migration.Handover(
                 frozen: frozen ?? now(),
-                stoodStill: stoodStill,
+                downtime: downtime,
                 bytes: (dump?.bytes ?? .zero) + (memory?.byteCount ?? .zero),
                 isLazy: core.request.isLazy,
                 consumed: consumed
