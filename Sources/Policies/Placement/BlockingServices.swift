@@ -5,12 +5,12 @@ import JobModel
 package struct BlockingServices: Sendable {
     private static let namedLimit = 5
 
-    /// The first of those that the job's readers may see.
+    /// The first few service names that the job's readers may see.
     let names: [String]
     let count: Int
     private let hiddenCount: Int
 
-    /// Nil without instances.
+    /// Fails if no instance blocks the job.
     init?(_ instances: [JobID], blocking job: JobRecord, in state: ClusterState) {
         let services = Set(instances.compactMap { state.job($0)?.parent }).compactMap(state.job)
         guard !services.isEmpty else { return nil }

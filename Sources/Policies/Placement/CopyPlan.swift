@@ -1,38 +1,30 @@
 package import JobModel
 package import ClusterState
 
-/// Which nodes keep copies of which checkpoints: what the leader has to propose so that each is where its job wants it.
+/// Plans the replication of checkpoints, so that each has as many copies as its job requests.
 ///
-/// The plan asks nothing but the replicated state, so a new leader goes on where the old one was. One generation of a
-/// job is copied at a time, the newest first; an older one gets copies only when all newer ones have theirs.
+/// One generation of a job is copied at a time, newest first. A copy is dropped only while enough live copies remain.
+/// The plan depends only on the replicated state, so a new leader continues where the old one stopped.
 package struct CopyPlan: Sendable {
-    /// Copies that one node fetches at once.
+    /// The most copies that one node fetches at a time.
     package var limitForNode: Int
-    /// How long a lost node's copies count as if it came back: a machine that is started again costs no traffic.
+    /// How long a lost node's copies still count, so that a reboot causes no traffic.
     package var repairDelay: Duration
-    /// How long a node that declined a generation is not asked for it again; twice as long each time it declines it
-    /// once more, up to `declinePauseLimit`.
+    /// The initial backoff before a node that declined a generation is asked again; it doubles with each refusal.
     package var declineBackoff: Duration = .seconds(60)
-    /// The longest of these pauses; what one question costs is the copy's index at most, where there is no room.
+    /// The longest backoff; asking a full node again costs at most the transfer of the checkpoint's index.
     package var declineBackoffLimit: Duration = .seconds(600)
-    /// The label by which a node says that it has no room for copies of others.
+    /// The label of a node that has no space for copies from other nodes.
     package static let fullLabel = Label(key: "godwit-checkpoints", value: "full")
 
-    /// Takes the values as they are.
     package init(limitForNode: Int = 2, repairDelay: Duration = .seconds(600)) {
         self.limitForNode = limitForNode
         self.repairDelay = repairDelay
     }
 
-    /// What to propose now.
+    /// Returns the `placeCopies` and `copyGone` commands for the leader to propose, oldest job first.
     ///
-    /// - Parameters:
-    ///   - state: as of the last applied command; propose only as its leader.
-    ///   - suspects: nodes that are not asked now.
-    ///   - now: goes into the commands.
-    ///   - limit: no further job is looked at when there are so many; what is left comes with the next call.
-    /// - Returns: `placeCopies` and `copyGone`, in the order of the jobs' submission; nothing when all is as it should
-    ///   be.
+    /// Suspect nodes get no copies. Once there are `limit` commands, the remaining jobs wait for the next call.
     package func commands(
         _ state: ClusterState,
         suspects: Set<NodeID> = [],
@@ -49,10 +41,9 @@ package struct CopyPlan: Sendable {
         return commands
     }
 
-    /// The nodes that will most likely be asked to keep the checkpoint that a job is taking; none where it wants no
-    /// copies.
+    /// Predicts which nodes will be asked to copy the checkpoint that a job is taking.
     ///
-    /// What the leader sees by then may be another state; it alone decides.
+    /// This is only a hint: the leader decides later, possibly from a different state.
     package func likelyHolders(
         of job: JobRecord,
         taking generation: CheckpointGeneration,
@@ -101,14 +92,13 @@ package struct CopyPlan: Sendable {
             if Set(pending + chosen) != Set(entry.wantedCopies) {
                 commands.append(view.place(pending + chosen, of: entry, of: job))
             }
-            // The older ones wait for this one, unless nobody can take it.
+            // Older generations wait for this one, unless no node can take it.
             if !(pending + chosen).isEmpty { isBusy = true }
         }
         return commands
     }
 
-    /// Copies that are not needed any more: those of nodes that are lost for long, and one too many of a node that is
-    /// being drained or loaded most.
+    /// Drops the copies on long-lost nodes, and excess copies on draining or the fullest nodes.
     private func surplus(_ entry: CatalogEntry, of job: JobRecord, count: Int, _ view: View) -> [Command] {
         let live = entry.holders.filter(view.isLive)
         guard live.count >= count else { return [] }
@@ -119,16 +109,16 @@ package struct CopyPlan: Sendable {
         return gone.map { .copy(.copyGone(job: job.id, generation: entry.generation, node: $0, time: view.now)) }
     }
 
-    /// The nodes as the plan sees them, with what it has promised so far.
+    /// The nodes and their checkpoint load, including the copies planned in this call.
     private struct View {
         let nodes: [NodeID: NodeRecord]
         let suspects: Set<NodeID>
         let now: Timestamp
         let plan: CopyPlan
         let spreadsSince: Timestamp?
-        /// Bytes of copies that each node keeps or is to keep.
+        /// The bytes of checkpoints that each node holds or has been assigned.
         var stored: [NodeID: Int64] = [:]
-        /// Copies that each node is fetching.
+        /// The number of copies that each node is fetching.
         var fetching: [NodeID: Int] = [:]
 
         init(_ state: ClusterState, suspects: Set<NodeID>, now: Timestamp, plan: CopyPlan) {
@@ -147,7 +137,7 @@ package struct CopyPlan: Sendable {
 
         func isLive(_ node: NodeID) -> Bool { nodes[node]?.state.isLive == true }
 
-        /// Whether a copy there counts as one: on a node that is there and stays, or that was lost only a moment ago.
+        /// Whether a node's copy counts: the node is live and not draining, or was lost within `repairDelay`.
         func countsAsReplica(_ node: NodeID) -> Bool {
             guard let record = nodes[node] else { return false }
             return record.state.isLive ? !record.isDraining : now < record.since + plan.repairDelay
@@ -159,14 +149,14 @@ package struct CopyPlan: Sendable {
             return record.state == .active && !record.isDraining && !suspects.contains(node)
         }
 
-        /// Whether a node has not declined a generation, or so long ago that it may be asked for it again.
+        /// Whether a node has never declined a generation, or its backoff has expired.
         func mayAsk(_ node: NodeID, for entry: CatalogEntry) -> Bool {
             guard let decline = entry.copies?.decline(of: node) else { return true }
             return now >= decline.last
                 + Backoff(first: plan.declineBackoff, maximum: plan.declineBackoffLimit).delay(attempt: decline.count)
         }
 
-        /// Which copy is given up first: of a node that is being drained, then of the one that keeps most.
+        /// The order in which copies are dropped, highest first: draining nodes, then the fullest.
         func rank(toDrop node: NodeID) -> (Int, Int64, String) {
             (nodes[node]?.isDraining == true ? 1 : 0, stored[node] ?? 0, node.rawValue)
         }
@@ -175,7 +165,10 @@ package struct CopyPlan: Sendable {
             .copy(.placeCopies(job: job.id, generation: entry.generation, nodes: wanted.sorted(), time: now))
         }
 
-        /// As the job says; else yes, unless it names where it may run: there its memory is to stay too.
+        /// Whether one copy should go to another site.
+        ///
+        /// Unless the job sets `otherSite`, this holds for jobs submitted after a second site joined. A job that
+        /// restricts where it runs is the exception, since its memory should stay there too.
         func prefersOtherSite(_ job: JobRecord) -> Bool {
             if let setting = job.specification.checkpoint.otherSite { return setting }
             let constraints = job.specification.constraints
@@ -184,10 +177,15 @@ package struct CopyPlan: Sendable {
                 && spreadsSince.map { $0 <= job.submitted } == true
         }
 
-        /// The best nodes for more copies: where the job prefers another site one of those first, else those at the
-        /// site of the first copy and no others; of these the ones that have not declined it, then those that could go
-        /// on with the job, then those that have the generation before, of which they need not get what is the same,
-        /// then those that keep least.
+        /// Chooses nodes for `count` more copies.
+        ///
+        /// One copy goes to another site if the job prefers that; otherwise all stay at the checkpoint's site. Further
+        /// preferences, in order, are for nodes that:
+        ///
+        /// 1. have not declined the generation;
+        /// 2. are not pilots, and could restore the job;
+        /// 3. have the previous generation, and so need only the changes;
+        /// 4. store the fewest bytes.
         mutating func choose(
             _ count: Int,
             for entry: CatalogEntry,

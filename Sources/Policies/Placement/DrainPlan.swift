@@ -1,26 +1,22 @@
 package import JobModel
 package import ClusterState
 
-/// Which jobs are asked to leave nodes that are being drained, with a last checkpoint: few of a node at a time, and
-/// only such as another node can take now.
+/// Evicts jobs from draining nodes with a final checkpoint, a few per node at a time.
 ///
-/// Those that can move without ending do that instead (``MigrationPlan``). Instances of services are replaced.
+/// A job is evicted only if another node can run it now. Jobs that can migrate live are left to ``MigrationPlan``, and
+/// service instances are replaced by their services.
 package struct DrainPlan: Sendable {
-    /// Jobs of one node that are asked at once.
+    /// The most concurrent evictions from one node.
     package var limitForNode: Int
 
     private let migration = MigrationPlan()
 
-    /// Takes the value as it is.
     package init(limitForNode: Int = 2) { self.limitForNode = limitForNode }
 
-    /// What to propose now.
+    /// Returns the `moveAway` commands for the leader to propose, oldest job first.
     ///
-    /// - Parameters:
-    ///   - state: as of the last applied command; propose only as its leader.
-    ///   - suspects: nodes to which nothing goes now, and from which nothing is asked.
-    ///   - now: goes into the commands.
-    /// - Returns: `moveAway`, oldest job first; nothing when no checkpoint could leave its node, since none is sealed.
+    /// Suspect nodes are neither sources nor destinations. Without checkpoint keys nothing is evicted, because only
+    /// encrypted checkpoints may leave their node.
     package func commands(_ state: ClusterState, suspects: Set<NodeID> = [], now: Timestamp) -> [Command] {
         guard !state.checkpointKeys.isEmpty else { return [] }
         let draining = state.nodes.filter { $0.state == .active && $0.isDraining && !suspects.contains($0.node) }
@@ -43,7 +39,9 @@ package struct DrainPlan: Sendable {
         return commands
     }
 
-    /// A member stops its whole gang, so another site counts only if it can take all members.
+    /// Whether another node could run a job now.
+    ///
+    /// Evicting a member stops its whole gang, so another site counts only if it can take all members.
     private static func canResume(_ job: PlacementCandidate, from site: SiteID, among nodes: [NodeView]) -> Bool {
         guard let gang = job.specification.gang, !gang.spansSites else {
             return Placement.choose(job, among: nodes).node != nil

@@ -1,9 +1,9 @@
 import JobModel
 import ClusterState
 
-/// Why no node can restore the checkpoint that a job waits with.
+/// Why no node can restore a waiting job's checkpoint.
 ///
-/// The job waits however long that takes: only its owner knows whether the work done is worth less than the time.
+/// The job waits indefinitely, because only its owner can decide to discard the work done so far.
 package struct IncompatibleNodes: Sendable {
     let generation: CheckpointGeneration
     private let jobName: String

@@ -1,7 +1,7 @@
 import JobModel
 import ClusterState
 
-// What the leader's plans for sites and machines add to a job's history.
+// The events that site monitoring and autoscaling add to a job's history.
 extension JobEvent {
     static func siteCutOff(_ cutOff: CutOff, for job: JobRecord) -> Self { Self(.warned, cutOff.sentence(for: job)) }
 
@@ -9,7 +9,7 @@ extension JobEvent {
         Self(.warned, "Site \(site) is back after \(absence.text).")
     }
 
-    /// `failure` is a sentence on the machine that the job waited for before.
+    /// A replacement machine meets the deadline; `failure` describes what happened to the previous one.
     static func stillOnTime(with machine: NodeID, end: Timestamp, after failure: String) -> Self {
         Self(.warned, "\(failure) With \(machine) the job is still on time: \(end.secondsText).")
     }
@@ -18,7 +18,7 @@ extension JobEvent {
         Self(.deadlineAtRisk, "Machine \(machine) comes too late; the job ends at \(end.secondsText) at best.")
     }
 
-    /// `cause` is a sentence on a machine that failed or is overdue; `end` is nil when no node can run the tasks.
+    /// An array will be late; `cause` describes the failed or overdue machine, and `end` is nil if no node can run it.
     static func arrayLate(end: Timestamp?, deadline: Timestamp, after cause: String) -> Self {
         let estimate = end.map {
             "On the running and booting nodes it ends at \($0.secondsText), \(($0 - deadline).text) late."

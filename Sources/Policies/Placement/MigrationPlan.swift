@@ -1,26 +1,27 @@
 package import JobModel
 package import ClusterState
 
-/// Which running jobs move where: few of a node at a time, only where they can go on, and by themselves only from nodes
-/// that are being drained.
+/// Chooses destinations for live migrations, and starts the migrations that drain a node.
+///
+/// Destinations pass the same filters as for a new job, and must also be able to restore the job's memory image. A
+/// drain starts no migration whose source or destination already takes part in `limitForNode` of them.
 package struct MigrationPlan: Sendable {
-    /// Moves that one node takes part in at once.
+    /// The most concurrent migrations from or to one node.
     package var limitForNode: Int
 
-    /// Takes the value as it is.
     package init(limitForNode: Int = 2) { self.limitForNode = limitForNode }
 
-    /// Where a job would go, and why; or why it can go nowhere.
+    /// The result of choosing a destination.
     package struct Choice: Sendable, Equatable {
-        /// nil when it cannot move, or not there.
+        /// The destination, or nil if the job cannot migrate as requested.
         package var to: NodeID?
-        /// A sentence.
+        /// A sentence that explains the choice or the refusal.
         package var reason: String
     }
 
-    /// Why a running job cannot be moved at all, whatever the destination; nil when it can.
+    /// Why a job cannot migrate to any node, or nil if it can.
     ///
-    /// One line without a full stop, with the remedy where there is one.
+    /// The text is one line without a full stop, and names the remedy if there is one.
     package static func obstacle(to job: JobRecord) -> String? {
         let name = job.specification.name
         guard !job.state.isFinal else { return "it has ended" }
@@ -45,15 +46,10 @@ package struct MigrationPlan: Sendable {
         return nil
     }
 
-    /// Chooses where a job goes.
+    /// Chooses a job's destination, or explains why there is none.
     ///
-    /// - Parameters:
-    ///   - job: the job.
-    ///   - wish: a node or a site; empty: wherever it fits best.
-    ///   - nodes: every node, with what it has promised; see `NodeView.all(of:suspects:now:)`.
-    ///   - sites: the sites that it prefers.
-    ///   - now: what deadlines are seen from.
-    /// - Returns: a node, or a sentence that says why there is none.
+    /// `requested` is a node name, a site name, or empty for any node. `nodes` are all nodes, as returned by
+    /// `NodeView.all(of:suspects:now:)`, and `sites` is the job's site preference.
     package func choose(
         _ job: JobRecord,
         to requested: String = "",
@@ -100,7 +96,7 @@ package struct MigrationPlan: Sendable {
             return Choice(reason: "There is no node and no site '\(requested)'.\(closest) `godwit node list` shows them.")
         }
         let candidates = requested.isEmpty ? views : views.filter { $0.record.site.rawValue == requested }
-        // What declined it lately comes last: it may have had its reasons.
+        // Nodes that recently declined the job are tried last.
         let declined = Set(job.failedMigrations?.nodes ?? [])
         let fresh = candidates.filter { !declined.contains($0.record.node) }
         // Members share a node only if no other one can take them.
@@ -137,23 +133,18 @@ package struct MigrationPlan: Sendable {
             ? " Warning: too few vCPUs are free there, which slows all members and that node's jobs." : ""
     }
 
-    /// Whether a node takes part in as many moves as it may.
+    /// Whether a node has reached its limit of concurrent migrations.
     package func isBusy(_ node: NodeID, _ state: ClusterState) -> Bool {
         Self.migrationCount(of: node, in: state.activeJobs) >= limitForNode
     }
 
-    /// Moves that a node takes part in.
     private static func migrationCount(of node: NodeID, in jobs: [JobRecord]) -> Int {
         jobs.count { $0.migration?.source == node || $0.migration?.destination == node }
     }
 
-    /// What to propose now: moves from nodes that are being drained, and the end of those that take too long.
+    /// Returns the commands that abort overdue migrations and begin those from draining nodes, oldest job first.
     ///
-    /// - Parameters:
-    ///   - state: as of the last applied command; propose only as its leader.
-    ///   - suspects: nodes to which nothing goes now, and from which nothing is asked.
-    ///   - now: goes into the commands.
-    /// - Returns: `abortMigration` and `beginMigration`, oldest job first.
+    /// Suspect nodes are neither sources nor destinations.
     package func commands(_ state: ClusterState, suspects: Set<NodeID> = [], now: Timestamp) -> [Command] {
         guard state.has(.migrations) else { return [] }
         var jobs = state.activeJobs
@@ -185,7 +176,7 @@ package struct MigrationPlan: Sendable {
                 let order = MigrationOrder(job: jobs[index].id, to: to, by: nil, reason: reason, time: now)
                 commands.append(.migration(.beginMigration(order)))
                 jobs[index] = jobs[index].migrating(order)
-                // The next one finds its room taken.
+                // Count the job at its destination before placing the next one.
                 if let target = nodes.firstIndex(where: { $0.record.node == to }) {
                     nodes[target].add(PlacementCandidate(jobs[index], now: now))
                 }
@@ -194,13 +185,12 @@ package struct MigrationPlan: Sendable {
         return commands
     }
 
-    /// Whether a job leaves its node by moving, rather than with a last checkpoint: it can, and has not failed to
-    /// twice.
+    /// Whether a drain migrates a job instead of evicting it: it has a destination and has not failed twice.
     package func migratesLive(_ job: JobRecord, among nodes: [NodeView], now: Timestamp) -> Bool {
         (job.failedMigrations?.count ?? 0) < 2 && choose(job, among: nodes, now: now).to != nil
     }
 
-    /// What becomes of a job whose node is being drained, in one line; `isBlocked` if it cannot leave now.
+    /// Describes a job's progress in its node's drain; `isBlocked` means that it cannot leave now.
     package func departure(
         of job: JobRecord,
         among nodes: [NodeView],

@@ -9,7 +9,7 @@ package struct NodeObstacles: Sendable {
     private let hasNodes: Bool
     /// The first node that the job names and that does not exist, and the one that was probably meant.
     private var unknown: (node: NodeID, closest: String?)?
-    /// That of the closest node, if all nodes that lack capacity lack the same resource.
+    /// The shortage on the node that comes closest, if all nodes that lack capacity lack the same resource.
     private(set) var shortage: Shortage?
 
     init(to job: PlacementCandidate, among nodes: [NodeView]) {
@@ -22,7 +22,7 @@ package struct NodeObstacles: Sendable {
             .map { ($0, closestText(to: $0.rawValue, among: known)) }
         let all = shortages
         guard all.allSatisfy({ $0.resource == all[0].resource }) else { return }
-        // Of equal ones the first by name.
+        // Ties are broken by node name.
         shortage =
             all.filter(\.isTransient).min { (-$0.free, $0.node) < (-$1.free, $1.node) }
             ?? all.min { (-$0.total, $0.node) < (-$1.total, $1.node) }
@@ -30,7 +30,7 @@ package struct NodeObstacles: Sendable {
 
     private var shortages: [Shortage] { found.compactMap { Shortage($0.obstacle, on: $0.node) } }
 
-    /// The obstacles that ``shortage`` does not stand for.
+    /// The obstacles that ``shortage`` does not cover.
     private var others: [UnschedulableReason] {
         found.filter { shortage == nil || Shortage($0.obstacle, on: $0.node) == nil }.map(\.obstacle)
     }
@@ -114,7 +114,7 @@ struct Shortage {
         case gpuMemory = "GPU memory"
         case vcpus = "vCPUs"
 
-        /// The end of the names of its numbers in a `Reason`.
+        /// The suffix of the resource's keys in `Reason.numbers`.
         var unit: String {
             switch self {
             case .memory: "Bytes"
@@ -146,7 +146,7 @@ struct Shortage {
     /// Whether the node has enough once other jobs have ended.
     var isTransient: Bool { total >= needed }
 
-    /// Nil if the obstacle is something else.
+    /// Fails if the obstacle is not a shortage of a resource.
     init?(_ obstacle: UnschedulableReason, on node: NodeID) {
         self.node = node
         switch obstacle {

@@ -2,7 +2,7 @@ package import JobModel
 package import ClusterState
 
 extension NodeRecord {
-    /// Whether its agent can checkpoint and restore a job.
+    /// Whether the node can checkpoint and restore a job.
     package func canCheckpoint(_ specification: JobSpecification) -> Bool {
         (platform == nil || platform?.criu != nil) && hasCheckpointFeature(for: specification)
     }

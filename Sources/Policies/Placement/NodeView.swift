@@ -2,46 +2,48 @@ package import JobModel
 package import ClusterState
 import QoS
 
-/// A node as placement sees it: its facts, and what it has promised to the jobs that run there or are about to.
+/// A node's record and the resources committed to its running and assigned jobs, like Kubernetes's `NodeInfo`.
 package struct NodeView: Sendable {
     @Boxed package private(set) var record: NodeRecord
-    /// Whether gossip suspects it, or the leader does not hear from it: nothing new is placed there.
+    /// Whether gossip suspects the node or the leader does not hear from it, so that it gets no new jobs.
     package let isSuspect: Bool
-    /// Its means, and what of them is promised.
+    /// The node's total and committed resources.
     private(set) var capacity: NodeCapacity
-    /// Its best-effort jobs.
+    /// The number of best-effort jobs.
     package private(set) var bestEffortCount = 0
-    /// All its jobs.
+    /// The number of jobs of all kinds.
     package private(set) var jobCount = 0
-    /// The work promised, by deadline.
+    /// The remaining work of the jobs with deadlines, sorted by deadline.
     private(set) var demands: [FluidDemand] = []
-    /// That part of it whose deadlines were admitted.
+    /// The subset of `demands` whose deadlines were admitted.
     private var admittedDemands: [FluidDemand] = []
     private(set) var pinned = 0.0
-    /// Whether an admitted deadline counts on vCPUs that are held for it, or on its memory limit.
+    /// Whether any admitted deadline here depends on pinned vCPUs, or on a memory limit.
     private var isGuaranteed = (vcpus: false, memory: false)
-    /// What of its disk its jobs are promised.
+    /// The disk space committed to jobs.
     private(set) var disk = ByteCount.zero
-    /// Jobs by their labels.
+    /// The number of jobs with each `PlacementCandidate.spreadKey`.
     private(set) var spreadCounts: [String: Int] = [:]
-    /// The gangs that have a member there.
+    /// The gangs that have a member on the node.
     private(set) var gangs: Set<JobID> = []
-    /// What its jobs hold of the GPUs that it lists.
+    /// The jobs' claims on individual GPUs.
     private(set) var gpuClaims: [GPUClaim] = []
 
-    /// Those that are near or under way, for jobs that move; a ``Scheduler`` leaves them to its line.
+    /// The active and imminent reservations, which migrations must respect.
+    ///
+    /// A ``Scheduler`` leaves this empty, because its queue handles reservations.
     private(set) var reservations: [Reservation] = []
 
-    /// Addresses of its range that no job has; 0 without a bridge.
+    /// The number of unused container addresses, or 0 without a bridge.
     private(set) var freeAddresses = 0
 
-    /// Memory limits of its jobs.
+    /// The sum of the jobs' memory limits.
     package var memory: ByteCount { ByteCount(rawValue: capacity.memory) }
-    /// Devices of its jobs.
+    /// The number of GPUs in use, whole or shared.
     package var deviceCount: Int { capacity.devices + Set(gpuClaims.filter { $0.share != nil }.map(\.device)).count }
-    /// vCPUs, as means until the deadlines, that its jobs with deadlines and pinned allocations must have.
+    /// The pinned and guaranteed vCPUs, plus the mean rates that jobs need to meet their deadlines.
     package var committedVCPUs: VCPUCount { VCPUCount(capacity.committedVCPUs) }
-    /// vCPUs that its best-effort jobs could use.
+    /// The vCPUs that the best-effort jobs could use.
     package var bestEffortVCPUs: VCPUCount { VCPUCount(capacity.bestEffortVCPUs) }
 
     /// A node without jobs.
@@ -63,7 +65,7 @@ package struct NodeView: Sendable {
         countAddresses(except: [])
     }
 
-    /// Every node of a state that has not left, by name, with its jobs.
+    /// A view of every node that has not left, with its jobs, sorted by name.
     package static func all(of state: ClusterState, suspects: Set<NodeID>, now: Timestamp) -> [NodeView] {
         var views = state.nodes.filter { $0.state != .left }.map {
             NodeView($0, isSuspect: suspects.contains($0.node))
@@ -79,7 +81,7 @@ package struct NodeView: Sendable {
             }
         }
         for job in state.jobs(in: .active) {
-            // One that moves takes room on both sides until it has left.
+            // A migrating job counts on both its source and its destination.
             let nodes = job.occupiedNodes
             guard !nodes.isEmpty else { continue }
             let candidate = PlacementCandidate(job, in: state, now: now)
@@ -96,7 +98,7 @@ package struct NodeView: Sendable {
         return view
     }
 
-    /// Promises the node's means to a job.
+    /// Commits resources to a job, without checking that it fits.
     package mutating func add(_ job: PlacementCandidate) {
         jobCount += 1
         capacity.add(job)
@@ -114,7 +116,7 @@ package struct NodeView: Sendable {
         if job.hasAdmittedDeadline, job.work != nil {
             isGuaranteed = (isGuaranteed.vcpus || job.pinned != nil, isGuaranteed.memory || job.memory > .zero)
         }
-        // It gets one when it begins.
+        // The job is given an address when it starts.
         if let wanted = job.specification.network, wanted.address == nil, job.address == nil { freeAddresses -= 1 }
         if job.specification.type.isCoscheduled, let gang = job.id.lineage?.parent { gangs.insert(gang) }
         if !job.spreadKey.isEmpty { spreadCounts[job.spreadKey, default: 0] += 1 }
@@ -126,7 +128,9 @@ package struct NodeView: Sendable {
         freeAddresses = network.range.count - used.union(others).count { network.range.contains($0) }
     }
 
-    /// The exact answer, in O(n^2 log n) of the node's jobs with deadlines.
+    /// Whether some CPU schedule meets the job's deadline and all others here.
+    ///
+    /// This exact test takes O(n^2 log n) for n jobs with deadlines.
     func meetsDeadline(of job: PlacementCandidate) -> Bool {
         guard let demand = job.demand else { return true }
         let totalVCPUs = record.vcpus.rawValue
@@ -138,16 +142,16 @@ package struct NodeView: Sendable {
         return FluidSchedule.latest(all, capacity: free).isFeasible
     }
 
-    /// Whether the admitted deadlines here lack more than they did on the same node before something changed.
+    /// Whether the admitted deadlines lack more resources than in an earlier view of the same node.
     func breaksGuarantees(since before: NodeView) -> Bool {
         if isGuaranteed.vcpus, pinned > max(before.pinned, capacity.vcpus) + 1e-9 { return true }
         if isGuaranteed.memory, capacity.memory > max(before.capacity.memory, capacity.memoryLimit) { return true }
         return excess(of: admittedDemands, beside: pinned) > before.excess(of: before.admittedDemands, beside: before.pinned) + 1e-6
     }
 
-    /// CPU seconds of this work for which the node has no room beside so many pinned vCPUs.
+    /// The CPU seconds of `work` that cannot be done in time beside `pinned` vCPUs.
     ///
-    /// What is out of reach even alone counts for nothing, since no change of others helps it.
+    /// A job that would be late even alone is ignored, because moving other jobs cannot help it.
     func excess(of work: [FluidDemand], beside pinned: Double) -> Double {
         let totalVCPUs = record.vcpus.rawValue
         var demands = work.map { FluidDemand(work: $0.work, deadline: $0.deadline, limit: min($0.limit, totalVCPUs)) }
@@ -158,26 +162,26 @@ package struct NodeView: Sendable {
     }
 }
 
-/// The numbers of a node that every choice looks at: small, so that looking at many nodes copies nothing else.
+/// The node totals that every placement reads, kept small so that scanning many nodes is cheap.
 struct NodeCapacity: Sendable {
     let vcpus: Double
-    /// Bytes.
+    /// The node's memory in bytes.
     let memoryLimit: Int64
     let deviceLimit: Int
-    /// Whether it takes new jobs at all at the moment.
+    /// Whether the node currently accepts new jobs.
     let isSchedulable: Bool
     let takesJobs: Bool
-    /// False for an owned node too, and for one with an unavailable mount.
+    /// Whether the node lacks no feature, has no owner and has no unavailable mount.
     let hasAllFeatures: Bool
     let machineRank: Int?
     let seed: UInt64
-    /// Whether it ends with an allocation.
+    /// Whether the node ends with a batch allocation.
     var isPilot = false
-    /// Whether it has an exclusive job.
+    /// Whether the node runs an exclusive job.
     private(set) var isExclusive = false
-    /// Promised bytes.
+    /// The committed memory in bytes.
     private(set) var memory: Int64 = 0
-    /// GPUs that are held whole.
+    /// The number of GPUs that are allocated whole.
     private(set) var devices = 0
     private(set) var committedVCPUs = 0.0
     private(set) var bestEffortVCPUs = 0.0
@@ -210,17 +214,17 @@ struct NodeCapacity: Sendable {
         if job.isBestEffort { bestEffortVCPUs += min(job.parallelism, vcpus) }
     }
 
-    /// Whether it is open and has room, whatever the job's constraints say.
+    /// Whether the node is schedulable and has the resources for a job, ignoring the job's constraints.
     func hasCapacity(for job: PlacementCandidate) -> Bool {
         isSchedulable && !isExclusive && (job.memory == .zero || job.memory.rawValue <= memoryLimit - memory)
             && (job.devices == 0 || job.devices <= deviceLimit - devices)
             && (job.pinned.map { $0.rawValue <= vcpus } ?? true)
     }
 
-    /// What of the node is taken, as the job would feel it: the larger of its vCPUs and its memory, 1 is all of it.
+    /// The node's load as it affects a job: the larger of its CPU and memory fractions.
     ///
-    /// Best-effort jobs hardly disturb one with a deadline. A job that needs no devices feels those of a node as one
-    /// more node full of work, so that they stay free as long as others have room.
+    /// Best-effort jobs count a tenth for a job with a deadline, since they hardly disturb it. A GPU node gets a
+    /// penalty of 1 for a job without GPUs, so that it stays free while other nodes have capacity.
     func load(for job: PlacementCandidate) -> Double {
         guard vcpus > 0 else { return .infinity }
         let cpu = (committedVCPUs + bestEffortVCPUs * (job.isBestEffort ? 1 : 0.1)) / vcpus
@@ -228,7 +232,7 @@ struct NodeCapacity: Sendable {
         return max(cpu, bytes) + (job.devices == 0 && deviceLimit > 0 ? 1 : 0)
     }
 
-    /// Whether the job's deadline and all promised here can surely be kept: mean rates add up to less than there is.
+    /// A cheap, sufficient test for meeting all deadlines: the mean rates add up to no more than the node's vCPUs.
     func meetsDeadlineByRates(of job: PlacementCandidate) -> Bool {
         guard let demand = job.demand else { return true }
         return demand.work <= min(demand.limit, vcpus) * demand.deadline

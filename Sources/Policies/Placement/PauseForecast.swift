@@ -1,34 +1,31 @@
 import JobModel
 import ClusterState
 
-/// How long jobs will stand still when they move, from how long they did.
+/// Predicts the downtime of a migration from earlier migrations.
 ///
-/// A move that takes all memory along while the job stands still takes longer the more there is; one that leaves memory
-/// to be fetched later does not. What counts is how the newest moves went. The job's own last one comes first, then
-/// those of all jobs; before there are any, an assumption holds.
+/// The downtime of a full copy grows with the job's memory, while that of a post-copy migration does not. The latest
+/// migration determines which mode is expected. The prediction uses the job's own last migration if possible, then
+/// those of other jobs, and otherwise a default model.
 struct PauseForecast: Sendable {
-    /// A pause, and what it rests on.
+    /// A predicted downtime and its basis.
     struct Pause: Sendable, Equatable {
         var duration: Duration
-        /// Words that follow the duration in a sentence; empty for an assumption.
+        /// A clause that names the basis in a message; empty for the default model.
         var source: String
     }
 
-    /// What a full move would take by assumption: seconds whatever the size, and seconds for each byte.
+    /// The default model of a full copy: fixed seconds plus seconds per byte.
     private let assumed: (base: Double, perByte: Double)
-    /// Full moves: what went across, and how long they took as part of what was assumed.
+    /// The size of each measured full copy, and the ratio of its downtime to the default model's.
     private let samples: [(bytes: Double, ratio: Double)]
-    /// The median of moves that left memory behind; nil when the newest move took everything along, or there was none.
+    /// The median post-copy downtime, or nil unless the latest migration was post-copy.
     private let lazy: Duration?
-    /// Moves that are known, one of each job.
+    /// The number of migrations used, at most one per job.
     private let count: Int
 
-    /// Learns from the last move of each job.
+    /// Collects the last migration of each job, including ended jobs.
     ///
-    /// - Parameters:
-    ///   - jobs: also those that have ended.
-    ///   - base: what a full move takes besides its bytes, before anything was measured.
-    ///   - bytesPerSecond: what dump, transfer and restore manage together, before anything was measured.
+    /// `base` and `bytesPerSecond` define the default model; the rate covers dump, transfer and restore together.
     init(_ jobs: [JobRecord], base: Duration, bytesPerSecond: Int64) {
         let assumed = (base: base.inSeconds, perByte: 1 / Double(max(1, bytesPerSecond)))
         let known = jobs.compactMap(\.lastMove).sorted { ($0.at, $0.bytes) < ($1.at, $1.bytes) }.suffix(Self.limit)
@@ -43,14 +40,14 @@ struct PauseForecast: Sendable {
         self.assumed = assumed
     }
 
-    /// Moves that are looked at: the newest.
+    /// The number of recent migrations to consider.
     private static let limit = 50
 
-    /// What a job of this size would stand still.
+    /// The predicted downtime of a job with `size` bytes of memory.
     func pause(of job: JobRecord, size: ByteCount) -> Pause {
         let bytes = Double(size.rawValue)
         if let own = job.lastMove, own.isLazy == (lazy != nil) {
-            // More than it had then takes longer, unless it need not come along.
+            // Memory that the job has gained since then lengthens only a full copy.
             let more = own.isLazy ? 0 : max(0, fullCopySeconds(bytes) - fullCopySeconds(Double(own.bytes.rawValue)))
             return Pause(
                 duration: own.downtime + .seconds(saturating: more),
@@ -68,10 +65,9 @@ struct PauseForecast: Sendable {
         return Pause(duration: .seconds(saturating: fullCopySeconds(bytes)), source: by)
     }
 
-    /// Seconds of a full move: what is assumed, corrected by how far that was wrong, for moves of about this size above
-    /// all.
+    /// The default model's downtime, scaled by the mean measured ratio, with more weight on samples of similar size.
     private func fullCopySeconds(_ bytes: Double) -> Double {
-        // The assumption counts like half a move of this size, so that one odd measurement does not decide.
+        // The default model counts as half a sample, so that one outlier does not decide.
         var sum = 0.5
         var weights = 0.5
         for move in samples {

@@ -1,41 +1,41 @@
 package import JobModel
 import ClusterState
 
-/// Chooses nodes for jobs: what must hold first, then deadlines, then what is best, and always the reason.
+/// Chooses a node for a job by filtering and scoring.
+///
+/// Nodes with an ``UnschedulableReason`` are filtered out. Among the rest, those that meet the job's deadline are
+/// ranked by `NodeScore`. If none meets it, the least loaded node is taken. A preference therefore never overrides a
+/// deadline, and a deadline never overrides a constraint.
 package enum Placement {
-    /// Nodes for which one choice asks the exact question about deadlines, when none keeps it surely.
+    /// The most nodes per job that get the exact deadline test when none passes the cheap one.
     static let exactLimit = 8
 }
 
 /// Which node a job should run on, and why; or why it can run nowhere now.
 package struct PlacementChoice: Sendable, Equatable {
-    /// What is said about one node that cannot take the job.
+    /// A node that cannot take the job, and the reason.
     package struct Refusal: Sendable, Equatable, CustomStringConvertible {
         package var node: NodeID
         package var obstacle: UnschedulableReason
-        /// One line: the node and why not.
         package var description: String { "\(node) \(obstacle.text)" }
     }
 
-    /// nil when no node can take the job now.
+    /// The chosen node, or nil if none can take the job now.
     package var node: NodeID?
-    /// Whether the deadline is expected to hold there; nil without one, and without a node.
+    /// Whether the job is expected to meet its deadline; nil if there is no deadline or no node.
     package var meetsDeadline: Bool?
     /// One sentence: why this node, or why none.
     package var reason: String
-    /// The nodes that cannot take it, by name.
+    /// The nodes that cannot take the job, sorted by name.
     package var refusals: [Refusal]
-    /// Whether some node may be able to take it later without anybody's help.
+    /// Whether some node's obstacle can clear without intervention.
     package var isTransient: Bool { refusals.contains(where: \.obstacle.isTransient) }
 }
 
 extension Placement {
-    /// Chooses the node for one job.
+    /// Chooses a node for one job among the views from `NodeView.all(of:suspects:now:)`.
     ///
-    /// - Parameters:
-    ///   - job: what is to be placed.
-    ///   - nodes: every node, with what it has promised; see `NodeView.all(of:suspects:now:)`.
-    /// - Returns: the same for the same arguments, in whatever order the nodes are.
+    /// The result is deterministic.
     package static func choose(_ job: PlacementCandidate, among nodes: [NodeView]) -> PlacementChoice {
         var budget = exactLimit
         let selection = select(job, among: nodes, exactBudget: &budget)
@@ -53,14 +53,14 @@ extension Placement {
         )
     }
 
-    /// A node, and what was found on the way to it.
+    /// The chosen node, with the counts that its explanation needs.
     struct Selection {
         var index: Int
-        /// Whether the deadline is expected to hold there; true without one.
+        /// Whether the job is expected to meet its deadline; true if it has none.
         var meetsDeadline: Bool
-        /// Nodes that could take the job.
+        /// The number of nodes that passed the filters.
         var feasibleCount: Int
-        /// Of them, those that keep its deadline as far as was asked.
+        /// The number of feasible nodes that were found to meet the deadline.
         var onTimeCount: Int
     }
 
@@ -94,7 +94,7 @@ extension Placement {
                 onTimeCount: onTimeCount
             )
         }
-        // No node keeps it surely. Where the schedule can be tight it is asked exactly, in the order of preference.
+        // No node passed the cheap deadline test. Run the exact one on the best few.
         let ranked = feasible.map { NodeScore(job, $0, of: nodes, sites: sites, packs: packs, size: size) }.sorted {
             $0.isBetter(than: $1)
         }
@@ -111,12 +111,12 @@ extension Placement {
                 }
             }
         }
-        // It will be late wherever it is: where it disturbs least it is least late.
+        // The job is late everywhere, and least so on the least loaded node.
         let least = ranked.min { ($0.load, $0.tie) < ($1.load, $1.tie) } ?? ranked[0]
         return Selection(index: least.index, meetsDeadline: false, feasibleCount: feasible.count, onTimeCount: 0)
     }
 
-    /// The vCPUs that a job asks for, or those of the largest node; nil when no node is smaller than that.
+    /// The node size to prefer: the job's vCPU request, capped at the largest node; nil if no node is smaller.
     private static func preferredSize(for job: PlacementCandidate, among nodes: some Sequence<NodeCapacity>) -> Double? {
         var least = job.parallelism
         var most = 0.0
@@ -126,8 +126,7 @@ extension Placement {
         return least < min(job.parallelism, most) ? min(job.parallelism, most) : nil
     }
 
-    /// The same as having no obstacle, but quick where there is one of the node's own or the job asks for nothing
-    /// particular.
+    /// Whether a node passes all filters, with fast paths for full nodes and unconstrained jobs.
     private static func canTake(_ job: PlacementCandidate, _ index: Int, of nodes: [NodeView]) -> Bool {
         let capacity = nodes[index].capacity
         guard capacity.hasCapacity(for: job) else { return false }
@@ -147,20 +146,20 @@ extension Placement {
     }
 }
 
-/// How good a node is for a job.
+/// A node's score for a job, whose criteria `isBetter(than:)` compares in order.
 private struct NodeScore {
     let index: Int
     let load: Double
     let tie: UInt64
-    /// How far the job's checkpoint is; comes before everything else.
+    /// The distance to the job's checkpoint.
     private let distance: Double
-    /// Where sites differ: like jobs there if it spreads over sites, then the site's rank while the node has capacity.
+    /// If sites are ranked: the number of jobs to spread from at the site, then its rank, or last for a full node.
     private var site = (0, 0)
-    /// Where machines come and go: nodes that stay, then machines in their order, as long as they have room.
+    /// With autoscaling: permanent nodes first, then machines in fleet order, then nodes without capacity.
     private let packingRank: Int
-    /// Where nodes differ in what they can give the job: whether this one gives the most, and has room.
+    /// If node sizes differ: whether the node has the preferred size and free capacity.
     private let isLargeEnough: Bool
-    /// Smaller is better; compared from the first.
+    /// The score under the job's `spread` policy, compared lexicographically; smaller is better.
     private let keys: (Double, Double, Double)
 
     init(
@@ -174,7 +173,7 @@ private struct NodeScore {
         self.index = index
         let capacity = nodes[index].capacity
         load = capacity.load(for: job)
-        // The first of equals, as a rehearsal chooses.
+        // A job with dedicated vCPUs takes the first of equal nodes, as in the queue's simulation.
         tie = job.holdsCPU ? 0 : TieBreak.mix(job.seed, capacity.seed)
         distance = job.checkpoint?.distance(to: nodes[index].record) ?? 0
         let alike = job.spreadKey.isEmpty ? 0 : Double(nodes[index].spreadCounts[job.spreadKey] ?? 0)
@@ -195,7 +194,7 @@ private struct NodeScore {
         case .nodes: keys = (alike, load + split, 0)
         case .sites: keys = (sites.isEmpty ? 0 : Double(sites[nodes[index].record.site] ?? 0), alike, load + split)
         case .pack:
-            // The fullest that has room; of those that have none, the emptiest.
+            // Prefer the fullest node that has capacity, and otherwise the emptiest.
             keys = hasCapacity ? (0, split - load, 0) : (1, load + split, 0)
         }
     }
@@ -210,7 +209,7 @@ private struct NodeScore {
     }
 }
 
-// MARK: Words
+// MARK: Explaining the choice
 
 extension Placement {
     static func message(_ job: PlacementCandidate, _ selection: Selection, among nodes: [NodeView]) -> String {

@@ -2,61 +2,60 @@ package import JobModel
 package import ClusterState
 package import QoS
 
-/// A job as placement sees it: what it asks for, and the work that it has before it.
+/// A job as placement sees it: its requests, constraints and remaining work.
 package struct PlacementCandidate: Sendable {
     package let id: JobID
     @Boxed package private(set) var specification: JobSpecification
     package let submitted: Timestamp
-    /// Nil keeps it off owned nodes.
+    /// The submitting user; if nil, the job cannot run on owned nodes.
     package private(set) var submitter: UserID?
-    /// The moment from which its times count.
+    /// The time to which the durations are relative.
     var now: Timestamp
-    /// What is left of its time limit.
+    /// The remainder of the time limit.
     private(set) var runTimeLeft: Duration?
-    /// The memory limit that holds now.
+    /// The current memory limit, or zero without one.
     package let memory: ByteCount
-    /// vCPUs that are held for it, before all deadlines.
+    /// A fixed vCPU allocation, which takes precedence over all deadlines.
     package private(set) var pinned: VCPUCount?
-    /// When the objective must be reached; nil for best effort.
+    /// The deadline, or nil for a best-effort job.
     package let deadline: Timestamp?
-    /// The work still to do, seen from now; nil for best effort, for pinned jobs, and when the deadline has passed.
+    /// The remaining work to schedule; nil for best-effort jobs, pinned jobs and missed deadlines.
     package private(set) var demand: FluidDemand?
-    /// The same, of a pinned job as well.
+    /// The remaining work, like `demand`, but also set for a pinned job.
     let work: FluidDemand?
-    /// Whether its deadline was admitted.
     private(set) var hasAdmittedDeadline = false
-    /// Where the checkpoint is that it goes on from; nil when it starts from the beginning.
+    /// The location of the checkpoint to restore, or nil if the job starts from the beginning.
     package let checkpoint: CheckpointLocation?
-    /// Where its memory is from, when it goes on with that.
+    /// The platform of the memory image, if the job is restored or migrated.
     private(set) var platform: NodePlatform?
-    /// Whether it runs well where it is, so that it leaves only for what is surely no worse.
+    /// Whether the job is running, and so moves only to a node that is certainly compatible.
     private var isLeaving = false
-    /// The address of its own that it has already.
+    /// The IP address that the job already has.
     package let address: IPv4Prefix?
-    /// Equal for jobs with the same labels, and for the instances of one service; empty otherwise.
+    /// Identifies the jobs to spread apart: those with equal labels, or the instances of one service; otherwise empty.
     private(set) var spreadKey: String
     /// The role of its record; a submission that has none yet counts as an ordinary job.
     private(set) var role = JobRole.job
-    /// Drawn from the identity, for ties.
+    /// A hash of the job ID, for breaking ties.
     let seed: UInt64
-    /// Mean vCPUs that it must have from now to its deadline, or for ever when they are pinned.
+    /// The vCPUs to commit: the pinned or guaranteed amount, or the mean rate needed until the deadline.
     private(set) var rate: Double
-    /// vCPUs that it can use at once.
+    /// The most vCPUs that the job can use at once.
     let parallelism: Double
-    /// Whether it waits for them.
+    /// Whether the job waits for dedicated vCPUs.
     private(set) var holdsCPU = false
     /// The number of its GPUs, whole or shared.
     let devices: Int
     @Rare private(set) var gpuRequest: GPURequest?
-    /// What it holds on the nodes where it is placed.
+    /// The job's GPU claims on each node where it is placed.
     var heldGPUs: [NodeID: [GPUClaim]] = [:]
     private(set) var spread: JobSpecification.Spread
-    /// Whether every node that takes jobs will do, if it has room.
+    /// Whether any ordinary node with capacity can run the job, so that the other filters can be skipped.
     private(set) var isUnconstrained: Bool
-    /// Nil when all sites are equal for it.
+    /// The job's site preference, or nil if it has none.
     var siteRanking: SiteRanking?
 
-    /// A job of the cluster.
+    /// Describes a submitted job.
     package init(_ record: JobRecord, now: Timestamp) {
         var view = JobView(id: record.id, specification: record.specification, submitted: record.submitted)
         view.cpuLimit = record.cpuLimit
@@ -95,13 +94,13 @@ package struct PlacementCandidate: Sendable {
         if spread == .nodes { spread = .sites }
     }
 
-    /// A job of the cluster, with the guarantee that it has as an instance of a service.
+    /// Describes a submitted job, including its CPU guarantee if it is a service instance.
     init(_ record: JobRecord, in state: ClusterState, now: Timestamp) {
         self.init(record, now: now)
         if pinned == nil, let guarantee = state.guarantee(of: record) { rate = guarantee.rawValue }
     }
 
-    /// A job that is not submitted yet, as `job plan` asks about it.
+    /// Describes a job that is not submitted yet, as for `job plan`.
     package init(id: JobID, specification: JobSpecification, submitter: UserID? = nil, now: Timestamp) {
         let view = JobView(id: id, specification: specification, submitted: now)
         self.init(view, specification, memory: specification.resources.memory, checkpoint: nil, address: nil, now: now)
@@ -147,7 +146,7 @@ package struct PlacementCandidate: Sendable {
             && specification.volumes.isEmpty
     }
 
-    /// The same job after a time in which it does not run; nil when its deadline passes meanwhile.
+    /// The job after a pause without progress, or nil if its deadline passes meanwhile.
     func paused(for pause: Duration) -> PlacementCandidate? {
         guard var demand else { return self }
         demand.deadline -= pause.inSeconds
@@ -159,7 +158,7 @@ package struct PlacementCandidate: Sendable {
         return copy
     }
 
-    /// The same job with its declared run time on GPUs as work until its deadline, for which others are preempted.
+    /// The job with its declared GPU run time treated as deadline work, so that it can preempt other jobs.
     var withRunTimeAsDemand: PlacementCandidate {
         guard specification.resources.gpuOptions.runTime != nil else { return self }
         var copy = self
@@ -168,14 +167,14 @@ package struct PlacementCandidate: Sendable {
         return copy
     }
 
-    /// The same job, as if it had no deadline to keep.
+    /// The job without its deadline work.
     var withoutDemand: PlacementCandidate {
         var copy = self
         copy.demand = nil
         return copy
     }
 
-    /// The same job, which runs on a node and is to go on elsewhere with its memory.
+    /// The job as a candidate for migration from `node`.
     func leaving(_ node: NodeRecord?) -> PlacementCandidate {
         var copy = self
         copy.platform = node?.platform
@@ -184,24 +183,24 @@ package struct PlacementCandidate: Sendable {
         return copy
     }
 
-    /// What keeps its memory from a node.
+    /// Why a node cannot restore the job's memory image, or nil if it can.
     func platformObstacle(on node: NodeRecord) -> PlatformObstacle? {
         PlatformObstacle.first(from: platform, to: node.platform, isStrict: isLeaving)
     }
 
-    /// Whether it gets what others leave.
+    /// Whether the job has no claim to CPU, and uses what other jobs leave.
     var isBestEffort: Bool { pinned == nil && demand == nil && !role.hasCPUGuarantee }
 }
 
-/// How a job comes by the checkpoint that it goes on from.
+/// Where the checkpoint that a job will restore is stored.
 package struct CheckpointLocation: Sendable, Equatable {
-    /// Nodes that have its files, first the one that had them first.
+    /// The nodes that have the checkpoint, in the order in which they got it.
     package let holders: [NodeID]
-    /// Whether another node can fetch them: only those that are sealed leave their node.
+    /// Whether other nodes can fetch the checkpoint, which requires it to be encrypted.
     package let isTransferable: Bool
     /// The node that ran the job last.
     let lastNode: NodeID?
-    /// Of the node that took it.
+    /// The platform of the node that took the checkpoint.
     let platform: NodePlatform?
 
     init(_ entry: CatalogEntry, lastNode: NodeID?) {
@@ -211,10 +210,9 @@ package struct CheckpointLocation: Sendable, Equatable {
         platform = entry.platform
     }
 
-    /// How far it is to a node: nothing where the job ran and its files are, more where only the files are, yet more
-    /// where they must be fetched.
+    /// The cost of restoring on a node: 0 on the job's last node, 1 on another holder, and 2 if a fetch is needed.
     ///
-    /// Farthest are nodes with an older kernel, which may lack what the job began to use.
+    /// An older kernel adds 4, because it may lack features that the job uses.
     func distance(to node: NodeRecord) -> Double {
         let isOlder = PlatformObstacle.first(from: platform, to: node.platform, isStrict: true) != nil
         guard holders.contains(node.node) else { return isOlder ? 6 : 2 }
@@ -222,9 +220,9 @@ package struct CheckpointLocation: Sendable, Equatable {
     }
 }
 
-/// Which of two equal nodes: the same for the same job everywhere, and different from job to job.
+/// Breaks ties between nodes deterministically, but differently for each job.
 enum TieBreak {
-    /// The finalizer of SplitMix64: every bit of both decides every bit of the result.
+    /// The finalizer of SplitMix64, in which every input bit affects every output bit.
     static func mix(_ job: UInt64, _ node: UInt64) -> UInt64 {
         var mixed = job ^ (node &* 0x9E37_79B9_7F4A_7C15)
         mixed = (mixed ^ (mixed >> 30)) &* 0xBF58_476D_1CE4_E5B9

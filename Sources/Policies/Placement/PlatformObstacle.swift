@@ -1,25 +1,24 @@
 package import JobModel
 
-/// Why a machine cannot go on with the memory of a process that ran on another one.
+/// Why a node cannot restore a memory image that was taken on another node.
 ///
-/// A program may have found anything that its processor offers, so the other one must offer all of it. An older kernel
-/// can be lacking what the program began to use; mostly it is not, so that keeps only those from it who run well where
-/// they are.
+/// A program may have detected any CPU feature, so the destination must have all of them. An older kernel usually
+/// works, so it rules a node out only for a job that is still running elsewhere.
 package enum PlatformObstacle: Sendable, Equatable {
-    /// Another kind of processor.
+    /// The CPU architecture differs.
     case architecture(String, wanted: String)
-    /// Its kernel has pages of memory of another length.
+    /// The page size differs.
     case pages(Int, wanted: Int)
-    /// Names of what its processors lack.
+    /// The CPU lacks these features.
     case processor(missing: [String])
-    /// Its kernel saves less of the processor's state, so the frames of signals being handled cannot be given back.
+    /// The kernel saves less processor state, so the frames of running signal handlers cannot be restored.
     case state(Int, wanted: Int)
-    /// Its CRIU is older than the one whose images it would read, or there is none.
+    /// CRIU is missing, or older than the version that wrote the image.
     case criu(NodePlatform.Version?, wanted: NodePlatform.Version?)
-    /// Its kernel is older.
+    /// The kernel is older.
     case kernel(NodePlatform.Version, wanted: NodePlatform.Version)
 
-    /// Its stable name in the details of a `Reason`.
+    /// The stable identifier used in the details of a `Reason`.
     var code: String {
         switch self {
         case .architecture: "architecture"
@@ -30,7 +29,7 @@ package enum PlatformObstacle: Sendable, Equatable {
         }
     }
 
-    /// What is said after the name of a node.
+    /// The phrase that follows one node's name in a message.
     package var text: String {
         switch self {
         case .architecture(let found, let wanted):
@@ -48,7 +47,7 @@ package enum PlatformObstacle: Sendable, Equatable {
         }
     }
 
-    /// What is said about several nodes.
+    /// The phrase that follows a count of nodes in a message.
     var summary: String {
         switch self {
         case .architecture(_, let wanted): "without \(wanted) processors"
@@ -60,7 +59,7 @@ package enum PlatformObstacle: Sendable, Equatable {
         }
     }
 
-    /// Whether two have the same summary.
+    /// Whether two obstacles have the same `summary`.
     func isLike(_ other: PlatformObstacle) -> Bool {
         switch (self, other) {
         case (.architecture, .architecture), (.pages, .pages), (.processor, .processor), (.state, .state),
@@ -71,13 +70,9 @@ package enum PlatformObstacle: Sendable, Equatable {
         }
     }
 
-    /// The first thing that keeps memory of one platform from another.
+    /// The first incompatibility between the source platform `wanted` and the destination platform `found`.
     ///
-    /// - Parameters:
-    ///   - wanted: where the process ran.
-    ///   - found: where it is to go on.
-    ///   - isStrict: whether an older kernel keeps it from there.
-    /// - Returns: nil when nothing does, and when either is not known.
+    /// An older kernel counts only with `isStrict`. Returns nil if the platforms are compatible or either is unknown.
     static func first(from wanted: NodePlatform?, to found: NodePlatform?, isStrict: Bool) -> PlatformObstacle? {
         guard let wanted, let found else { return nil }
         guard found.architecture == wanted.architecture else {
@@ -86,7 +81,7 @@ package enum PlatformObstacle: Sendable, Equatable {
         guard found.pageBytes == wanted.pageBytes else { return .pages(found.pageBytes, wanted: wanted.pageBytes) }
         guard let criu = found.criu else { return .criu(nil, wanted: wanted.criu) }
         if let least = wanted.criu, criu < least { return .criu(criu, wanted: least) }
-        // A machine that tells nothing is not compared.
+        // Skip the comparison if the node reports no CPU features.
         if !found.features.isEmpty {
             let missing = wanted.features.subtracting(found.features)
             if !missing.isEmpty { return .processor(missing: missing.names(architecture: wanted.architecture)) }
@@ -100,7 +95,7 @@ package enum PlatformObstacle: Sendable, Equatable {
         return nil
     }
 
-    /// The first few of them.
+    /// Joins names, and abbreviates a long list.
     private static func list(_ names: [String]) -> String {
         guard names.count > 4 else { return names.joined(separator: ", ") }
         return names.prefix(3).joined(separator: ", ") + " and \(names.count - 3) more"

@@ -2,30 +2,33 @@ package import JobModel
 package import ClusterState
 import QoS
 
-/// What the leader does when a node cannot keep its deadlines, or a job with a deadline finds no room: the cheapest way
-/// that helps.
+/// Migrates or preempts jobs so that deadlines are met.
 ///
-/// Within a node its agent moves vCPUs between jobs all the time, so what is left here costs more: a job goes to
-/// another node, with a pause and the transfer of its memory, or a job without a deadline ends with a checkpoint and
-/// waits until there is room again. Ways are compared by kind, then by the pause. What the plan remembers is only since
-/// when there is trouble; a new leader waits that long anew.
+/// Agents already reallocate vCPUs within each node. This plan handles the two cases that remain:
+///
+/// - A node cannot meet all its deadlines. One of those jobs migrates to a node that meets its deadline, or a gang
+///   without a deadline is preempted.
+/// - A waiting job with a deadline lacks memory or GPUs. Best-effort jobs migrate, or are checkpointed and requeued.
+///
+/// Options are ranked by the work that stays late, then by preemptions, then by downtime. A job with a deadline is
+/// never preempted, and nothing new is started on a node while a job is leaving it. The plan remembers only when each
+/// problem began, so a new leader restarts the grace periods.
 package struct RescuePlan: Sendable {
-    /// One thing to be done.
+    /// An action on one job.
     package struct Step: Sendable, Equatable {
-        /// What becomes of the job.
+        /// How the job leaves its node.
         package enum Action: Sendable, Equatable {
-            /// It goes on at this node.
+            /// The job migrates live.
             case move(to: NodeID)
-            /// It ends with a checkpoint and waits; another job gets its place.
+            /// The job is checkpointed and requeued in favour of another.
             case preempt(for: JobID)
         }
 
         package var job: JobID
         package var action: Action
-        /// One sentence: what is the trouble, what is done, and what it costs.
+        /// A message with the problem, the action and its cost.
         package var reason: String
 
-        /// Takes the values as they are.
         package init(job: JobID, action: Action, reason: String) {
             self.job = job
             self.action = action
@@ -33,24 +36,23 @@ package struct RescuePlan: Sendable {
         }
     }
 
-    /// How long there must be trouble before something is done; default 5 s, since a forecast may be wrong for a
-    /// moment.
+    /// How long a problem must last before the plan acts, since a forecast may be wrong briefly.
     package var gracePeriod: Duration
-    /// How long a job has run at least before it is disturbed; default 60 s, so that none is sent to and fro.
+    /// How long a job must have run before it is disturbed, which prevents thrashing.
     package var minimumRunTime: Duration
-    /// The part of a move's pause that does not depend on size, as long as no move was measured; default 1 s.
+    /// The fixed part of a migration's downtime, assumed until one has been measured.
     package var pause: Duration
-    /// What dump, transfer and restore of a job manage together, as long as no move was measured; default 100 MiB/s.
+    /// The combined rate of dump, transfer and restore, assumed until a migration has been measured.
     package var bytesPerSecond: Int64
-    /// What a job is taken to have in memory that has neither a checkpoint nor a limit; default 1 GiB.
+    /// The memory assumed for a job with neither a checkpoint nor a limit.
     package var assumedSize: ByteCount
 
-    /// Waiting jobs that are looked at in one go, the earliest deadlines first: each is held against every node.
+    /// The most waiting jobs per call, earliest deadline first; each is checked against every node.
     private static let waitingLimit = 16
 
     private let migrations = MigrationPlan()
     private var problemSince: [Problem: Timestamp] = [:]
-    /// Of the present call, when something is to be done.
+    /// The downtime forecast, computed on demand once per call.
     private var forecast: PauseForecast?
 
     private enum Problem: Hashable {
@@ -58,25 +60,25 @@ package struct RescuePlan: Sendable {
         case job(JobID)
     }
 
-    /// A node with what can be done about its jobs.
+    /// A node and the jobs placed on it.
     private struct NodeJobs {
         var view: NodeView
         var jobs: [(record: JobRecord, candidate: PlacementCandidate)] = []
-        /// Whether a job is about to leave it already.
+        /// Whether one of the jobs is already migrating, stopping or being preempted.
         var hasLeavingJob = false
     }
 
-    /// What one call looks at.
+    /// The inputs of one call.
     private struct Context {
         @Boxed private(set) var state: ClusterState
         let now: Timestamp
         var hosts: [NodeJobs]
     }
 
-    /// A way with what decides about it, smaller is better.
+    /// A possible remedy and its costs.
     private struct Option {
         var steps: [Step]
-        /// CPU seconds that still have no room afterwards, 0 when all deadlines are kept.
+        /// The CPU seconds that would still be late, or 0 if all deadlines are met.
         var excess: Double
         var preemptions: Int
         var pause: Duration
@@ -90,7 +92,6 @@ package struct RescuePlan: Sendable {
         }
     }
 
-    /// Takes the values as they are.
     package init(
         gracePeriod: Duration = .seconds(5),
         minimumRunTime: Duration = .seconds(60),
@@ -105,14 +106,9 @@ package struct RescuePlan: Sendable {
         self.assumedSize = assumedSize
     }
 
-    /// What to do now.
+    /// Returns the steps of at most one remedy for each overloaded node and each blocked job.
     ///
-    /// - Parameters:
-    ///   - state: as of the last applied command.
-    ///   - suspects: nodes to which nothing goes now, and from which nothing is asked.
-    ///   - now: the present moment.
-    /// - Returns: at most one way for each node or waiting job in trouble; nothing while an earlier one is being
-    ///   carried out there.
+    /// No job is migrated to a suspect node.
     package mutating func steps(_ state: ClusterState, suspects: Set<NodeID> = [], now: Timestamp) -> [Step] {
         forecast = nil
         var context = Context(
@@ -156,7 +152,7 @@ package struct RescuePlan: Sendable {
         return steps
     }
 
-    /// Nobody makes way for a job that could not take the place.
+    /// Whether free capacity would let a job start, which is the precondition for preempting or scaling up for it.
     static func lacksOnlyCapacity(_ job: JobRecord, _ state: ClusterState, now: Timestamp) -> Bool {
         let terms = job.specification.scheduling
         let account = job.shareAccount
@@ -196,7 +192,7 @@ package struct RescuePlan: Sendable {
             for index in hosts.indices
             where hosts[index].jobs.contains(where: { $0.record.id == step.job || $0.record.parent == step.job }) {
                 hosts[index].hasLeavingJob = true
-                // Another node's trouble must not count on the same room.
+                // Count the job at its destination, so that another remedy cannot use the same capacity.
                 if case .move(let node) = step.action,
                     let candidate = hosts[index].jobs.first(where: { $0.record.id == step.job })?.candidate,
                     let target = hosts.firstIndex(where: { $0.view.record.node == node })
@@ -207,15 +203,14 @@ package struct RescuePlan: Sendable {
         }
     }
 
-    /// CPU seconds of these jobs' deadlines for which a node has no room.
+    /// The CPU seconds of these jobs that a node cannot provide before their deadlines.
     static func excess(_ jobs: [PlacementCandidate], on view: NodeView) -> Double {
         view.excess(of: jobs.compactMap(\.demand), beside: jobs.reduce(0) { $0 + ($1.pinned?.rawValue ?? 0) })
     }
 
-    // MARK: A node with too many deadlines
+    // MARK: Overloaded nodes
 
-    /// The best move of one of its jobs to a node that keeps its deadline, pause included; nil when none makes it
-    /// better.
+    /// The migration that reduces a node's overload most, or nil if none helps.
     private func bestMigration(of index: Int, excess: Double, _ context: Context) -> Option? {
         let host = context.hosts[index]
         var best: Option?
@@ -247,10 +242,10 @@ package struct RescuePlan: Sendable {
         return best
     }
 
-    /// Where a job would go and what that costs, provided that its deadline and those there are kept.
+    /// Finds a destination that meets a job's deadline, including the downtime, and those of the jobs already there.
     ///
-    /// Its own site comes first, then the others by the speed of their links. No node that has declined the job, or
-    /// takes part in as many moves as it may.
+    /// The job's own site is tried first, then the others by link speed. Nodes that declined the job are excluded, and
+    /// the result is nil if the best node is at its migration limit.
     private func move(
         of record: JobRecord,
         _ job: PlacementCandidate,
@@ -277,9 +272,9 @@ package struct RescuePlan: Sendable {
         return nil
     }
 
-    // MARK: A job with a deadline that waits
+    // MARK: Waiting jobs with deadlines
 
-    /// The cheapest way to make room for a job on one node where only memory or devices are missing.
+    /// The cheapest remedy among the nodes where only memory, GPUs or exclusivity block a job.
     private func freeCapacity(for record: JobRecord, _ job: PlacementCandidate, _ context: Context) -> Option? {
         let hosts = context.hosts
         var best: Option?
@@ -288,7 +283,7 @@ package struct RescuePlan: Sendable {
             case .memory, .devices, .gpu(.memory), .exclusive: break
             default: continue
             }
-            // Somebody is leaving: perhaps for this job.
+            // Do nothing if capacity is about to become free, perhaps from an earlier remedy for this job.
             if hosts[index].hasLeavingJob || freesInTime(hosts[index], for: job, now: context.now) { return nil }
             let isExclusive = hosts[index].view.capacity.isExclusive || job.specification.isExclusive
             let single = isExclusive ? nil : freeCapacity(for: record, job, on: index, context)
@@ -317,7 +312,7 @@ package struct RescuePlan: Sendable {
         return (node, delay + option.pause)
     }
 
-    /// Whether jobs reach their longest runs early enough, with half as much work again: waiting costs nothing.
+    /// Whether time limits free enough capacity early enough, with a margin of 50 % on the job's work.
     private func freesInTime(_ host: NodeJobs, for job: PlacementCandidate, now: Timestamp) -> Bool {
         guard let demand = job.demand else { return false }
         let width = min(demand.limit, host.view.record.vcpus.rawValue - host.view.committedVCPUs.rawValue)
@@ -340,14 +335,14 @@ package struct RescuePlan: Sendable {
         let now = context.now
         let node = host.view.record
         var missingMemory = job.memory.rawValue - (node.memory.rawValue - host.view.memory.rawValue)
-        // One that would stand before it in line would only take its own place again.
+        // A victim that ranks ahead of the job in the queue would just take its capacity back.
         func ranksLower(_ other: JobRecord) -> Bool {
             let shares = context.state.shares
             let lead = shares.priority(of: record.specification) - shares.priority(of: other.specification)
             return record.hasAdmittedDeadline || lead > 0
                 || lead == 0 && other.shareAccount == record.shareAccount
         }
-        // The least weight first, then who frees most, so that few are disturbed.
+        // Victims are ordered by lowest weight, then by most memory, so that few jobs are disturbed.
         let candidates = host.jobs.filter {
             $0.candidate.isBestEffort && $0.record.specification.weight <= record.specification.weight
                 && $0.record.specification.scheduling.reservation.flatMap(context.state.shares.reservation) == nil
@@ -396,7 +391,7 @@ package struct RescuePlan: Sendable {
             let held: Double = left.reduce(0) { $0 + ($1.holdsCPU ? $1.parallelism : $1.rate) }
             guard held + min(job.parallelism, node.vcpus.rawValue) <= node.vcpus.rawValue + 1e-9 else { return nil }
         }
-        // What is freed must be worth it.
+        // Evict only if the job then meets its deadline, and makes no other job late.
         guard let delayed = job.paused(for: option.pause) else { return nil }
         guard let demand = delayed.demand, demand.work <= min(demand.limit, node.vcpus.rawValue) * demand.deadline
         else {
@@ -406,7 +401,7 @@ package struct RescuePlan: Sendable {
         return option
     }
 
-    /// The gangs to preempt on a node, so that an admitted deadline is kept there.
+    /// The gangs to preempt on a node, so that an admitted deadline is met there.
     private static func preemption(for record: JobRecord, on index: Int, _ context: Context) -> Option? {
         let view = context.hosts[index].view
         let state = context.state
@@ -422,9 +417,9 @@ package struct RescuePlan: Sendable {
         return Option(steps: steps, excess: 0, preemptions: found.cost, pause: found.pause)
     }
 
-    // MARK: What it costs
+    // MARK: Commands and costs
 
-    /// The commands that carry steps out: `beginMigration` and `preempt`, in the order of the steps.
+    /// Converts steps to `beginMigration` and `preempt` commands, in order.
     package static func commands(_ steps: [Step], now: Timestamp) -> [Command] {
         steps.map { step in
             switch step.action {
@@ -462,12 +457,12 @@ package struct RescuePlan: Sendable {
         forecast = PauseForecast(state.activeJobs + state.jobs(in: .ended), base: pause, bytesPerSecond: bytesPerSecond)
     }
 
-    /// How long the job stands still, about; `megabits` is the limit of the link that it crosses.
+    /// The predicted downtime of a migration; `megabits` is the limit of the link between the sites, in Mbit/s.
     private func pause(of record: JobRecord, megabits: Int? = nil) -> PauseForecast.Pause {
         let forecast = forecast ?? PauseForecast([], base: pause, bytesPerSecond: bytesPerSecond)
         let usual = forecast.pause(of: record, size: size(of: record))
         guard let megabits else { return usual }
-        // Memory that follows later counts too: the job waits for each page that it touches.
+        // Post-copy memory counts too, because the job waits for each page that it touches.
         let limited = pause + .seconds(saturating: Double(size(of: record).rawValue) * 8 / 1e6 / Double(megabits))
         guard limited > usual.duration else { return usual }
         return PauseForecast.Pause(duration: limited, source: ", at the \(megabits) Mbit/s between the sites,")

@@ -2,16 +2,16 @@ package import JobModel
 package import ClusterState
 import Queueing
 
-/// Clears reserved room of the jobs that are in its way, by what loses least.
+/// Clears conflicting jobs from reserved capacity, losing as little work as possible.
 ///
-/// A job that ends in time stays. Another one moves while it runs, or else ends with a checkpoint and waits. What is
-/// still there when the reservation begins is stopped, and goes on from its last checkpoint. An instance of a
-/// service that cannot migrate is replaced, and is retired when the reservation begins at the latest.
+/// A job that ends before the reservation stays. Any other job migrates live if it can, and is otherwise preempted with
+/// a checkpoint. A job that remains when the reservation begins is stopped, and resumes from its last checkpoint. A
+/// service instance that cannot migrate is replaced, and is retired by the start of the reservation.
 package enum ReservationPlan {
-    /// So long before a reservation no job comes any more that would have to make way.
+    /// Within this time before a reservation, even preemptible jobs may not start in its capacity.
     static let horizon = Duration.seconds(3600)
 
-    /// What to propose now.
+    /// The commands for the leader to propose.
     package static func commands(_ state: ClusterState, suspects: Set<NodeID> = [], now: Timestamp) -> [Command] {
         plan(state, suspects: suspects, now: now).commands
     }
@@ -96,7 +96,9 @@ package enum ReservationPlan {
         return .migration(.preemptForReservation(job: job.id, checkpoints: false, reason: reason, time: now))
     }
 
-    /// Of a part of a node, those that do not fit beside it: deadlines stay first, then priorities, then the old.
+    /// The jobs that must leave a node for a reservation.
+    ///
+    /// If only part of the node is reserved, the rest keeps jobs with deadlines first, then by priority, then by age.
     private static func jobs(
         conflictingWith reservation: Reservation,
         on node: NodeRecord,
@@ -111,7 +113,7 @@ package enum ReservationPlan {
             (job.deadline == nil ? -state.shares.priority(of: job.specification) : .min, job.sortKey)
         }
         let jobs = state.activeJobs(on: node.node).filter { job in
-            // Its clock starts a moment after it was placed.
+            // The end gets a second of tolerance, because a job's clock starts shortly after its placement.
             let left = state.gang(of: job)?.declaredRunTimeLeft(at: now) ?? job.runTimeLeft(at: now)
             let end = job.isPaused ? nil : left.map { now + $0 - .seconds(1) }
             let isDone =

@@ -1,34 +1,35 @@
 package import JobModel
 package import ClusterState
 
-/// What a leader concludes about sites from the nodes' requests: which times are settled, and who is cut off.
+/// Detects partitioned sites from lease renewals, and puts changed timeouts into effect.
+///
+/// A new partition or election timeout is settled only when every live node that it concerns has confirmed it.
 package struct SitePlan: Sendable {
-    /// The jobs that were told in this reign that their site is cut off; they may be elsewhere when it is back.
+    /// The jobs that were warned of a partition in this term; they may run elsewhere when their site returns.
     private var notifiedJobs: [SiteID: Set<JobID>] = [:]
 
-    /// Decisions in one command, far from the longest entry of the log.
+    /// The most history notes per command, which stays well below the size limit of a log entry.
     private static let noteLimit = 500
 
-    /// Has told nothing.
     package init() {}
 
-    /// A site is cut off when none of its nodes has asked for so long; each does once a second.
+    /// A site is cut off when none of its nodes has renewed its lease for this long; each renews once a second.
     package static func silenceLimit(_ fencing: FencingConfiguration) -> Duration {
         min(.seconds(5), fencing.partitionTimeout)
     }
 
-    /// The nodes that a site's new `partitionTimeout` waits for.
+    /// The nodes that have yet to confirm a site's new `partitionTimeout`.
     package static func awaited(by site: SiteID, _ state: ClusterState, _ liveness: NodeLiveness) -> [NodeID] {
         let time = state.sites[site].partitionTimeout
         guard !time.isSettled else { return [] }
-        // A longer one must be in every log from which the cluster could be recovered.
+        // A longer timeout must be in every log from which the cluster could be recovered.
         return state.nodes.filter {
             $0.state.isLive && ($0.site == site || time.wanted > time.settled && $0.owner == nil)
                 && liveness.revision(of: $0.node) < time.revision
         }.map(\.node)
     }
 
-    /// What to propose now, as the leader whose `liveness` it is; `moment` is by its clock.
+    /// The commands for the leader to propose; `moment` is on the same clock as `liveness`.
     package mutating func commands(
         _ state: ClusterState,
         liveness: NodeLiveness,
@@ -96,14 +97,14 @@ package struct CutOff: Sendable {
     private let since: Timestamp
     private let fencing: FencingConfiguration
 
-    /// `fencing` is that of the whole cluster.
+    /// Describes a partition; `fencing` holds the cluster-wide settings.
     package init(_ site: SiteID, since: Timestamp, _ state: ClusterState, _ fencing: FencingConfiguration) {
         self.site = site
         self.since = since
         self.fencing = fencing.raised(to: state.sites[site].partitionTimeout.settled)
     }
 
-    /// Since when, and what the job does meanwhile.
+    /// A message that says when the partition began and what happens to the job.
     package func sentence(for job: JobRecord) -> String { "Site \(site) is cut off since \(since). \(consequence(of: job))" }
 
     private func consequence(of job: JobRecord) -> String {

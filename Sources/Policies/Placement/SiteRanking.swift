@@ -18,7 +18,7 @@ package struct SiteRanking: Sendable {
 
     private static let pointsPerPercentDown = 5.0
     private static let pointsForHighestPrice = 50.0
-    /// The comparison is stored with each job.
+    /// The most sites in a comparison, which is stored with each job.
     private static let shownLimit = 4
 
     /// The best first.
@@ -29,7 +29,7 @@ package struct SiteRanking: Sendable {
     /// Nil if the job has only one site, or if neither its data sets nor an administrator ask for a comparison.
     package init?(for job: JobRecord, in state: ClusterState, now: Timestamp) {
         var inputs: [DatasetVersionID]? = job.datasets?.inputs
-        // The dry run of a submission chooses a node before the job is pinned.
+        // The dry run of a submission chooses a node before the job's data set versions are pinned.
         if inputs == nil, job.specification.datasets != nil {
             inputs = try? state.pins(of: job.specification, for: job.submitter, at: now).inputs
         }
@@ -42,7 +42,7 @@ package struct SiteRanking: Sendable {
         if let allowed = job.specification.allowedSites { sites.formIntersection(allowed) }
         if case let named = job.specification.constraints.sites, !named.isEmpty { sites.formIntersection(named) }
         guard sites.count > 1 else { return nil }
-        // The holders of the others have only the manifest.
+        // For versions that are not stored in the cluster, holders have only the manifest.
         let stored = versions.filter { $0.content.origin == .stored }
         hasData = !stored.isEmpty
         for site in sites.sorted() {

@@ -1,24 +1,23 @@
 package import JobModel
 package import ClusterState
 
-/// Which checkpoints a node lets go when all that it keeps takes more than it should.
+/// Evicts checkpoints from a node that nears its space limit.
 ///
-/// The oldest go first, of whichever job; what some job needs stays, however full the node is: then it declines copies
-/// of others instead.
+/// The oldest are evicted first, across all jobs. A checkpoint that a job needs is never evicted; a node that stays
+/// full declines copies from other nodes instead.
 package struct SpacePlan: Sendable {
-    /// Share of the bound from which on checkpoints go.
+    /// The fraction of the limit above which eviction starts.
     package var highWatermark = 0.9
-    /// Share of the bound at which enough have gone.
+    /// The fraction of the limit at which eviction stops.
     package var lowWatermark = 0.8
-    /// Checkpoints that go at once; the next look goes on.
+    /// The most evictions per call.
     package var limit = 8
 
-    /// With the values above.
     package init() {}
 
-    /// What to propose now.
+    /// The commands that release a node's surplus checkpoints.
     ///
-    /// `used` is what all checkpoints take on the node, what they share counted once, and `bound` what they may take.
+    /// `used` is the space that its checkpoints take, counting shared data once, and `bound` is its limit.
     package func commands(
         _ state: ClusterState,
         of node: NodeID,

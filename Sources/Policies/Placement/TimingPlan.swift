@@ -1,10 +1,10 @@
 package import JobModel
 package import ClusterState
 
-/// Fits Raft's election timeout to the lines between the voters' sites.
+/// Fits Raft's election timeout to the latency between the voters' sites.
 ///
-/// Five round trips: two voters may be twice as far from each other as from the leader, and an election takes two
-/// exchanges. It rises at once and falls late, since a timeout that is too short elects nobody.
+/// The timeout is five round trips: two voters may be twice as far from each other as from the leader, and an election
+/// takes two exchanges. It rises at once and falls only after a minute, since too short a timeout prevents elections.
 package struct TimingPlan: Sendable {
     private let builtIn: Duration
     private var tooLongSince: ContinuousClock.Instant?
@@ -12,16 +12,16 @@ package struct TimingPlan: Sendable {
     /// `builtIn` is the election timeout within one site.
     package init(builtIn: Duration) { self.builtIn = builtIn }
 
-    /// The members at other sites than the leader's that vote, or will after a step.
+    /// The members outside the leader's site that are voters, or will be after `step`.
     package static func distant(_ members: [VoterMember], from leader: UInt64, after step: VoterStep?) -> [UInt64] {
         let home = members.first { $0.member == leader }?.site
         let promoted: [UInt64] = if case .promote(let numbers) = step { numbers } else { [] }
         return members.filter { $0.site != home && ($0.isVoter || promoted.contains($0.member)) }.map(\.member)
     }
 
-    /// What to propose before the membership changes; nil when the timeout fits.
+    /// The command that adjusts the timeout before a membership change, or nil if the timeout fits.
     ///
-    /// `roundTrips` are the leader's to those at other sites who vote or are about to; nil where none was measured.
+    /// `roundTrips` are from the leader to each distant voter, and nil where none was measured.
     package mutating func command(
         _ state: ClusterState,
         roundTrips: [Duration?],

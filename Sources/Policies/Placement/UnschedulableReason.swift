@@ -6,45 +6,45 @@ package enum UnschedulableReason: Sendable, Equatable {
     /// The node is not active.
     case absent(NodeRecord.State)
     case suspect, cordoned, draining
-    /// A reservation is near or under way that leaves no room for the job.
+    /// An active or imminent reservation leaves no capacity for the job.
     case reserved
-    /// It has jobs, and one of them or the new one is exclusive.
+    /// The node has jobs, and one of them or the new job is exclusive.
     case exclusive
     /// The job asks for other sites, roles, nodes or labels.
     case site, role, name
     /// The job's data may not leave these sites.
     case residency([SiteID])
-    /// It belongs to a user, and the job is not one that it may have.
+    /// The node belongs to a user, and does not accept this job.
     case owned
     case label(key: String, wanted: String, found: String?)
-    /// It lacks the labels of the job's queue.
+    /// The node lacks the labels of the job's queue.
     case queue(QueueID)
-    /// It has too few devices of the kind that the job wants.
+    /// The node has too few GPUs of the requested kind.
     case gpuKind(GPUKind)
-    /// Its administrators do not allow a capability that the job adds.
+    /// The node does not allow a Linux capability that the job adds.
     case capability(String)
-    /// They do not allow a device that the job names, or the use of its network.
+    /// The node does not allow a host device that the job names, or the host network.
     case hostAccess(String)
-    /// It lacks the storage of a volume that the job mounts.
+    /// The node lacks the storage of a volume that the job mounts.
     case volume(String)
-    /// It has reported that a path or volume of the job hangs or is missing.
+    /// The node reports that a path or volume of the job hangs or is missing.
     case mount(String)
-    /// Its agent lacks something that the job needs.
+    /// The node's agent lacks a feature that the job needs.
     case lacks(NodeFeature)
     /// The node takes only jobs that name it or its role.
     case takesNoJobs
-    /// The job is a mirrored one, and the node submits none.
+    /// The job is mirrored, and the node cannot submit to a batch system.
     case batchSystem
-    /// Its disk has no room for another container.
+    /// The node's disk has no space for another container.
     case fullDisk
-    /// The checkpoint that the job goes on from is elsewhere.
+    /// The job's checkpoint is on these other nodes, and cannot be copied.
     case checkpoint([NodeID])
-    /// The job's memory cannot go on there.
+    /// The node cannot restore the job's memory image.
     case platform(PlatformObstacle)
-    /// It is a pilot that may end before the job, which could not leave it.
+    /// The node is a pilot that may end before the job, which cannot be checkpointed there.
     case allocationEnds
     case vcpus
-    /// The vCPUs that are held for the job are more than the node has.
+    /// The job is pinned to more vCPUs than the node has.
     case pinned(total: VCPUCount, wanted: VCPUCount)
     /// The job requires more vCPUs than the node has.
     case tooSmall(total: VCPUCount, wanted: VCPUCount)
@@ -52,14 +52,14 @@ package enum UnschedulableReason: Sendable, Equatable {
     case disk(free: ByteCount, total: ByteCount, wanted: ByteCount)
     case devices(free: Int, total: Int, wanted: Int)
     case gpu(GPUObstacle)
-    /// The job has an address of its own, and the node no bridge for that.
+    /// The job needs its own IP address, and the node has no suitable bridge.
     case bridge
-    /// The address that the job has, or asks for, is not of the network of the node's bridge.
+    /// The job's current or requested address is outside the subnet of the node's bridge.
     case subnet(IPv4Prefix, wanted: String)
-    /// Jobs have all addresses of the node's range.
+    /// All addresses in the node's range are in use.
     case addresses(IPv4Range)
 
-    /// Whether it can pass by itself, when another job ends or the node comes back.
+    /// Whether the obstacle can clear by itself, when another job ends or the node returns.
     package var isTransient: Bool {
         switch self {
         case .absent, .suspect, .fullDisk, .mount, .addresses, .reserved, .exclusive: true
@@ -74,7 +74,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         }
     }
 
-    /// Its stable name in the details of a `Reason`.
+    /// The stable identifier used in the details of a `Reason`.
     var code: String {
         switch self {
         case .absent(let state): state.rawValue
@@ -113,7 +113,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         }
     }
 
-    /// What is said about one node, after its name.
+    /// The phrase that follows one node's name in a message.
     package var text: String {
         switch self {
         case .absent(.joining): "is joining"
@@ -159,7 +159,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         }
     }
 
-    /// What is said about several nodes: the same for all obstacles of a kind.
+    /// The phrase that follows a count of nodes in a message.
     var summary: String {
         switch self {
         case .absent: "not active"
@@ -212,19 +212,18 @@ package enum UnschedulableReason: Sendable, Equatable {
         }
     }
 
-    /// By which a node says that it takes no jobs because its disk is full, or the one with its checkpoints is not
-    /// there.
+    /// The label of a node that takes no jobs because its disk is full or its checkpoint disk is missing.
     package static let fullDiskLabel = Label(key: "godwit-disk", value: "full")
 
     static func isDiskFull(_ record: NodeRecord) -> Bool { record.label(fullDiskLabel.key) == fullDiskLabel.value }
 
-    /// Whether a node that takes no jobs of its own accord refuses one, because it names neither the node nor its role.
+    /// Whether a node takes only jobs that name it or its role, like a taint, and this job names neither.
     package static func isRefused(_ specification: JobSpecification, by record: NodeRecord) -> Bool {
         let constraints = specification.constraints
         return !record.takesJobs && constraints.roles.isEmpty && constraints.nodes.isEmpty && specification.execution.usesClusterResources
     }
 
-    /// What the job's constraints say against a node; nil when they allow it.
+    /// The first constraint that a node violates, or nil.
     package static func constraint(
         of constraints: JobSpecification.Constraints,
         on node: NodeID,
@@ -242,7 +241,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         return nil
     }
 
-    /// What the job's constraints say against a node of the cluster; nil when they allow it.
+    /// The first static requirement of a job that a node fails, or nil.
     package static func constraint(of specification: JobSpecification, on record: NodeRecord) -> UnschedulableReason? {
         if let sites = specification.allowedSites, !record.isInside(sites) { return .residency(sites) }
         if specification.execution.needsLoginNode, !record.takesMirroredJobs { return .batchSystem }
@@ -270,15 +269,15 @@ package enum UnschedulableReason: Sendable, Equatable {
         ) ?? size(of: specification, among: record.vcpus)
     }
 
-    /// Says so when a node with these vCPUs is smaller than the job requires.
+    /// An obstacle if a node with `vcpus` is smaller than the job requires.
     package static func size(of specification: JobSpecification, among vcpus: VCPUCount) -> UnschedulableReason? {
         specification.requiredCPUs.flatMap { $0 > vcpus ? .tooSmall(total: vcpus, wanted: $0) : nil }
     }
 
-    /// What keeps a job that has an address of its own from a node.
+    /// Why a node cannot give a job its own IP address, or nil.
     private static func network(to job: PlacementCandidate, on node: NodeView) -> UnschedulableReason? {
         guard let wanted = job.specification.network else { return nil }
-        // The firewall does not see what passes a bridge that was made by hand.
+        // An isolated job needs a routed bridge, because the firewall does not see traffic on a manually created one.
         guard let network = node.record.network, network.isRouted == true || !job.specification.isIsolated else {
             return .bridge
         }
@@ -289,8 +288,9 @@ package enum UnschedulableReason: Sendable, Equatable {
         return node.freeAddresses > 0 ? nil : .addresses(network.range)
     }
 
-    /// The first reason why the node cannot take the job: what the administrator and the job say comes before what is
-    /// free.
+    /// Runs the node filters, and returns the first failure or nil.
+    ///
+    /// Settings and constraints are checked before free resources, so a permanent obstacle is usually reported first.
     static func first(to job: PlacementCandidate, on node: NodeView) -> UnschedulableReason? {
         let record = node.record
         guard record.state == .active || record.state == .lost else { return .absent(record.state) }
@@ -299,7 +299,7 @@ package enum UnschedulableReason: Sendable, Equatable {
             return named.isEmpty || named.contains(record.node) ? .owned : .name
         }
         if let obstacle = constraint(of: job.specification, on: record) { return obstacle }
-        // Also for a job that names the node.
+        // This applies even to a job that names the node.
         if isDiskFull(record) { return .fullDisk }
         if let mount = job.specification.mounts(among: MountKey.unavailable(by: record.labels), of: job.submitter).first
         {
@@ -340,14 +340,14 @@ package enum UnschedulableReason: Sendable, Equatable {
             return .reserved
         }
         if node.capacity.isExclusive || job.specification.isExclusive && node.jobCount > 0 { return .exclusive }
-        // Last: nodes come back, and what one lacks it lacks whether or not it is there.
+        // Liveness is checked last, because the other obstacles would remain when the node returns.
         if record.state == .lost { return .absent(.lost) }
         return node.isSuspect ? .suspect : nil
     }
 }
 
 extension NodeFeature {
-    /// What a node without it cannot do.
+    /// The feature as a verb phrase, for messages that say what a node cannot do.
     var ability: String {
         switch self {
         case .containers: "run containers"

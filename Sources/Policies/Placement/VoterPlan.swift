@@ -2,37 +2,35 @@ package import JobModel
 
 /// A member of the Raft group, as its leader knows it.
 package struct VoterMember: Sendable, Equatable {
-    /// Whether it can be counted on, on the leader's own clock.
+    /// A member's health, with durations measured on the leader's clock.
     package enum Health: Sendable, Equatable {
-        /// Has answered without a break for so long.
+        /// The member has responded continuously for this long.
         case live(Duration)
-        /// Has not answered for so long.
+        /// The member has not responded for this long.
         case silent(Duration)
-        /// Left the cluster, or was removed by an administrator.
+        /// The member has left the cluster, or an administrator has removed it.
         case left
-        /// Its certificate was revoked, or is about to be: nobody listens to it any more.
+        /// The member's certificate is revoked or about to be, so its peers reject it.
         case revoked
 
         var isLive: Bool { if case .live = self { true } else { false } }
     }
 
     package var node: NodeID
-    /// Its number in the Raft group.
+    /// The Raft member ID.
     package var member: UInt64
     package var site: SiteID
     package var role: NodeRole
-    /// Whether its vote counts; otherwise it is a learner.
+    /// Whether the member is a voter rather than a learner.
     package var isVoter: Bool
     package var health: Health
     /// Whether its log is close enough to the leader's that its vote would count at once.
     package var isCaughtUp: Bool
-    /// Whether one that left or is shut out still answers: until its vote is taken away, that vote is needed and
-    /// counts.
+    /// Whether a departed or revoked member still responds, in which case its vote counts until it is demoted.
     package var isAnswering: Bool
-    /// Whether its node takes a vote at all.
+    /// Whether the node is eligible to be a voter.
     package var mayVote: Bool
 
-    /// Takes the values as they are.
     package init(
         node: NodeID,
         member: UInt64,
@@ -62,60 +60,53 @@ package enum VoterStep: Sendable, Equatable {
     case promote([UInt64])
     /// Voters become learners, all in one change.
     case demote([UInt64])
-    /// A learner is no member any more.
+    /// A learner is removed from the group.
     case remove(UInt64)
 }
 
 /// What should happen to the membership next, and why.
 package struct VoterAdvice: Sendable, Equatable {
-    /// nil: nothing now.
+    /// The next change, or nil if none is due.
     package var step: VoterStep?
     /// One sentence for the audit and for `cluster voters`.
     package var reason: String
 }
 
-/// Decides who votes: as many as the cluster can use, spread over sites, gateways first, and never because of a flap.
+/// Chooses the Raft voters, like Nomad's autopilot: one, three or five stable nodes, spread over sites.
 ///
-/// One step at a time, asked anew after each: what is advised depends only on what is there now, so a new leader goes
-/// on where the old one stopped. No step leaves fewer live voters than a quorum of the voters that there are after it.
-/// An odd number of voters becomes the next odd number in one change: of two voters either one's loss would stop the
-/// cluster, and four can spare no more than three. Only the loss of a voter, or an exchange, makes the number even for
-/// a while.
+/// Each call advises one step from the current membership, so a new leader continues where the old one stopped. The
+/// invariant is that the live voters form a quorum after every step.
+///
+/// The count goes from one odd number to the next in a single joint change, since an even count tolerates no more
+/// failures. It is even only temporarily, after a voter is lost or while one is exchanged.
 package struct VoterPlan: Sendable, Equatable {
-    /// A member is counted on when it has answered for so long without a break.
+    /// How long a learner must have responded continuously before it may be promoted.
     package var stabilizationTime: Duration
-    /// A voter that is silent for so long is replaced.
+    /// How long a voter may be silent before it is replaced.
     package var replaceAfter: Duration
 
-    /// The defaults are 60 s and 5 min.
     package init(stabilizationTime: Duration = .seconds(60), replaceAfter: Duration = .seconds(300)) {
         self.stabilizationTime = stabilizationTime
         self.replaceAfter = replaceAfter
     }
 
-    /// How many of the members that can be counted on should vote, given the site of each: 1, 3 or 5.
+    /// The desired number of voters, given the site of each stable member: 1, 3 or 5.
     ///
-    /// Never an even number: of two voters both must answer, so the second adds a machine that can stop the cluster and
-    /// none that can be spared; four can spare one, as three can. Five can spare two; more only make every write wait
-    /// for more disks.
-    ///
-    /// Among three sites or more none gets a majority, even if that leaves three voters where there could be five.
+    /// An even count tolerates no more failures than the odd one below it, and more than five only slow down writes.
+    /// With three or more sites no site gets a quorum, even if that means three voters instead of five.
     package static func wantedCount(at sites: [SiteID]) -> Int {
         guard sites.count >= 5 else { return sites.count >= 3 ? 3 : 1 }
         let places = Dictionary(sites.lazy.map { ($0, 1) }) { _, _ in 2 }
         return places.count >= 3 && places.values.reduce(0, +) < 5 ? 3 : 5
     }
 
-    /// The least count of voters that can decide.
+    /// The size of a majority.
     package static func quorum(of voters: Int) -> Int { voters / 2 + 1 }
 
-    /// What to do next; ask only when no change of the membership is under way.
+    /// Advises the next step, or explains why there is none; call it only while no membership change is in progress.
     ///
-    /// - Parameters:
-    ///   - members: voters and learners of the group; numbers differ.
-    ///   - leader: who asks. It is live, whatever `members` says, and keeps its vote: whoever wants another leader
-    ///     transfers leadership first.
-    /// - Returns: a step, or why there is none.
+    /// `members` are all voters and learners. `leader` always counts as live and keeps its vote, so leadership must be
+    /// transferred before it can be demoted.
     package func next(_ members: [VoterMember], leader: UInt64) -> VoterAdvice {
         let members = members.sorted { $0.member < $1.member }
         let voters = members.filter(\.isVoter)
@@ -128,25 +119,25 @@ package struct VoterPlan: Sendable, Equatable {
             ?? demotion(members, target, leader) ?? VoterAdvice(reason: reasonForNoChange(members, voters, target, leader))
     }
 
-    /// Who takes over from a leader that may not vote: a voter if one can, else a learner, which needs a vote first.
+    /// The member that should take over from a leader that may not vote, or nil if none can.
     ///
-    /// nil when nobody can now.
+    /// A voter is preferred, since a learner must be promoted first.
     package func successor(among members: [VoterMember], leader: UInt64) -> VoterMember? {
         let able = members.filter { $0.member != leader && $0.mayVote && $0.health.isLive && $0.isCaughtUp }
             .sorted { $0.member < $1.member }
         return able.first(where: \.isVoter) ?? able.first { isStable($0, leader) }
     }
 
-    // MARK: Who should vote
+    // MARK: The desired voters
 
     private func isLive(_ member: VoterMember, _ leader: UInt64) -> Bool {
         member.member == leader || member.health.isLive
             || (member.health == .left || member.health == .revoked) && member.isAnswering
     }
 
-    /// Whether a member can be counted on.
+    /// Whether a member is reliable enough to vote.
     ///
-    /// A voter stays so until it is to be replaced: silence for a moment changes nothing.
+    /// A silent voter stays stable until `replaceAfter`, so a brief outage changes nothing.
     private func isStable(_ member: VoterMember, _ leader: UInt64) -> Bool {
         if member.member == leader { return true }
         return switch member.health {
@@ -156,8 +147,9 @@ package struct VoterPlan: Sendable, Equatable {
         }
     }
 
-    /// The members that should vote: the leader, then each in turn from the site with the fewest so far; there
-    /// gateways, then those that vote already.
+    /// The desired voters: the leader, and then repeatedly a member from the site that has the fewest so far.
+    ///
+    /// Ties go to gateways, then to current voters.
     private func target(_ members: [VoterMember], leader: UInt64) -> Set<UInt64> {
         var open = members.filter { isStable($0, leader) && ($0.mayVote || $0.member == leader) }
         var chosen: Set<UInt64> = []
@@ -185,9 +177,9 @@ package struct VoterPlan: Sendable, Equatable {
         )
     }
 
-    // MARK: The steps, in the order in which they are asked for
+    // MARK: Steps, in order of precedence
 
-    /// Whoever left is no member any more; first it loses its vote.
+    /// Removes a member that has left, after demoting it if it is a voter.
     private func removal(_ members: [VoterMember], _ leader: UInt64) -> VoterAdvice? {
         let gone = members.filter { $0.health == .left && $0.member != leader }
         if let learner = gone.first(where: { !$0.isVoter }) {
@@ -198,8 +190,7 @@ package struct VoterPlan: Sendable, Equatable {
         }
     }
 
-    /// A voter that is silent for good loses its vote before another gets one: it adds to the quorum and not to the
-    /// votes.
+    /// Demotes a failed voter before its replacement is promoted, because it raises the quorum and adds no vote.
     private func replacement(_ voters: [VoterMember], _ leader: UInt64) -> VoterAdvice? {
         let dead = voters.first {
             !isStable($0, leader) && (!isLive($0, leader) || $0.health == .revoked) && $0.member != leader
@@ -215,20 +206,19 @@ package struct VoterPlan: Sendable, Equatable {
 
     private func promotion(_ members: [VoterMember], _ target: Set<UInt64>, _ leader: UInt64) -> VoterAdvice? {
         let voters = members.filter(\.isVoter)
-        // One more than wanted at most, while a better one takes the place of another.
+        // The count may exceed the target by one, while a better placed member replaces a voter.
         guard voters.count <= target.count else { return nil }
         let waiting = members.filter {
             target.contains($0.member) && !$0.isVoter && $0.health.isLive && $0.isCaughtUp
         }
         let isGrowing = voters.count < target.count
-        // From an odd number to the next, or from an even one to the odd one above; one more for a while where one
-        // takes another's place.
+        // Growing from an odd count takes two promotions. Growing from an even count, or an exchange, takes one.
         let count = isGrowing && !voters.count.isMultiple(of: 2) ? 2 : 1
         guard waiting.count >= count else { return nil }
         let chosen = waiting.prefix(count)
         let live = voters.count { isLive($0, leader) } + count
         guard live >= Self.quorum(of: voters.count + count) else { return nil }
-        // With all places taken it is an exchange, which is no remedy for a silence that may end.
+        // Exchange only while all voters respond, since a silent one may return.
         guard isGrowing || live == voters.count + 1 else { return nil }
         let who = Self.names(Array(chosen))
         let verb = count == 1 ? "becomes a voter" : "become voters"
@@ -239,18 +229,18 @@ package struct VoterPlan: Sendable, Equatable {
         return VoterAdvice(step: .promote(chosen.map(\.member)), reason: "\(who) \(verb): \(why).")
     }
 
-    /// Takes the vote of one that is not wanted, once another has its place and all answer.
+    /// Demotes surplus voters once their replacements have been promoted.
     private func demotion(_ members: [VoterMember], _ target: Set<UInt64>, _ leader: UInt64) -> VoterAdvice? {
         let voters = members.filter(\.isVoter)
-        // Who answers may be counted on soon. A leader that has just begun counts on no learner yet, which is no reason
-        // to leave all to one disk until it does.
+        // Count live members that are not stable yet. A new leader sees no learner as stable, which is no reason to
+        // shrink to a single voter.
         let potentialVoters = members.filter {
             (isStable($0, leader) || isLive($0, leader)) && ($0.mayVote || $0.member == leader)
         }
         guard voters.count > Self.wantedCount(at: potentialVoters.map(\.site)) else { return nil }
         let surplus = voters.filter { !target.contains($0.member) && $0.member != leader }
         guard let chosen = surplus.first(where: { !isLive($0, leader) }) ?? surplus.last else { return nil }
-        // No more than there must be, and none that answers while another does not.
+        // Never go below the target, and never demote a live voter while another is silent.
         let allAnswer = voters.allSatisfy { isLive($0, leader) }
         guard voters.count > target.count, !isLive(chosen, leader) || allAnswer else { return nil }
         let why = "the cluster can use \(target.count) voters"
@@ -283,9 +273,9 @@ package struct VoterPlan: Sendable, Equatable {
         )
     }
 
-    // MARK: Words
+    // MARK: Messages
 
-    /// One node or two.
+    /// Names one or two nodes as the subject of a sentence.
     private static func names(_ members: [VoterMember]) -> String {
         (members.count == 1 ? "Node " : "Nodes ") + members.map(\.node.rawValue).joined(separator: " and ")
     }

@@ -35,7 +35,7 @@ package indirect enum WaitReason: Sendable {
     /// The reason in words, with the numbers that decide.
     package var message: String { "Waits for \(subject)\(explanation)" }
 
-    /// The same for somebody who asks before the job is submitted.
+    /// The message for a job that has not been submitted yet.
     package var refusal: String {
         switch self {
         case .vcpus, .guaranteedVCPUs: "No node has enough vCPUs for it\(explanation)"
@@ -196,7 +196,7 @@ extension Reason {
             for unit in Shortage.Resource.allCases.map(\.unit) {
                 (significant.numbers["free\(unit)"], significant.numbers["total\(unit)"]) = (nil, nil)
             }
-        // The next task of an array, or the next of some numbered jobs, is no news.
+        // Ignore digits, so that waiting behind the next task or numbered job is not a new reason.
         case .priority: significant = Reason(code, names: names.mapValues { $0.filter { !$0.isNumber } })
         case .nodeJobLimit, .nodeExclusive: significant.node = nil
         case .insufficientNodes: significant.numbers["fittingMembers"] = nil

@@ -1,19 +1,19 @@
 package import JobModel
 
-/// Why the GPUs of a node cannot take a job, although there are enough of its kind.
+/// Why a node's GPUs cannot take a job, although the node has enough of the requested kind.
 package enum GPUObstacle: Sendable, Equatable {
     /// The node does not list its devices, as before state version 10.
     case unlisted
-    /// The job needs several, and they are MIG slices.
+    /// The job needs several GPUs, and the node's are MIG slices.
     case slices
     case noCheckpoints
-    /// The job's saved state is of other models.
+    /// The job's checkpoint was taken on other GPU models.
     case model([String])
     case unhealthy
-    /// `isKeptByAccount` says that the share would fit beside the jobs of another account.
+    /// Too little GPU memory is free; with `isKeptByAccount`, the request would fit beside another account's jobs.
     case memory(free: ByteCount, total: ByteCount, wanted: ByteCount, isKeptByAccount: Bool)
 
-    /// What keeps a request from these devices even when they are healthy and free.
+    /// Finds an obstacle that remains even when all devices are healthy and free.
     init?(to request: GPURequest, among devices: [GPUDevice]?) {
         guard let devices else {
             guard request.share != nil || request.needsCheckpoints else { return nil }
@@ -33,7 +33,7 @@ package enum GPUObstacle: Sendable, Equatable {
 
     var code: String { self == .unhealthy ? "gpuHealth" : isTransient ? "gpus" : "gpuKind" }
 
-    /// What the node has too little of.
+    /// What the node lacks, as a noun phrase for messages.
     var missing: String {
         switch self {
         case .unlisted: "a list of its GPUs, which an upgraded agent reports"

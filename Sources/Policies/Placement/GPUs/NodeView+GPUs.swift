@@ -7,18 +7,18 @@ extension NodeView {
         job.gpuRequest?.candidates(among: record.gpuDevices ?? []) { gpuClaims.load(on: $0, for: job.account) } ?? []
     }
 
-    /// What a job holds here, or would get.
+    /// The GPUs that a job holds on this node, or would be given.
     func claims(of job: PlacementCandidate) -> [GPUClaim] {
         job.heldGPUs[record.node] ?? job.claims(on: freeGPUs(for: job).prefix(job.devices).map(\.id))
     }
 
-    /// Whether the job's share would take a device that is still whole.
+    /// Whether a fractional request would be placed on an unused GPU.
     func splitsGPU(for job: PlacementCandidate) -> Bool {
         guard job.gpuRequest?.share != nil, let best = freeGPUs(for: job).first else { return false }
         return !gpuClaims.contains { $0.device == best.id }
     }
 
-    /// Says so when too little of its GPUs is free for a job.
+    /// Why the node's free GPUs do not suffice for a job, or nil if they do.
     func gpuShortage(for job: PlacementCandidate) -> UnschedulableReason? {
         guard let request = job.gpuRequest else { return nil }
         guard let devices = record.gpuDevices, devices.count >= request.count else {
@@ -44,7 +44,9 @@ extension NodeView {
         return .gpu(.memory(free: most.free, total: most.total, wanted: share, isKeptByAccount: isKept))
     }
 
-    /// Which of `candidates` must leave so that a job finds its GPUs, sparing the last ones; nil if all are too few.
+    /// A minimal set of `candidates` to evict so that a job gets its GPUs, sparing later candidates first.
+    ///
+    /// Returns nil if evicting all of them is not enough.
     func holders(
         ofGPUsFor job: PlacementCandidate,
         among candidates: [JobID],

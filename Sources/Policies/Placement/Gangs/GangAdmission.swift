@@ -3,9 +3,10 @@ import ClusterState
 import Elasticity
 import Queueing
 
-/// Admits the deadlines of gangs and GPU jobs by their run time, and keeps later admissions from delaying them.
+/// Admission control for the deadlines of gangs and of GPU jobs with a declared run time.
 ///
-/// The queue is rehearsed without guesses: a job that has no time limit is taken to stay.
+/// It simulates the queue with the new job, assuming that jobs without a time limit never end. A deadline is admitted
+/// only if it is met with a safety margin, and no admitted job that is still waiting becomes late.
 struct GangAdmission {
     let state: ClusterState
     let suspects: Set<NodeID>
@@ -16,7 +17,7 @@ struct GangAdmission {
         var after = state
         var admitted = submission
         admitted.admission = AdmissionSummary(verdict: .feasible, reason: "")
-        // It may be planned under a name that is taken.
+        // A dry run may use a name that is already taken.
         admitted.specification.name = "(candidate)"
         _ = after.apply(.job(.submit(admitted)))
         let job = submission.specification
@@ -55,10 +56,10 @@ struct GangAdmission {
 
     static let unknownGPUWait = "It is not known when a node and its GPUs will be free for it."
 
-    /// Why a deadline is refused that would delay an admitted one.
+    /// The message for a deadline that is refused because it would delay an admitted one.
     static let conflict = "The admitted deadline of a waiting job needs the capacity that it would take."
 
-    /// Whether a gang's admitted deadline would suffer from a job that is submitted, and starts on a node or waits.
+    /// Whether a new job, started on `node` or left waiting, would endanger a waiting gang's admitted deadline.
     func isGangDelayed(by submission: Submission, on node: NodeID?) -> Bool {
         let gangs = waitingAdmittedJobs.filter(\.specification.hasFixedCPUs)
         guard !gangs.isEmpty else { return false }

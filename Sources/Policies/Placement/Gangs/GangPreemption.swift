@@ -1,18 +1,19 @@
 import JobModel
 import ClusterState
 
-/// Finds the gangs that have to leave a node for an admitted deadline.
+/// Chooses the gangs to preempt on a node so that an admitted deadline is met.
 ///
-/// A member cannot be slowed down like other jobs without a deadline, so its whole gang is checkpointed and waits.
+/// A member cannot be throttled like other best-effort jobs, so its whole gang is checkpointed and requeued. The search
+/// starts with all eligible gangs, and then spares each one that is not needed, largest first.
 struct GangPreemption {
-    /// The smallest first, since all members of each stand still.
+    /// The victims, smallest first.
     let gangs: [JobRecord]
-    /// How long the deadline waits for them.
+    /// How long the job waits for the victims' checkpoints.
     let pause: Duration
 
-    /// Nil when the job keeps its deadline without any leaving, or not even when all that may have left.
+    /// Fails if the job needs no preemption, or would be late even with all eligible gangs preempted.
     ///
-    /// With `isUnderWay` the job has been admitted, and has already waited for a part of the pause.
+    /// `isUnderWay` means that the job has been admitted, and has already waited for part of the pause.
     init?(for job: PlacementCandidate, on node: NodeView, in state: ClusterState, isUnderWay: Bool = false) {
         let name = node.record.node
         let now = job.now
@@ -45,7 +46,7 @@ struct GangPreemption {
         pause = Self.pause(of: needed)
     }
 
-    /// The node on which the fewest members would stand still.
+    /// The node on which preemption stops the fewest members.
     static func cheapest(
         for job: PlacementCandidate,
         among nodes: [NodeView],
@@ -55,10 +56,10 @@ struct GangPreemption {
             .min { $0.1.cost < $1.1.cost }
     }
 
-    /// How many members stand still.
+    /// The number of members that are stopped.
     var cost: Int { gangs.reduce(0) { $0 + $1.specification.memberCount } }
 
-    /// The requests that are still to be made.
+    /// The preemptions that have not been requested yet.
     func steps(for job: JobRecord, on node: NodeID, in state: ClusterState) -> [RescuePlan.Step] {
         gangs.filter { $0.state == .running && $0.request == nil }.map { gang in
             let cause = state.mayName(job, to: gang) ? "\(job.specification.name) (\(job.id))" : "Another job"

@@ -1,12 +1,12 @@
 import JobModel
 import ClusterState
 
-/// How far the nodes are from holding all members of a gang.
+/// How many members of a gang fit, compared with how many it needs.
 package struct MemberShortage: Sendable {
     private let needed: Int
     private let fitting: Int
     private let spansSites: Bool
-    /// Whether the nodes would hold it if they were empty; if not, `fitting` counts for empty nodes.
+    /// Whether the gang would fit on empty nodes; if not, `fitting` refers to empty nodes.
     let isPossible: Bool
 
     init(_ job: JobSpecification, fitting: Int, isPossible: Bool) {

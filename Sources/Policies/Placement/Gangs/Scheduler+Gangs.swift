@@ -2,9 +2,9 @@ import JobModel
 import ClusterState
 import Queueing
 
-// Places the members of a gang. A waiting gang has one ticket; once it is placed, each member has its own.
+// Places the members of a gang. A waiting gang has one queue entry; once it is placed, each member has its own.
 extension Scheduler {
-    /// Completes the ticket of a gang, of an array or schedule of gangs, or of a member.
+    /// Completes the queue entry of a gang, of an array or schedule of gangs, or of a member.
     func gangEntry(_ plain: QueueEntry, for record: JobRecord, _ settings: GangSettings) -> QueueEntry {
         var entry = plain
         let gang = state.gang(of: record) ?? record
@@ -18,7 +18,7 @@ extension Scheduler {
         return withDeclaredRunTime(entry, for: record)
     }
 
-    /// Plans a job by its `objective.runTime`, and a member by that of its gang.
+    /// Bounds an entry's duration by `objective.runTime`; a member uses its gang's.
     func withDeclaredRunTime(_ plain: QueueEntry, for record: JobRecord) -> QueueEntry {
         var entry = plain
         let gang = state.gang(of: record) ?? record
@@ -31,15 +31,17 @@ extension Scheduler {
         return entry
     }
 
-    /// The record that says which nodes suit a job: the members of a gang have its checkpoints and addresses.
+    /// The record that determines a job's eligible nodes.
+    ///
+    /// For a gang that has run before this is its first member, because members own the checkpoints and addresses.
     func representative(of record: JobRecord) -> JobRecord {
         guard record.role.isGang, let first = state.job(record.id.child(0)) else { return record }
-        // Files that cannot be copied tie each member to another node.
+        // Unencrypted checkpoints cannot be copied, so they tie each member to a different node.
         let isTied = first.resumption.flatMap { first.checkpoint($0.generation) }.map { $0.seal == nil } ?? false
         return isTied ? record : first
     }
 
-    /// A node for every member, or nil.
+    /// Chooses a node for every member, or returns nil.
     mutating func choose(forGang record: JobRecord, _ offer: SchedulingPass.Offer, beside booked: [SchedulingPass.Booked]) -> Start? {
         let placed = state.members(of: record.id)
         let count = record.specification.memberCount
@@ -50,7 +52,7 @@ extension Scheduler {
         var choices = ([offer.nodes] + offer.alternatives).map { $0.map { nodeCache.queueNodes[$0].view } }
         nodeCache.refresh(Set(choices.joined()).sorted(), for: members[0], state, now: now)
         var first = members[0]
-        // Admitted deadlines of gangs were rehearsed with the queue's own order of sites.
+        // Admission simulated gangs with the queue's own order of sites, so keep that while an admitted one waits.
         first.siteRanking = waitingGangs.values.contains(true) ? nil : SiteRanking(for: record, in: state, now: now)
         if let ranking = first.siteRanking { choices = sorted(choices, by: ranking) }
         if let holders = members[0].checkpoint?.holders {
@@ -70,18 +72,18 @@ extension Scheduler {
         return nil
     }
 
-    /// By the worst site of each, so that the choice with several sites stays the last.
+    /// Sorts placements by their worst site, so that the one that spans sites stays last.
     private func sorted(_ choices: [[Int]], by ranking: SiteRanking) -> [[Int]] {
         let ranks: [Int] = choices.map { $0.map { ranking.rank(of: nodeCache.views[$0].record.site) }.max() ?? 0 }
         return choices.indices.sorted { ranks[$0] < ranks[$1] }.map { choices[$0] }
     }
 
-    /// Gives each member the best free slot, minding what the queue does not know: disks, addresses, checkpoints.
+    /// Assigns each member the best free slot, checking what the queue does not track: disks, addresses, checkpoints.
     private func match(_ members: [PlacementCandidate], to slots: [Int], beside booked: [SchedulingPass.Booked]) -> [NodeID]? {
         var views = nodeCache.views
         var free = slots
         var nodes = [NodeID]()
-        // Admitted deadlines of gangs were rehearsed with the queue's own order of nodes.
+        // Admission simulated gangs with the queue's own order of nodes, so keep that while an admitted one waits.
         let sparesBestEffort = !waitingGangs.values.contains(true)
         for member in members {
             func rank(_ view: Int) -> (Int, Double, Int) {

@@ -2,7 +2,7 @@ package import JobModel
 package import ClusterState
 import Elasticity
 
-/// The machines that are not running, to tell a job that no present node can take which class it waits for, and why.
+/// The machines that are not running, used to explain which machine class a job waits for, and why.
 struct AbsentMachines: Sendable {
     private var machines: [(view: NodeView, className: String)] = []
     private var status: [String: ClassStatus] = [:]
@@ -18,7 +18,7 @@ struct AbsentMachines: Sendable {
         for kind in inventory.classes.indices { status[inventory.classes[kind].name] = inventory.status(of: kind) }
     }
 
-    /// Nil when no class has a machine for the job, or a present node will do once it has capacity.
+    /// The classes that a job waits for, or nil if none suits it or an existing node will have capacity later.
     func reason(for job: PlacementCandidate, beside present: [NodeView]) -> WaitReason? {
         let classes = classes(for: job)
         let isOnlyFull = { (view: NodeView) in
@@ -28,13 +28,13 @@ struct AbsentMachines: Sendable {
         return .machine(classes: classes, status: Array(classes.compactMap { status[$0] }.prefix(3)))
     }
 
-    /// For a gang that the present nodes cannot hold: the classes that have machines for its other members.
+    /// The wait reason of a gang that is too large for the existing nodes, naming the classes that could add enough.
     func reason(for job: PlacementCandidate, lacking shortage: MemberShortage) -> WaitReason {
         let count = machines.count { UnschedulableReason.first(to: job, on: $0.view) == nil }
         return (count >= shortage.missing ? reason(for: job, beside: []) : nil) ?? .members(shortage)
     }
 
-    /// A pilot that is not running and would take the job if its allocation were longer; none if a present one is such.
+    /// A potential pilot whose allocation is too short for a job, unless a running pilot already shows that obstacle.
     func pilots(tooShortFor job: PlacementCandidate, beside present: [NodeView]) -> [NodeView] {
         let isTooShort = { (view: NodeView) in
             view.capacity.isPilot && UnschedulableReason.first(to: job, on: view) == .allocationEnds
@@ -42,7 +42,7 @@ struct AbsentMachines: Sendable {
         return present.contains(where: isTooShort) ? [] : Array(machines.lazy.map(\.view).filter(isTooShort).prefix(1))
     }
 
-    /// Adds to a lack of capacity why autoscaling does not end it, if every class that suits the job is blocked.
+    /// Extends a wait reason with why autoscaling cannot help, if every class that suits the job is blocked.
     func explaining(_ wait: WaitReason, of job: PlacementCandidate) -> WaitReason {
         let classes = classes(for: job)
         let blocked = classes.compactMap { status[$0] }.filter { $0.kind != .booting }
@@ -69,7 +69,7 @@ package struct ClassStatus: Sendable {
 }
 
 extension MachineInventory {
-    /// Nil when a machine is started as soon as the queue needs one.
+    /// The status of a class, or nil if it would start a machine on demand.
     fileprivate func status(of kind: Int) -> ClassStatus? {
         let settings = classes[kind]
         let name = classes[kind].name
@@ -95,7 +95,7 @@ extension MachineInventory {
         }
     }
 
-    /// Says so when the budget of a class does not pay for another machine.
+    /// A message if the class's budget does not cover another machine.
     func budgetShortfall(of kind: Int) -> String? {
         let settings = classes[kind]
         guard let (left, needed) = fleet.shortfall(of: kind) else { return nil }
@@ -110,7 +110,7 @@ extension MachineInventory {
 }
 
 extension ClusterState {
-    /// By name of the class: why its budget keeps it from starting a first machine.
+    /// A message, by class name, for each class whose budget keeps it from starting a first machine.
     package func budgetShortfalls(at now: Timestamp) -> [String: String] {
         let inventory = MachineInventory(self, now: now)
         var lines: [String: String] = [:]

@@ -2,15 +2,17 @@ package import JobModel
 package import ClusterState
 import Elasticity
 
-// Admits the deadlines of arrays that need more machines, and says what would make them late afterwards.
+// Admission control for arrays that need more machines to meet their deadline. The queue is simulated with and without
+// the machines that autoscaling would start. A deadline is guaranteed only if it is met with a safety margin and no
+// array that was admitted earlier becomes late.
 extension Placement {
-    /// Arrays with admitted deadlines at one time: each is rehearsed for every later deadline.
+    /// The most arrays with admitted deadlines at a time, since every later admission simulates each of them.
     private static let admittedArrayLimit = 4
 
-    /// What the machines that would be started for an array do for its deadline.
+    /// Predicts how autoscaling affects the deadline of an array that is being submitted.
     ///
-    /// Nil when it is on time without them, when none would come, and when the queue is too long to rehearse.
-    /// With `mayPromise` it is admitted if they keep the deadline and no other one suffers; else it is best effort.
+    /// The verdict is best effort unless `mayGuarantee` is set and the deadline can be guaranteed. Returns nil if the
+    /// array is on time without new machines, none would be started, or the queue is too long to simulate.
     package static func admission(
         ofArray submission: Submission,
         mayGuarantee: Bool,
@@ -26,7 +28,7 @@ extension Placement {
         }
     }
 
-    /// The same for an array that `entering` gives a verdict, whether the state has it or not.
+    /// Decides on a new or existing array; `entering` returns the command that would record a given verdict.
     static func admission(
         ofArray id: JobID,
         mayGuarantee: Bool,
@@ -43,7 +45,7 @@ extension Placement {
         let asBestEffort = entered(as: .bestEffort)
         guard let array = asBestEffort.job(id), let deadline = array.deadlineOfTasks else { return nil }
         var simulation = ScalingSimulation(asBestEffort, suspects: suspects, now: now)
-        // The machines for a turn are started before it comes.
+        // A scheduled run may be on time only because its machines were started in advance.
         guard let endWithout = simulation.projection(of: array)?.end, endWithout > deadline.seconds || array.index != nil else {
             return nil
         }
@@ -79,7 +81,7 @@ extension Placement {
                 deadline: deadline
             )
         }
-        // Rehearsals know nothing of disks.
+        // The simulation does not model disk space.
         if mayGuarantee, array.specification.container.disk == nil, !array.specification.hasFixedCPUs,
             mayAdmitArray(in: state, now: now)
         {
@@ -94,7 +96,9 @@ extension Placement {
         return summary(.bestEffort, &simulation)
     }
 
-    /// A deadline that waits for room was admitted on vCPUs which tasks might hold by then.
+    /// Whether another array may be admitted.
+    ///
+    /// Not while an admitted job is waiting: it counts on vCPUs that the tasks might hold by the time it starts.
     private static func mayAdmitArray(in state: ClusterState, now: Timestamp) -> Bool {
         state.admittedArrays(at: now).count < admittedArrayLimit
             && !(state.activeJobs + state.jobs(in: .waitingDeadline)).contains {
@@ -103,7 +107,7 @@ extension Placement {
             }
     }
 
-    /// An array whose admitted deadline is kept in one state and not surely in the next, whatever machines may come.
+    /// Finds an admitted array that is on time in `old` but at risk in `new`, even with autoscaling.
     static func array(
         lateIn new: ClusterState,
         since old: ClusterState,
@@ -124,7 +128,7 @@ extension Placement {
         }
     }
 
-    /// The machines of a state with the work for them, to be rehearsed.
+    /// A state's machines and demand, for simulating what autoscaling would do.
     struct ScalingSimulation {
         private(set) var inventory: MachineInventory
         private let demand: Demand
@@ -135,7 +139,7 @@ extension Placement {
             demand = scheduler.demand(on: inventory, hypothetical: inventory.stateWithAllMachines(), suspects: suspects)
         }
 
-        /// Starts those that the leader would, and gives their numbers.
+        /// Starts the machines that the leader would start, and returns their indices.
         mutating func startMachines() -> [Int] {
             let orders = inventory.fleet.reconcile(at: demand, now: inventory.now.seconds).orders
             return orders.filter { $0.action == .start || $0.action == .wake }.map(\.machine)
@@ -154,7 +158,7 @@ extension Placement {
 }
 
 extension ClusterState {
-    /// The arrays whose deadlines were admitted and are still to come.
+    /// The arrays whose admitted deadlines have not passed.
     func admittedArrays(at now: Timestamp) -> [JobRecord] {
         jobs(in: .admittedArrays).filter { $0.deadlineOfTasks ?? now > now }
     }

@@ -2,23 +2,23 @@ import JobModel
 import ClusterState
 import Elasticity
 
-/// Tells the owners of arrays when the machines that their deadlines count on do not come.
+/// Warns arrays whose deadlines depend on machines that have failed or are overdue.
 ///
-/// Tasks wait in the line, so machines come for them as for any job; nothing is started here.
+/// It starts no machines: tasks wait in the queue, so they cause scale-up like any other job.
 struct ArrayDeadlines: Sendable {
-    /// Arrays that one look rehearses; the others have their turns in the next ones.
+    /// The most arrays that one pass simulates; the rest follow in later passes.
     private static let limit = 4
-    /// How often they are rehearsed while a machine is overdue.
+    /// The interval between checks while a machine is overdue.
     private static let period = Duration.seconds(10)
 
     private var nextCheck = Timestamp.epoch
     private var nextReview = Timestamp.epoch
-    /// What has happened last, and the arrays that were not rehearsed since; the earliest deadline is the last.
+    /// The message about the latest failure or delay.
     private var (cause, unchecked) = ("", [JobID]())
-    /// Those that know that they are late.
+    /// The arrays that have been warned already.
     private var warned: Set<JobID> = []
 
-    /// The warnings that are due after the orders of a look; `arrays` are all that have not ended.
+    /// The warnings and withdrawals that are due after a pass; `arrays` are all unfinished arrays.
     mutating func warnings(for arrays: some Sequence<JobID>, _ demand: Demand, _ pass: ScalingPass) -> [Command] {
         let state = pass.inventory.state
         let now = pass.inventory.now
@@ -35,14 +35,16 @@ struct ArrayDeadlines: Sendable {
         return batch.compactMap { warning(for: $0, demand, pass.inventory) } + withdrawals(demand, pass.inventory)
     }
 
-    /// Ends the promises that are past, or for whose held vCPUs no node comes: their tasks would wait for ever.
+    /// Withdraws guarantees that have expired, or whose pinned vCPUs no node will provide.
+    ///
+    /// The tasks would otherwise wait forever.
     private mutating func withdrawals(_ demand: Demand, _ inventory: MachineInventory) -> [Command] {
         guard inventory.now >= nextReview else { return [] }
         nextReview = inventory.now + Self.period
         return inventory.state.jobs(in: .admittedArrays).compactMap { array in
             let isPast = array.deadlineOfTasks ?? inventory.now <= inventory.now
             let runs = inventory.state.jobs(in: .children(of: array.id)).contains { !$0.occupiedNodes.isEmpty }
-            // These end by themselves, or by a word.
+            // A backoff expires and a stopped queue can be resumed, so neither ends the guarantee.
             let isHalted =
                 inventory.classes.indices.contains { inventory.fleet.isBackingOff($0, now: inventory.now.seconds) }
                 || array.specification.scheduling.queue.flatMap(inventory.state.shares.queue)?.isStopped == true
@@ -73,22 +75,22 @@ struct ArrayDeadlines: Sendable {
 }
 
 extension MachineInventory {
-    /// How long a wait may really take: boots differ, and the leader has to look and the provider to answer first.
+    /// Pads a predicted time for variation in boots and for the latency of the leader and the provider.
     static func withSafetyMargin(_ seconds: Double) -> Double { 1.1 * seconds + 3 }
 
-    /// How the tasks of an array fare that lack only room; nil when the whole array waits for something else.
+    /// Projects the tasks of an array that lack only capacity; nil if the whole array waits for something else.
     func projection(of array: JobRecord, _ demand: Demand) -> Fleet.Projection? {
         let waiting = state.jobs(in: .children(of: array.id)).filter {
             $0.state == .queued && $0.assignment == nil && !$0.isOnHold && $0.notBefore ?? now <= now
         }
         let count = waiting.count + (array.tasks?.implicitCount ?? 0)
-        // A promise holds also while its own tasks fill all places of the array, or its quota.
+        // A guarantee also applies while the array's own tasks exhaust its concurrency limit or quota.
         let isDue = array.hasAdmittedDeadline && array.mayQueueChildren && count > 0
         guard isDue || waiting.contains(where: { RescuePlan.lacksOnlyCapacity($0, state, now: now) }) else { return nil }
         return fleet.projection(of: array.id, tasks: count, demand, now: now.seconds)
     }
 
-    /// Such as "two more `large`, about 1.10 EUR", for machines that are paid for so long.
+    /// Describes machines and their cost for the given durations, such as "two more `large`, about 1.10 EUR".
     func costSummary(_ machines: [(machine: Int, seconds: Double)]) -> String {
         let words = ["one", "two", "three", "four", "five", "six", "seven", "eight", "nine"]
         let byClass = Dictionary(grouping: machines) { fleet.machines[$0.machine].classIndex }

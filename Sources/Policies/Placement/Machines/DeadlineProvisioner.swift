@@ -3,25 +3,27 @@ package import ClusterState
 import Elasticity
 import QoS
 
-/// Finds the machines that keep deadlines which the nodes that are there would miss.
+/// Finds machines for deadlines that the existing nodes would miss.
 ///
-/// The line does not know these: a job with a deadline holds no vCPUs of its own, and so never waits for any.
+/// The queue cannot show this demand, because a job with a deadline has no dedicated vCPUs and so never waits for them.
+/// Jobs are placed one at a time, on an existing node if possible and otherwise on the cheapest machine that is ready
+/// in time. Each placement is recorded, so two jobs never count on the same capacity.
 struct DeadlineProvisioner {
-    /// Where a deadline is kept.
+    /// Where a job can meet its deadline.
     enum Target {
-        /// On a node that is there.
+        /// An existing node.
         case node(NodeID)
-        /// On a machine, by its number, after so many seconds; `isNew` when no job before this one needed it.
+        /// A machine that is ready in `wait` seconds; `isNew` if it must be started for this job.
         case machine(Int, wait: Double, isNew: Bool)
     }
 
-    /// Jobs that one look finds machines for, the earliest deadlines first.
+    /// The most jobs that one pass provisions for, earliest deadline first.
     static let limit = 256
 
     private let inventory: MachineInventory
     @Boxed private var hypothetical: ClusterState
     private(set) var present: [NodeView]
-    /// By machine: with the jobs that count on it.
+    /// A view of each planned machine, with the jobs that count on it.
     private var plannedViews: [Int: NodeView] = [:]
     private var allowances: [Int]
 
@@ -32,7 +34,7 @@ struct DeadlineProvisioner {
         allowances = inventory.classes.indices.map(inventory.fleet.allowance)
     }
 
-    /// The jobs that were admitted with a machine and lack nothing else.
+    /// The jobs that were admitted subject to a new machine, and wait only for that.
     static func waiting(in state: ClusterState, now: Timestamp) -> [JobRecord] {
         let all = (state.activeJobs + state.jobs(in: .waitingDeadline)).filter {
             $0.awaitsMachine && RescuePlan.lacksOnlyCapacity($0, state, now: now)
@@ -40,7 +42,7 @@ struct DeadlineProvisioner {
         return Array(all.sorted { ($0.deadline ?? now, $0.id) < ($1.deadline ?? now, $1.id) }.prefix(limit))
     }
 
-    /// Counts a job to the cheapest place that keeps its deadline; `stretch` says how long a wait may really take.
+    /// Places a job on the cheapest target that meets its deadline; `margin` pads the wait for a machine.
     mutating func place(
         _ job: PlacementCandidate,
         except home: NodeID? = nil,
@@ -69,14 +71,14 @@ struct DeadlineProvisioner {
         return nil
     }
 
-    /// Seconds until a job would be done on the best node that is there; nil when none can take it.
+    /// Seconds until a job would finish on the best existing node, or nil if none can take it.
     func timeWithoutMachines(of job: PlacementCandidate) -> Double? {
         present.filter { UnschedulableReason.first(to: job, on: $0)?.isTransient ?? true }.compactMap {
             $0.time(for: job)
         }.min()
     }
 
-    /// The machine that boots and would have a job done first, with the seconds until then.
+    /// The booting machine that would finish a job first, and the seconds until then.
     func soonest(for job: PlacementCandidate) -> (machine: Int, time: Double)? {
         inventory.records.indices.filter { inventory.fleet.machines[$0].power == .booting }.compactMap { number in
             guard let view = view(of: number), UnschedulableReason.first(to: job, on: view) == nil else { return nil }
@@ -84,7 +86,7 @@ struct DeadlineProvisioner {
         }.min { $0.time < $1.time }
     }
 
-    /// Seconds until a job that counts on a machine is done there.
+    /// Seconds until a job finishes on the machine planned for it.
     func time(of job: PlacementCandidate, on number: Int) -> Double {
         guard let demand = job.demand, let view = plannedViews[number] else { return 0 }
         let vcpus = view.record.vcpus.rawValue
@@ -100,7 +102,7 @@ struct DeadlineProvisioner {
         plannedViews[number] == nil && ![.on, .booting].contains(inventory.fleet.machines[number].power)
     }
 
-    /// What is paid for anyway, then what can be had now by its price, then what has just failed.
+    /// The usable machines: those already paid for, then new ones by price, then those whose class is in backoff.
     private func candidates() -> [Int] {
         let fleet = inventory.fleet
         let now = inventory.now.seconds
@@ -108,13 +110,13 @@ struct DeadlineProvisioner {
         let usable = fleet.machines.indices.filter { number in
             let machine = fleet.machines[number]
             guard inventory.isHypothetical(number), !machine.isScaleUpDisabled, machine.jobCount == 0 else { return false }
-            // Nothing calls off a drain for lack of money: the job would wait, and keep the machine from going.
+            // A drain for an exhausted budget is not cancelled: the job would wait, and keep the machine from stopping.
             if inventory.records[number].power == .draining, fleet.isSpent(machine.classIndex) { return false }
             guard isNew(number) else { return true }
             let settings = fleet.classes[machine.classIndex]
             guard machine.power == .stopping ? settings.isAvailable && !settings.isFrozen : allowances[machine.classIndex] > 0
             else { return false }
-            // New machines of a class are all alike.
+            // New machines of a class are identical, so one of them is enough to try.
             return !inventory.classes[machine.classIndex].nodes.isEmpty
                 || tried.insert([machine.classIndex, Int(saturating: wait(for: number))]).inserted
         }
@@ -135,7 +137,7 @@ struct DeadlineProvisioner {
         return switch machine.power {
         case .on, .draining: 0
         case .booting: left
-        // Stopping is taken to last as long as starting.
+        // Stopping is assumed to take as long as starting.
         case .stopping: left + max(left, pause)
         case .off, .suspended: left + pause
         }
@@ -143,20 +145,20 @@ struct DeadlineProvisioner {
 }
 
 extension NodeView {
-    /// Seconds until a job would be done here, after all work that is promised; nil for one without a deadline.
+    /// Seconds until a job would finish here after all committed work, or nil if it has no deadline.
     fileprivate func time(for job: PlacementCandidate) -> Double? {
         let free = record.vcpus.rawValue - pinned
         guard let demand = job.demand, free > 0 else { return nil }
         let time = max(demand.work / min(demand.limit, free), demands.reduce(demand.work) { $0 + $1.work } / free)
-        // What is left beside pinned jobs may be next to nothing, and the end beyond any timestamp.
+        // Pinned jobs may leave so little CPU that the end would overflow a timestamp.
         return time < 1e9 ? time : nil
     }
 }
 
 extension Placement {
-    /// Admits a deadline with a machine that is still to come; nil when none would keep it.
+    /// Admits a deadline subject to a machine that is not running yet, or returns nil if none would meet it.
     ///
-    /// `without` is when the job would end on the nodes that are there, if that is known.
+    /// `without` is when the job would end on the existing nodes, if that is known.
     package static func admission(
         withMachineFor job: PlacementCandidate,
         without: Timestamp?,
@@ -164,7 +166,7 @@ extension Placement {
         suspects: Set<NodeID>,
         now: Timestamp
     ) -> AdmissionSummary? {
-        // A job with a reservation runs on the nodes of that, so nobody would start the machine.
+        // A job with a reservation runs on the reserved nodes, so no machine would be started for it.
         guard !state.machines.classes.isEmpty, job.specification.scheduling.reservation == nil else { return nil }
         let inventory = MachineInventory(state, now: now)
         var provisioner = DeadlineProvisioner(inventory, hypothetical: inventory.stateWithAllMachines(), suspects: suspects)

@@ -3,19 +3,19 @@ import ClusterState
 import Elasticity
 import Queueing
 
-/// The stored machines as a `Fleet`, for the time of one look.
+/// The stored machine records, loaded into a `Fleet` for one autoscaling pass.
 ///
-/// A machine that is drained for being idle or too dear is shown to the fleet as on: each look decides anew that it
-/// goes, so its going ends the moment that a job wants it.
+/// A machine that is draining because it is idle or over budget appears to the fleet as on. Each pass must therefore
+/// decide again to stop it, and the drain ends as soon as a job needs the machine.
 struct MachineInventory {
     private static let networkTimeout = Duration.seconds(30)
 
     @Boxed private(set) var state: ClusterState
     let now: Timestamp
-    /// By the fleet's numbers of classes.
+    /// The settings of each class, in the fleet's order.
     let classes: [ClassSettings]
     var fleet: Fleet
-    /// By the fleet's numbers of machines.
+    /// The record of each machine, in the fleet's order.
     var records: [MachineRecord]
 
     init(
@@ -50,7 +50,7 @@ struct MachineInventory {
                     || observation.voters.contains(record.name),
                 isScaleUpDisabled: record.hand == .stopped || isSurplus(number) || isTaken
             )
-            // A node may have jobs before a look finds that its machine is on.
+            // A node may get jobs before a pass notices that its machine is on.
             guard node?.state.isLive == true else { continue }
             for job in state.jobsLeft(on: record.name) where !state.runsOnEveryNode(job) {
                 fleet.hold(ResourceVector(job.demand), on: number, now: now.seconds)
@@ -61,10 +61,10 @@ struct MachineInventory {
 
     func settings(of number: Int) -> ClassSettings { classes[fleet.machines[number].classIndex] }
 
-    /// Why a machine has to go whatever the jobs want; nil when it need not.
+    /// Why a machine must stop regardless of demand, or nil if it need not.
     func forcedReason(toStop number: Int) -> Order.Reason? {
         if records[number].reclaimed != nil { return .reclaimed }
-        // The maximum first: what is only stopped may keep its disk, and with it its class.
+        // The maximum takes precedence: a machine that is only stopped may keep its disk, and so keep its class in use.
         return isSurplus(number) ? .maximum : records[number].hand == .stopped ? .asked : nil
     }
 
@@ -74,7 +74,8 @@ struct MachineInventory {
         let numbers = fleet.machines(of: classIndex)
         let maximum = classes[classIndex].maximum
         guard !classes[classIndex].nodes.isEmpty else { return number - numbers.lowerBound >= maximum }
-        // Any of its own nodes may be on: those that were started by hand stay, and then the first.
+        // In a class that lists its nodes, any may be on. Those started by hand are kept first, then the lowest
+        // indices.
         func runs(_ one: Int) -> Bool {
             [.on, .draining].contains(records[one].power) && records[one].hand != .stopped
         }
@@ -82,16 +83,16 @@ struct MachineInventory {
         return numbers.count { runs($0) && ($0 < number || records[$0].hand == .started) } >= maximum
     }
 
-    /// Who cordons a machine wants to look at it, unless they remove its node.
+    /// Whether an administrator has cordoned a machine, which is then kept for inspection until its node is removed.
     func isCordonedByHand(_ number: Int) -> Bool {
         guard let node = state.node(records[number].name), node.state != .left else { return false }
         return records[number].power == .on && node.isCordoned
     }
 
-    /// Whether the state has no node that stands for a machine as it would be if jobs wanted it.
+    /// Whether a machine lacks a schedulable node in the state, so that planning needs a hypothetical one.
     func isHypothetical(_ number: Int) -> Bool {
         guard let node = state.node(records[number].name), node.state != .left else { return true }
-        // As it is stored: the node of a machine that has woken in this look is still drained.
+        // Use the stored power state: the node of a machine that woke in this pass is still drained.
         let isOn = state.machines[node.node]?.power == .on && node.machineRank != nil
         return fleet.machines[number].power != .draining && (!isOn || awaitsNetwork(node, since: records[number].since))
     }
@@ -105,7 +106,7 @@ struct MachineInventory {
         return problems.isEmpty && now - joined < Self.networkTimeout
     }
 
-    /// The state in which every machine that could come is there.
+    /// A hypothetical state in which every machine that could be started has joined as a node.
     func stateWithAllMachines() -> ClusterState {
         let networks = classes.map { settings in
             state.nodes.first { $0.state == .active && $0.site == settings.site && $0.network != nil }?.network
@@ -115,7 +116,7 @@ struct MachineInventory {
             let classIndex = fleet.machines[number].classIndex
             let settings = classes[classIndex]
             let capacity = fleet.classes[classIndex].capacity
-            // One that was there before has told what it has.
+            // A machine that has run before has reported its real resources.
             let known = state.node(records[number].name).flatMap { $0.state == .left ? nil : $0 }
             let template = known ?? samples[classIndex]
             var node = NodeRegistration(
@@ -153,9 +154,9 @@ struct MachineInventory {
         return state.supposing(hypothetical)
     }
 
-    /// The node that joined last since a class was set, as which the next will be.
+    /// The node that joined last since the class was configured, as a template for the next.
     ///
-    /// A job that does not fit there would otherwise start one machine after the other.
+    /// Without it, a job that does not fit the real nodes would start one machine after another.
     private func lastNode(of classIndex: Int) -> NodeRecord? {
         guard classes[classIndex].nodes.isEmpty, state.machines.histories[classes[classIndex].name]?.vcpus != nil else {
             return nil
@@ -165,7 +166,9 @@ struct MachineInventory {
 }
 
 extension MachineClass {
-    /// A machine counts with no more than the last one had: a job that fits only on paper would start them for ever.
+    /// Converts the settings, capping the capacity at what the last machine reported.
+    ///
+    /// A job that fits only the configured size would otherwise start machines forever.
     fileprivate init(_ settings: ClassSettings, in state: ClusterState, mayFreeze: Bool) {
         let history = state.machines.histories[settings.name]
         let amounts = Amounts(

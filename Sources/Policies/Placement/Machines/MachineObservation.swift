@@ -1,34 +1,33 @@
 package import JobModel
 package import ClusterState
 
-/// What a leader knows of machines beside the replicated state.
+/// The leader's volatile knowledge of machines, which is not in the replicated state.
 package struct MachineObservation: Sendable {
-    /// How long ago each node asked for its right to run; only those that have in this reign.
+    /// The time since each node last renewed its lease, for the nodes that have done so in this term.
     package var silences: [NodeID: Duration] = [:]
-    /// Nodes to which nothing goes now.
+    /// Unresponsive nodes, which get no new jobs.
     package var suspects: Set<NodeID> = []
     /// Nodes that must not be stopped, since they vote.
     package var voters: Set<NodeID> = []
-    /// What providers have answered; each counts only while its machine is at that step.
+    /// The providers' reports, each valid only while its machine is at the same step.
     package var reports: [MachineStep: MachineReport] = [:]
 
     /// Whether to decide as if no class were paused, to see what would be done.
     package var ignoresPauses = false
 
-    /// Knows nothing.
     package init() {}
 }
 
-/// One stretch in the life of one machine; what was learnt in it says nothing about any other.
+/// Identifies one phase of one machine's lifecycle, so that a stale report cannot apply to a later phase.
 package struct MachineStep: Sendable, Hashable {
-    /// Of the machine.
+    /// The machine's name.
     package let name: NodeID
     private let token: String
     private let power: Power
     private let since: Timestamp
     private let drained: Timestamp?
 
-    /// That at which a machine is.
+    /// The current step of a machine.
     package init(_ record: MachineRecord) {
         name = record.name
         token = record.token
@@ -38,18 +37,17 @@ package struct MachineStep: Sendable, Hashable {
     }
 }
 
-/// What came of an order, or was seen at a provider.
+/// The result of a provider operation, or a state observed at the provider.
 package enum MachineReport: Sendable, Equatable {
-    /// The provider will not start it and has made nothing; in its words.
+    /// The provider refused with this message, and created nothing.
     case refused(String)
-    /// It is there and will never run; in the provider's words.
+    /// The machine exists but will never run, according to this message from the provider.
     case failed(String)
-    /// Its provider has announced its end.
+    /// The provider has announced that it will reclaim the machine.
     case reclaimed
-    /// It is suspended.
     case suspended
-    /// The provider does not have it.
+    /// The machine does not exist at the provider.
     case gone
-    /// What its jobs wrote is on another node; nil: it could not be fetched.
+    /// The output of the machine's jobs was moved to `keeper`, which is nil if it could not be fetched.
     case emptied(keeper: NodeID?)
 }

@@ -1,16 +1,16 @@
 import JobModel
 import ClusterState
 
-/// How long a job may stay on a pilot, which ends with its allocation.
+/// Decides whether a job may run on a pilot, a node that disappears when its batch allocation ends.
 enum PilotAllocation {
-    /// A job has to end so long before the allocation, so that its output can still be fetched.
+    /// A job must end this long before the allocation, so that its output can still be fetched.
     private static let margin = Duration.seconds(5)
-    /// Stands for the end in the record of a pilot that is only planned.
+    /// The label that holds the allocation length of a planned pilot, whose end is not known yet.
     private static let plannedKey = "godwit-allocation-length"
 
-    /// The label of a pilot that has not started.
+    /// The label for a planned pilot, with its startup time deducted.
     ///
-    /// Its start takes part of the time, and a job that fits only on paper would start one pilot after the other.
+    /// Without the deduction, a job that barely fits the time limit would start one pilot after another.
     static func label(planned timeLimit: Duration) -> Label {
         Label(key: plannedKey, value: (timeLimit - min(.seconds(60), timeLimit / 3)).documentText)
     }
@@ -18,19 +18,19 @@ enum PilotAllocation {
     /// Whether a node is a pilot, or a planned one.
     static func isPilot(_ node: NodeRecord) -> Bool { timeLeft(on: node, at: .epoch) != nil }
 
-    /// What is left for a job that starts now; nil on a node that stays.
+    /// The run time available to a job that starts now, or nil if the node is not a pilot.
     static func timeLeft(on node: NodeRecord, at now: Timestamp) -> Duration? {
         if let end = node.allocationEnd { return max(.zero, end - margin - now) }
         return node.label(plannedKey).flatMap { try? Duration(text: $0) }
     }
 
-    /// Whether a job can leave a node with its memory.
+    /// Whether a job can be checkpointed on a node and resumed elsewhere.
     static func canLeave(_ specification: JobSpecification, _ node: NodeRecord) -> Bool {
         specification.checkpoint.recovery == .restore && !specification.resources.hasUnsavableGPUs
             && node.canCheckpoint(specification)
     }
 
-    /// Says so when a job neither ends in time nor can leave.
+    /// An obstacle if the job neither ends within the allocation nor can be checkpointed.
     static func obstacle(to job: PlacementCandidate, on node: NodeRecord) -> UnschedulableReason? {
         guard let left = timeLeft(on: node, at: job.now), !canLeave(job.specification, node) else { return nil }
         return job.maximumRunTime.map { $0 <= left } == true ? nil : .allocationEnds
@@ -38,7 +38,7 @@ enum PilotAllocation {
 }
 
 extension PlacementCandidate {
-    /// The time within which it ends, by its time limit or its deadline; nil when nothing bounds it.
+    /// The longest that the job can still run, by its time limit or deadline; nil if it has neither.
     var maximumRunTime: Duration? {
         let untilDeadline = deadline.flatMap { $0 > now ? $0 - now : nil }
         return [runTimeLeft, untilDeadline].compactMap(\.self).min()

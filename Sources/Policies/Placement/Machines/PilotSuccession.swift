@@ -3,20 +3,23 @@ import ClusterState
 import Elasticity
 import Queueing
 
-/// Drains pilots before their allocations end, and requests the next ones in time for the jobs that outlast them.
+/// Drains pilots before their allocations end, and requests successors for the jobs that outlast them.
+///
+/// One expected queue wait before a pilot's drain, each job that must move is assigned a destination that drains later
+/// or never. If there is none, a new pilot is requested. The drain begins on time even without a successor.
 struct PilotSuccession {
-    /// A node, or a machine that is still to come, with the jobs that count on it.
+    /// An existing node or a planned machine, with the jobs that count on it.
     private struct Target {
         var view: NodeView
-        /// Its number, if it is a machine.
+        /// The machine index, or nil for a permanent node.
         var machine: Int?
-        /// When its own jobs have to leave it.
+        /// When the target itself will be drained.
         var drain: Timestamp?
     }
 
     private var targets: [Target] = []
 
-    /// Starts and keeps machines in `look`, and returns the pilots to drain now.
+    /// Starts or retains successors in `pass`, and returns the pilots to drain now.
     static func plan(_ pass: inout ScalingPass, hypothetical: ClusterState) -> [NodeID] {
         let inventory = pass.inventory
         let now = pass.inventory.now
@@ -37,7 +40,7 @@ struct PilotSuccession {
                 }
                 if !jobs.isEmpty, succession == nil { succession = PilotSuccession(inventory, pass.observation) }
                 let destinations = jobs.map { succession?.findDestination($0, leaving: number, at: drain, &pass, hypothetical) ?? .missing }
-                // A successor that has come early would cost core hours for nothing.
+                // Drain early if the successor is already running, since it would waste core hours.
                 let isWaiting = destinations.contains(.idleMachine) && !destinations.contains(.missing)
                 if isWaiting, (drain - now).inSeconds > inventory.fleet.idleTime(of: classIndex) { isDue = true }
             }
@@ -57,7 +60,7 @@ struct PilotSuccession {
 
     private enum Destination { case node, idleMachine, missing }
 
-    /// Finds the place to which a job can go; `missing` also while that is still to come.
+    /// Finds or requests a destination for a job; the result is `missing` until the destination is running.
     private mutating func findDestination(
         _ job: PlacementCandidate,
         leaving source: Int,

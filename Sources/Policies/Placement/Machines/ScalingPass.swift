@@ -2,25 +2,30 @@ import JobModel
 import ClusterState
 import Elasticity
 
-/// Turns what happens to a fleet in one look into records and sentences.
+/// The working state of one autoscaling pass, which turns observations and orders into machine records and messages.
+///
+/// A running machine is drained before it is stopped, unless it is lost. It stops only when it has no jobs, no vote and
+/// no last copy of a needed checkpoint or data set, and after an attempt to fetch its jobs' output.
 struct ScalingPass {
-    /// A node that has asked for its right to run within this time is there; it asks once a second.
+    /// A node is reachable if it renewed its lease within this time; it renews once a second.
     private static let silenceLimit = Duration.seconds(4)
-    /// What is spent is stored so often while nothing else changes; a new price counts from the last time on.
+    /// The seconds between writes of a class's spending while nothing else changes.
+    ///
+    /// A new price applies from the last write.
     private static let chargePeriod = 300.0
 
     var inventory: MachineInventory
     let observation: MachineObservation
-    /// Why machines have failed in this look.
+    /// The machines that failed in this pass, each with a message.
     private(set) var failures: [NodeID: String] = [:]
-    /// Machines that are to go and cannot yet.
+    /// A message for each draining machine that cannot stop yet.
     private(set) var blockedStops: [String] = []
     private(set) var messages: [String] = []
-    /// One for each sentence.
+    /// The structured reason for each of `messages`.
     private var reasons: [Reason] = []
     private var histories: [ClassHistory]
     private var keepers: [OutputKeeper] = []
-    /// Machines that this look has found to be going.
+    /// The machines that this pass has decided to drain or stop.
     private var leaving: Set<Int> = []
 
     private var state: ClusterState { inventory.state }
@@ -32,9 +37,9 @@ struct ScalingPass {
         histories = inventory.classes.map { inventory.state.machines.histories[$0.name] ?? ClassHistory() }
     }
 
-    // MARK: What has happened
+    // MARK: Observations
 
-    /// Takes in what providers and nodes have shown of a machine.
+    /// Updates a machine's power state from its provider's report and its node's liveness.
     mutating func applyObservations(of number: Int) {
         let record = inventory.records[number]
         let node = state.node(inventory.records[number].name)
@@ -49,7 +54,7 @@ struct ScalingPass {
             receive(.joined, of: number, "Machine \(record.name) has joined after \((now - record.since).text).")
         case (.booting, .refused(let why)): fail(.refused, number, "The provider refuses \(record.name): \(why)")
         case (.booting, .failed(let why)): fail(.failed, number, "Machine \(record.name) has failed: \(why)")
-        // It must not go on costing money for the sake of its disk.
+        // Destroy the machine: its disk is not worth keeping it running.
         case (.stopping, .failed(let why)) where record.suspends:
             audit(record, "Machine \(record.name) cannot be suspended: \(why)")
             apply(inventory.fleet.destroy(number, because: .failed, now: now.seconds))
@@ -80,11 +85,11 @@ struct ScalingPass {
         }
     }
 
-    /// Takes a machine that is on although nobody here has asked for it.
+    /// Adopts a machine that is running although autoscaling did not start it.
     private mutating func adopt(_ number: Int, since: Timestamp) {
         let record = inventory.records[number]
         let isKnown = state.machines[inventory.records[number].name] != nil
-        // One that is shutting down is still heard.
+        // A machine that is shutting down may still renew its lease.
         guard !isKnown || since > record.since || now - record.since > inventory.settings(of: number).shutdownLimit
         else {
             return
@@ -110,9 +115,9 @@ struct ScalingPass {
     private mutating func transition(_ number: Int, as power: Power, _ message: String) {
         inventory.fleet.change(number, to: power, now: now.seconds)
         (inventory.records[number].power, inventory.records[number].since) = (power, now)
-        // This look may ask for the next machine of its name, which a provider must not take for the last one.
+        // This pass may request a new machine of the same name, which the provider must not mistake for the old one.
         if power == .off { inventory.records[number].token = "" }
-        // The reason for which it was started or stopped says more.
+        // After an ordinary transition, the reason for the start or stop is more useful than this message.
         if failures[inventory.records[number].name] != nil || inventory.records[number].hand != nil {
             inventory.records[number].reason = message
         }
@@ -124,9 +129,9 @@ struct ScalingPass {
         reasons.append(Reason(.machineChanged, node: machine.name, names: ["class": machine.className]))
     }
 
-    // MARK: What has to be done whatever the jobs want
+    // MARK: Actions that do not depend on demand
 
-    /// Carries out what administrators, providers and certificates demand of a machine.
+    /// Starts or stops a machine as an administrator, its provider or its certificate's renewal requires.
     mutating func applyForcedActions(_ number: Int) {
         let record = inventory.records[number]
         let machine = inventory.fleet.machines[number]
@@ -147,14 +152,16 @@ struct ScalingPass {
         let keepsDisk = reason == .asked && settings.suspends || reason == .maximum && !settings.nodes.isEmpty
         switch machine.power {
         case .on, .draining: apply(Order(machine: number, action: keepsDisk ? .suspend : .destroy, reason: reason))
-        // One with a disk worth keeping is stopped when it has joined.
+        // A booting machine whose disk is to be kept is suspended after it has joined.
         case .booting where !(keepsDisk && record.suspends), .suspended where reason == .maximum:
             apply(inventory.fleet.destroy(number, because: reason, now: moment))
         case .booting, .suspended, .off, .stopping: break
         }
     }
 
-    /// One that was awake after its moment has tried in vain; waking it again at once would keep it on for ever.
+    /// Whether to wake a suspended machine to renew its certificate.
+    ///
+    /// If it was awake after the renewal was due, the renewal failed. Retrying at once would keep it on forever.
     private func isDueForRenewal(_ number: Int) -> Bool {
         let record = inventory.records[number]
         let settings = inventory.settings(of: number)
@@ -167,7 +174,7 @@ struct ScalingPass {
 
     // MARK: Orders
 
-    /// Writes an order into the machine's record; one to stop a machine that works is carried out by way of draining.
+    /// Writes an order into the machine's record; a stop order for a running machine becomes a drain first.
     mutating func apply(_ order: Order) {
         let number = order.machine
         var record = inventory.records[number]
@@ -202,7 +209,7 @@ struct ScalingPass {
         inventory.records[number] = record
     }
 
-    /// Whether nothing is lost with a machine that is draining.
+    /// Whether a draining machine can stop without losing anything; records the obstacle if not.
     private mutating func mayStop(_ record: MachineRecord) -> Bool {
         func blocked(_ what: String) -> Bool {
             blockedStops.append("Machine \(record.name) is stopped when \(what).")
@@ -231,7 +238,9 @@ struct ScalingPass {
         return true
     }
 
-    /// Other machines that are draining do not count: they may go in the same look.
+    /// Whether a node has the only safe copy of a checkpoint that a job needs.
+    ///
+    /// Copies on other draining machines do not count, because those may stop in the same pass.
     private func needsCheckpoint(_ job: JobRecord, on node: NodeID) -> Bool {
         guard !job.state.isFinal, job.state == .suspended || job.resumption != nil,
             let newest = job.newestGoodCheckpoint
@@ -242,7 +251,7 @@ struct ScalingPass {
             && !newest.holders.contains { state.node($0).map { $0.state == .active && !$0.isDraining } ?? false }
     }
 
-    /// All that has changed, or nil when nothing is worth a write; `token` draws one for a new machine.
+    /// The changes to replicate, or nil if none is worth a write; `token` generates the token of a new machine.
     mutating func decision(warnings: [BudgetWarning], token: () throws -> String) rethrows -> MachineDecision? {
         var decision = MachineDecision(revision: state.machines.revision, time: now)
         for (number, var record) in inventory.records.enumerated() {

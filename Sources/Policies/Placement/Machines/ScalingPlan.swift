@@ -3,48 +3,43 @@ package import ClusterState
 import Elasticity
 import Queueing
 
-/// Decides which machines are started, drained and stopped, by the rules of `Elasticity`.
+/// The leader's autoscaler, which applies the `Elasticity` policy to the replicated state.
 ///
-/// All that costs money is in the replicated state. What the plan remembers, a new leader waits for anew: since when
-/// machines are idle, and since when nodes are in trouble.
+/// Each pass loads the machines, applies observations and forced actions, provisions for deadlines and expiring pilots,
+/// and then scales for the queue. Everything that costs money is in the replicated state. Idle and overload timers are
+/// kept here, and start again under a new leader.
 package struct ScalingPlan: Sendable {
-    /// What a look has come to.
+    /// The result of one pass.
     package struct Outcome: Sendable {
-        /// To be proposed in this order.
+        /// The commands to propose, in order.
         package var commands: [Command] = []
-        /// What is decided now, and what will be unless something changes: a sentence each.
+        /// A message for each decision that was made or is pending.
         package var explanations: [String] = []
-        /// When the fleet wants another look if nothing happens, in seconds since 1970; deadlines are not counted.
+        /// When the fleet needs another pass if nothing happens, in Unix seconds, ignoring job deadlines.
         package var nextPass = Double.infinity
     }
 
-    /// How long a node cannot keep its deadlines before a machine is started for that; `RescuePlan` acts first.
+    /// How long a node must be overloaded before a machine is started, so that `RescuePlan` can act first.
     private static let overloadDelay = Duration.seconds(10)
-    /// How long the jobs of a machine that is taken back may try to move before they end with a checkpoint instead.
+    /// How long jobs may try to migrate off a reclaimed machine before they are checkpointed and requeued.
     ///
-    /// EC2 gives two minutes.
+    /// EC2 gives two minutes' notice.
     private static let migrationTimeout = Duration.seconds(20)
-    /// The same for a pilot, which may have only 30 s.
+    /// The migration timeout on a pilot, which may get only 30 s of notice.
     private static let pilotMigrationTimeout = Duration.seconds(3)
 
     private var scheduler = Scheduler()
     private var arrays = ArrayDeadlines()
     private var lastUsed: [NodeID: Timestamp] = [:]
     private var overloadedSince: [NodeID: Timestamp] = [:]
-    /// For each job that waits for a machine: which, and whether it was told that this is late.
+    /// The machine that each job waits for, and whether the job was warned that it is late.
     private var awaited: [JobID: (machine: NodeID, isLate: Bool)] = [:]
 
-    /// Remembers nothing yet.
     package init() {}
 
-    /// Looks at everything.
+    /// Runs one autoscaling pass on the leader's applied state.
     ///
-    /// - Parameters:
-    ///   - state: as of the last applied command; propose only as its leader.
-    ///   - observation: what the leader has heard.
-    ///   - now: the present.
-    ///   - token: draws 16 hexadecimal digits.
-    /// - Returns: no command when nothing has changed.
+    /// `token` generates 16 random hexadecimal digits. The outcome has no commands if nothing has changed.
     package mutating func reconcile(
         at state: ClusterState,
         _ observation: MachineObservation,
@@ -134,7 +129,7 @@ package struct ScalingPlan: Sendable {
         relieveOverloadedNodes(&pass, &provisioner)
     }
 
-    /// Starts machines to which `RescuePlan` can move the jobs of nodes that cannot keep their deadlines.
+    /// Starts machines to which `RescuePlan` can migrate jobs from nodes that cannot meet their deadlines.
     private mutating func relieveOverloadedNodes(_ pass: inout ScalingPass, _ provisioner: inout DeadlineProvisioner) {
         let state = pass.inventory.state
         let now = pass.inventory.now
@@ -155,7 +150,7 @@ package struct ScalingPlan: Sendable {
         }
     }
 
-    /// Starts the machine that a job counts on, or keeps it from going.
+    /// Starts the machine that a job counts on, or protects it from scale-down.
     private func provision(_ target: DeadlineProvisioner.Target?, for job: JobRecord, _ pass: inout ScalingPass) {
         let now = pass.inventory.now.seconds
         let number: Int? =
@@ -176,9 +171,9 @@ package struct ScalingPlan: Sendable {
         )
     }
 
-    // MARK: The rest
+    // MARK: Evictions and explanations
 
-    /// A job that has nowhere to move saves its work, and waits like any other for the next machine.
+    /// Checkpoints and requeues the jobs that have not migrated off a reclaimed machine in time.
     private func evictions(from record: MachineRecord, _ state: ClusterState, now: Timestamp) -> [Command] {
         guard let since = record.reclaimed, let node = state.node(record.name), !state.checkpointKeys.isEmpty else {
             return []
@@ -219,7 +214,7 @@ package struct ScalingPlan: Sendable {
 }
 
 extension ClusterState {
-    /// What each class has cost until now, today and this month.
+    /// The spending of each class today and this month.
     package func spendings(at now: Timestamp) -> [String: (day: Double, month: Double)] {
         let inventory = MachineInventory(self, now: now)
         return Dictionary(

@@ -4,21 +4,21 @@ import Elasticity
 import Queueing
 
 extension Scheduler {
-    /// Tasks of one turn that are expected; the rest is seen when the turn has come.
+    /// The most tasks of one scheduled run to provision for in advance; the rest count when the run begins.
     private static let scheduledTaskLimit = 1000
 
-    /// Looks at the state in which all machines of a stock are there, and gives the work for them.
+    /// Syncs to the state in which all machines have joined, and returns the demand for autoscaling.
     mutating func demand(on inventory: MachineInventory, hypothetical: ClusterState, suspects: Set<NodeID>) -> Demand {
         let machines = inventory.records.map(\.name)
         let absent = machines.indices.filter(inventory.isHypothetical).map { machines[$0] }
         sync(at: hypothetical, suspects: suspects.subtracting(absent), now: inventory.now)
-        // Tickets first: they may bring accounts and pools.
+        // Make the entries before copying the queue, because that may add accounts and pools to it.
         let backlogs = backlogs()
         let end = now + .seconds(saturating: inventory.fleet.lookahead)
         var upcoming = delayedJobs().filter { $0.moment <= end }.map { (entry: $0.entry, time: $0.moment.seconds) }
         for schedule in state.jobs(in: .scheduled) where schedule.nextRunNeedsCapacity {
             guard let due = schedule.flow?.schedule?.due, due <= end else { continue }
-            // Of a workflow, the jobs that begin it.
+            // For a workflow, only the jobs without dependencies count.
             for job in state.initialTemplates(of: schedule) {
                 var entry = makeEntry(for: job)
                 entry.array = nil
@@ -49,7 +49,9 @@ extension Scheduler {
         return demand
     }
 
-    /// The line on which a promise can rest: jobs of unknown length stay, and waiting deadlines take their vCPUs.
+    /// A worst-case copy of the queue, on which guarantees can rely.
+    ///
+    /// Running jobs of unknown duration never end in it, and waiting jobs with admitted deadlines hold their vCPUs.
     private func pessimisticQueue() -> SchedulingQueue {
         var copy = self
         for record in state.activeJobs + state.jobs(in: .waitingDeadline) {

@@ -2,19 +2,21 @@ import JobModel
 import ClusterState
 import Queueing
 
-// The deadline of a turn, or of a job that ran after others, is judged when it is ready: only then is known what runs
-// beside it.
+// Late admission. The deadline of a scheduled run, or of a job with dependencies, is checked when the job becomes
+// ready, because only then is it known which jobs it competes with.
 extension Scheduler {
-    /// Jobs that one plan judges; each looks at all machines, and rehearses the arrays that have promises.
+    /// The most late admissions per plan; each scans all machines and simulates the admitted arrays.
     var admissionLimit: Int { admittedArrays.isEmpty ? 16 : 1 }
 
-    /// Whether a job would be admitted now with a machine, should no node keep its deadline.
+    /// Whether a job is eligible for late admission with a new machine.
     func awaitsAdmission(_ record: JobRecord) -> Bool {
         record.awaitsAdmission && !state.machines.classes.isEmpty
             && record.deadline ?? record.deadlineOfTasks ?? now > now
     }
 
-    /// Judges one array that has become ready, before any of its tasks starts: a promise changes what they hold.
+    /// Decides on one array that has become ready.
+    ///
+    /// This precedes the start of its first task, because a guarantee changes the vCPUs that tasks hold.
     mutating func admissionOfArray() -> (command: Command, isPromise: Bool)? {
         arraysAwaitingAdmission = arraysAwaitingAdmission.filter { state.job($0).map(awaitsAdmission) == true }
         guard let id = arraysAwaitingAdmission.compactMap(state.job).min(by: { $0.sortKey < $1.sortKey })?.id else { return nil }
@@ -31,7 +33,9 @@ extension Scheduler {
         return (.machine(.admitDeadline(job: id, sentence: sentence, end: nil, time: now)), false)
     }
 
-    /// Admits with machines, or lets go as they are, the deadlines that no node keeps; `starts` are of the same plan.
+    /// Admits each at-risk job with a new machine, or lets it run without a guarantee.
+    ///
+    /// `starts` are the earlier commands of the same plan.
     mutating func admissions(after starts: [Command]) -> [Command] {
         let waiting = atRiskJobs.sorted().compactMap(state.job).filter(awaitsAdmission)
         atRiskJobs = []
@@ -62,7 +66,7 @@ extension Scheduler {
         }
     }
 
-    /// Takes note of a job that has just become ready, if no node can ever take it.
+    /// Marks a job that has become ready as at risk if no existing node could ever run it.
     mutating func noteIfUnschedulable(_ record: JobRecord) {
         guard awaitsAdmission(record), atRiskJobs.count < 1000, RescuePlan.lacksOnlyCapacity(record, state, now: now) else {
             return

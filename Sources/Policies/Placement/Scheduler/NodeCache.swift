@@ -2,15 +2,18 @@ import JobModel
 import ClusterState
 import Queueing
 
-/// The nodes of a ``Scheduler``: their numbers in the line, their views, and which jobs may run on which.
+/// The scheduler's cache of nodes, which maps cluster nodes to queue nodes and jobs to pools.
+///
+/// Jobs with equal constraints share a pool, so the node filters run once per pool instead of once per job. `PoolKey`
+/// must therefore contain every property of a job that affects which nodes are eligible.
 struct NodeCache: Sendable {
-    /// What the line takes for a node: a node, or the part of one that a reservation has.
+    /// A node as the queue sees it: a cluster node, or the part of one that belongs to a reservation.
     struct QueueNode: Hashable {
         var view: Int
         var reservation: ReservationID?
     }
 
-    /// All that decides where a job may run, beside room.
+    /// The properties of a job, other than its size, that determine its eligible nodes.
     private struct PoolKey: Hashable {
         var constraints: JobSpecification.Constraints
         var allowedSites: [SiteID]?
@@ -24,39 +27,38 @@ struct NodeCache: Sendable {
         var requiredCPUs: VCPUCount?
         var pinned: VCPUCount?
         var network: [String?]?
-        /// Where a checkpoint can go is a matter of its own for each.
+        /// Identifies the checkpoint to restore, which gives such a job a pool of its own.
         var checkpoint: [String]?
-        /// The owners whose nodes may have it.
+        /// The users whose owned nodes accept the job.
         var owners: [UserID]
         var avoided: [NodeID]
-        /// Its mounts that are unavailable on some node.
+        /// The job's mounts that are unavailable on some node.
         var mounts: [MountKey]
         var usesClusterResources: Bool
         var pilot: PilotKey?
     }
 
-    /// All that decides whether a job may run on a pilot, beside its features.
+    /// The additional properties that determine whether a job may run on a pilot.
     private struct PilotKey: Hashable {
         var isRestored: Bool
         var runTimeLeft: Duration?
         var deadline: Timestamp?
     }
 
-    /// Whether the cluster may have pilots; without them, jobs of different lengths share their pools.
+    /// Whether any machine class has pilots; if not, jobs of different durations share pools.
     var mayHavePilots = false
-    /// When the pools have to be renewed, since less is left of the pilots' allocations.
+    /// When the pools must be recomputed, because the pilots' remaining time shrinks.
     private(set) var poolsValidUntil = Timestamp(rawValue: .max)
 
     private(set) var records: [NodeRecord] = []
     private(set) var suspects: Set<NodeID> = []
     private(set) var largestVCPUs = 1.0
-    /// The memory of the largest GPU.
     private(set) var largestGPUMemory = ByteCount.zero
-    /// By the line's numbers.
+    /// The queue's nodes, by their index in the queue.
     private(set) var queueNodes: [QueueNode] = []
-    /// Every node that was ever seen; true only after `refresh`.
+    /// A view of every node seen so far, whose jobs are current only after `refresh`.
     private(set) var views: [NodeView] = []
-    /// The views of those that have not left, by name.
+    /// The indices in `views` of the nodes that have not left, sorted by name.
     private(set) var present: [Int] = []
     private var freshUntil: [Timestamp] = []
     private var jobs: [[PlacedJob]] = []
@@ -66,12 +68,12 @@ struct NodeCache: Sendable {
     private var queueNodeNumbers: [QueueNode: Int] = [:]
     private var pools: [PoolKey: (number: Int, job: PlacementCandidate)] = [:]
     private var shares = ShareTable()
-    /// Those of the owned nodes, by name.
+    /// The owners of owned nodes, sorted by name.
     private(set) var owners: [NodeOwner] = []
     /// The mounts that are unavailable on some node.
     private(set) var faultyMounts: Set<MountKey> = []
 
-    /// Behind a reference, because a candidate is large.
+    /// A box that avoids copying the large `PlacementCandidate`.
     private final class PlacedJob: Sendable {
         let job: PlacementCandidate
         init(_ job: PlacementCandidate) { self.job = job }
@@ -94,7 +96,7 @@ struct NodeCache: Sendable {
         present = []
         queue.capacity = ResourceVector()
         largestVCPUs = max(0.01, nodes.map(\.vcpus.rawValue).max() ?? 1)
-        // A line that packs fills its nodes in the order of their numbers.
+        // Permanent nodes get the lowest indices, then machines by rank, because first fit fills them in that order.
         let machines = nodes.filter { $0.machineRank != nil }.sorted { $0.machineRank ?? 0 < $1.machineRank ?? 0 }
         for record in nodes.filter({ $0.machineRank == nil }) + machines where record.state != .left {
             let number = viewNumbers[record.node] ?? views.count
@@ -108,7 +110,7 @@ struct NodeCache: Sendable {
             present.append(number)
             var all = ResourceVector(record.amounts)
             all.jobs = Int64(record.containerLimit)
-            // Fair shares are parts of what is there for all.
+            // Owned nodes are not shared, so they do not count for fair share.
             if record.state.isLive, record.owner == nil { queue.capacity += all }
             setQueueNodes(of: number, all, queue: &queue, now: now)
         }
@@ -133,7 +135,7 @@ struct NodeCache: Sendable {
                 queueNodes.append(queueNode)
             }
             var capacity = own?.each.map(ResourceVector.init) ?? all
-            // What a reservation does not name, its jobs take as far as the node has it.
+            // If a reservation does not specify a resource, its jobs may use all that the node has.
             if capacity.milliCPUs == 0 { capacity.milliCPUs = all.milliCPUs }
             if capacity.memoryBytes == 0 { capacity.memoryBytes = all.memoryBytes }
             capacity.jobs = all.jobs
@@ -158,7 +160,7 @@ struct NodeCache: Sendable {
         Set(nodes.flatMap { MountKey.unavailable(by: $0.labels) })
     }
 
-    /// Those of some nodes, by name.
+    /// The distinct owners of the given nodes, sorted by name.
     static func owners(among nodes: [NodeRecord]) -> [NodeOwner] {
         Set(nodes.compactMap(\.owner)).sorted { $0.user < $1.user }
     }
@@ -168,7 +170,7 @@ struct NodeCache: Sendable {
     mutating func pool(of record: JobRecord, avoiding nodes: [NodeID], queue: inout SchedulingQueue, now: Timestamp) -> Int {
         let terms = record.specification.scheduling
         let resources = record.specification.resources
-        // For a job that runs it tells only whom it competes with.
+        // A running job's pool only shows which jobs it competes with, so its key has fewer details.
         let isWaiting = record.state == .queued
         let entry = isWaiting ? record.resumption.flatMap { record.checkpoint($0.generation) } : nil
         let key = PoolKey(
@@ -228,9 +230,9 @@ struct NodeCache: Sendable {
 
     // MARK: Jobs
 
-    /// Counts a job to nodes, and gives their numbers in the line.
+    /// Adds a job to the views of its nodes, and returns their queue indices.
     ///
-    /// `gpus` are its devices on each, if the record does not have them yet.
+    /// `gpus` lists the job's devices on each node, if the record does not have them yet.
     mutating func add(
         _ record: JobRecord,
         to nodes: [NodeID],
@@ -259,7 +261,9 @@ struct NodeCache: Sendable {
         }
     }
 
-    /// Makes these views true for a job: work until a deadline changes with time, and addresses with any node.
+    /// Rebuilds the stale views before a job is placed.
+    ///
+    /// Deadline work changes with time, and free addresses change with the jobs of any node.
     mutating func refresh(_ numbers: [Int], for job: PlacementCandidate, _ state: ClusterState, now: Timestamp) {
         let used = job.specification.network == nil ? nil : state.usedAddresses
         for number in numbers where freshUntil[number] <= now || used != nil {
@@ -280,7 +284,7 @@ struct NodeCache: Sendable {
         }
     }
 
-    /// The line's number of a node, without its reservations.
+    /// The queue index of a node's unreserved part.
     func queueNode(of node: NodeID) -> Int? { viewNumbers[node].flatMap { queueNodeNumbers[QueueNode(view: $0)] } }
 
     func node(_ queueNode: Int) -> NodeID { views[queueNodes[queueNode].view].record.node }

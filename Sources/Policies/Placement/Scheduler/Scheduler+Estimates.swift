@@ -2,25 +2,25 @@ package import JobModel
 package import ClusterState
 package import Queueing
 
-/// What would become of a job that was submitted now.
+/// What the scheduler would do with a job if it were submitted now.
 package struct DryRun: Sendable {
-    /// Where it would begin at once.
+    /// The placement, if the job would start at once.
     package var start: Scheduler.Start?
-    /// Whether only a pass of the leader may give it that room: two submissions at once would both find it free.
+    /// Whether only the leader's pass may place the job, because concurrent submissions would see the same capacity.
     package var needsPass: Bool
-    /// Why it would wait; nil when it would start at once.
+    /// Why the job would wait, or nil if it would start at once.
     package var reason: WaitReason?
-    /// A node that it may get later without anybody's help.
+    /// A node that may take the job later without intervention.
     package var laterNode: NodeID?
-    /// Nil when it would begin at once.
+    /// The start estimate, or nil if the job would start at once.
     package var estimate: Estimate?
-    /// When it would be done after its wait, if that rests on no guess.
+    /// When the job would end after waiting, unless the estimate is rough.
     package var end: Timestamp?
-    /// Whether it waits for what does not make way: a quota, a reservation, an older promise.
+    /// Whether preemption cannot end the wait, as with a quota, a reservation or an older admitted deadline.
     package var isHardBlocked = false
-    /// Whether more nodes would end its wait: neither a quota nor a reservation of its own is in its way.
+    /// Whether more nodes would end the wait, because neither a quota nor the job's own reservation blocks it.
     package var lacksOnlyNodes = false
-    /// Waiting jobs with admitted deadlines that will need the CPU of its node.
+    /// The waiting jobs with deadlines that will need CPU on the same node.
     package var competitors: [JobRecord] = []
 
     /// Makes the job wait, for an unknown time, for an obstacle that only its node knows.
@@ -37,12 +37,12 @@ package struct DryRun: Sendable {
 }
 
 extension Scheduler {
-    /// A submission waits for a rehearsal when no more jobs are before it.
+    /// The most jobs that may be ahead of a submission for its estimate to be simulated before the reply.
     package static let submissionLimit = 1000
 
-    /// The line as of the last look, ready to run ahead.
+    /// Creates a simulator from the queue as of the last sync.
     package mutating func makeSimulator() -> QueueSimulator {
-        // Tickets first: they may bring accounts and pools.
+        // Make the entries before copying the queue, because that may add accounts and pools to it.
         let backlogs = backlogs()
         let delayedJobs = delayedJobs()
         var simulator = QueueSimulator(queue, now: now.seconds)
@@ -52,7 +52,7 @@ extension Scheduler {
         return simulator
     }
 
-    /// Jobs that lack only their moment.
+    /// The jobs that are ready except for their earliest start time.
     mutating func delayedJobs() -> [(entry: QueueEntry, moment: Timestamp)] {
         timers.keys.sorted().compactMap(record).compactMap { record in
             isReady(record) && !queue.isRunning(record.id)
@@ -73,7 +73,7 @@ extension Scheduler {
         }
     }
 
-    /// Why jobs wait, or the first waiting tasks of arrays; nil for one that is not in the queue or is about to start.
+    /// The wait reason of each job, or of an array's first waiting task; nil if it is not queued or is about to start.
     package func reasons(for ids: [JobID]) -> [WaitReason?] {
         var copy = self
         let booked = copy.pass(limit: 512).booked
@@ -86,21 +86,23 @@ extension Scheduler {
         }
     }
 
-    /// The node of a stopped or booting machine does not count: autoscaling says whether and when it comes.
+    /// Whether a node may take a job later without intervention.
+    ///
+    /// Stopped and booting machines do not count, because autoscaling decides whether and when they join.
     private func mayTakeLater(_ job: PlacementCandidate, _ view: NodeView) -> Bool {
         guard let obstacle = UnschedulableReason.first(to: job, on: view) else { return true }
         if case .absent = obstacle, let machine = state.machines[view.record.node] { return machine.power == .on }
         return obstacle.isTransient
     }
 
-    /// Tries a job on a copy; its estimate is rehearsed unless more than `limit` jobs are before it.
+    /// Schedules a job on a copy of the scheduler, and simulates its wait unless more than `limit` jobs are ahead.
     package mutating func dryRun(of specification: JobSpecification, by user: UserID, limit: Int) -> DryRun {
         let admission = specification.objective.map { _ in AdmissionSummary(verdict: .feasible, reason: "") }
         let id = JobID(rawValue: "candidate")
         let record = JobRecord(
             Submission(id: id, specification: specification, submitter: user, time: now, admission: admission)
         )
-        // On the original, where the next question finds them.
+        // Do this before copying, so that the next dry run finds the pool and the views cached.
         let entry = makeEntry(for: record)
         let job = PlacementCandidate(record, now: now)
         nodeCache.refresh(nodeCache.present, for: job, state, now: now)
@@ -122,7 +124,7 @@ extension Scheduler {
             }
             dryRun.isHardBlocked = copy.queue.blocker(to: entry, now: now.seconds) != .nodes
             dryRun.lacksOnlyNodes = RescuePlan.lacksOnlyCapacity(record, state, now: now)
-            // Before `line` is read, because these tickets may add accounts and pools to it.
+            // This precedes reading `queue`, because it may add accounts and pools.
             let backlogs = backlogs().map { ($0.entry, $0.count) }
             var estimate = queue.roughEstimate(for: entry, backlogs: backlogs, now: now.seconds)
             if estimate.position <= limit, estimate.start != nil {

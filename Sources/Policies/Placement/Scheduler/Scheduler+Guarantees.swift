@@ -3,12 +3,14 @@ package import ClusterState
 import QoS
 import Queueing
 
-// What a change of jobs does to the admitted deadlines of others.
+// Protects admitted deadlines from changes to other jobs. A change is applied to a copy of the state, and the running
+// jobs, waiting jobs and arrays with guarantees are compared before and after. Only a deadline that the change makes
+// worse counts against it.
 extension ClusterState {
-    /// What ends the promises of jobs that come back after they were halted, or do work again.
+    /// Withdraws the guarantees of jobs that resume after being halted, or that repeat work.
     ///
-    /// They need more than they were admitted with, and others may have been admitted on their room. A promise that has
-    /// no other beside it stays.
+    /// Such a job needs more CPU than it was admitted with, and others may have been admitted in its place. The
+    /// guarantee stays if it is the only one in the cluster.
     package func withdrawals(ofReturning returning: [JobID], now: Timestamp) -> [Command] {
         let affected = returning.compactMap(job).filter { $0.hasAdmittedDeadline && $0.role.hasOwnAdmission && !$0.state.isFinal }
         guard !affected.isEmpty else { return [] }
@@ -25,10 +27,9 @@ extension ClusterState {
 }
 
 extension Scheduler {
-    /// An admitted deadline that would be late after these commands, with the changed job that is most to blame.
+    /// Finds an admitted job that these commands would make late, and the changed job that most likely causes it.
     ///
-    /// Nil when all are as well off as before. What the commands do to the deadlines of the jobs that they change is
-    /// the owners' business.
+    /// The changed jobs' own deadlines are not checked, since their owners asked for the change.
     package func admittedJob(brokenBy commands: [Command]) -> (admittedJob: JobRecord, cause: JobRecord)? {
         var admittedJobs = (state.activeJobs + state.jobs(in: .waitingDeadline)).filter {
             $0.hasAdmittedDeadline && $0.deadline.map { $0 > now } == true
@@ -47,7 +48,7 @@ extension Scheduler {
         return array.map { ($0, first) }
     }
 
-    /// The earliest of these deadlines on a node that has less for them than before.
+    /// The admitted job with the earliest deadline on a node that the change overloads.
     private func running(_ admittedJobs: [JobRecord], lateIn new: ClusterState) -> (JobRecord, NodeID)? {
         func views(of state: ClusterState) -> [NodeView] { NodeView.all(of: state, suspects: [], now: now) }
         for (before, after) in zip(views(of: state), views(of: new)) where after.breaksGuarantees(since: before) {
@@ -59,7 +60,7 @@ extension Scheduler {
         return nil
     }
 
-    /// One of these that waits and would have been in time, with the node that it would have had.
+    /// A waiting admitted job that the change makes late, and the node that it would have had.
     private func waiting(
         _ admittedJobs: [JobRecord],
         lateIn new: ClusterState,
@@ -83,7 +84,7 @@ extension Scheduler {
         return waiting.lazy.compactMap { job in stillKept[job.id] == nil ? kept[job.id].map { (job, $0) } : nil }.first
     }
 
-    /// Whether `RescuePlan` takes a job out of the way of a deadline of this weight; it frees no quota.
+    /// Whether `RescuePlan` would preempt a job for a deadline of this weight; it never preempts to free quota.
     private func isPreemptible(_ record: JobRecord, for weight: Double) -> Bool {
         let job = record.specification
         return record.deadline == nil && record.heldAllocation == nil && job.weight <= weight
@@ -91,13 +92,13 @@ extension Scheduler {
             && ResourceVector(state.shares.rules(of: record.shareAccount).quota) == .unlimited
     }
 
-    /// Whether nothing says when a job ends, so that a rehearsal guesses.
+    /// Whether nothing bounds a job's run time, so that a simulation would guess it.
     mutating func hasUnknownEnd(_ record: JobRecord) -> Bool { makeEntry(for: record).duration == QueueEntry.unknownDuration }
 
-    /// Lets a job that has room keep it for longer than anybody looks ahead.
+    /// Makes a running job hold its resources beyond the horizon of any simulation.
     mutating func assumeRunsIndefinitely(_ record: JobRecord) {
         var entry = holdingGuaranteedCPUs(makeEntry(for: record), of: record)
-        // Long, and yet no length that a rehearsal would replace by a guess.
+        // Very long, but not `unknownDuration`, which the simulator would replace with a guess.
         entry.duration = QueueEntry.unknownDuration / 2
         entry.expectedDuration = QueueEntry.unknownDuration / 2
         queue.remove(record.id)
@@ -106,7 +107,7 @@ extension Scheduler {
         queue.run(entry, on: queueNodes, gpus: heldGPUs(of: record, on: queueNodes), since: now.seconds)
     }
 
-    /// The nodes of those waiting jobs that end in time, on the vCPUs that are not pinned when they start.
+    /// Simulates the queue, and returns the node of each given job that ends in time on the unpinned vCPUs.
     private mutating func nodes(keeping admittedJobs: [JobRecord]) -> [JobID: NodeID] {
         var open = Dictionary(admittedJobs.map { ($0.id, PlacementCandidate($0, now: now)) }) { first, _ in first }
         let pinned = state.activeJobs.filter { $0.pinnedAllocation != nil }

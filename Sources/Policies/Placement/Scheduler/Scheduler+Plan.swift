@@ -3,7 +3,7 @@ package import ClusterState
 import Queueing
 
 extension Placement {
-    /// The plan of a ``Scheduler`` that has seen nothing before this state.
+    /// Plans a state from scratch with a new ``Scheduler``.
     package static func plan(
         _ state: ClusterState,
         suspects: Set<NodeID> = [],
@@ -17,13 +17,13 @@ extension Placement {
 }
 
 extension Scheduler {
-    /// A job and the node that it is to begin on.
+    /// The assignment of a job to a node.
     package struct Start: Sendable {
         package var job: JobID
         package var node: NodeID
         /// One sentence: why this node.
         package var reason: String
-        /// Of a gang, by member.
+        /// For a gang, the node of each member.
         var memberNodes: [NodeID]?
         /// The IDs of its GPUs on each node; nil if it needs none, or the nodes choose them.
         var gpus: [[String]]?
@@ -34,24 +34,24 @@ extension Scheduler {
         }
     }
 
-    /// Exact questions about deadlines that one pass asks at most.
+    /// The most exact deadline tests in one pass.
     private static let exactBudget = 500
 
-    /// What the leader proposes after a look, in order: `admitDeadline` of an array, `assign`, then `admitDeadline` of
-    /// jobs or else the reasons to wait.
+    /// Runs a scheduling pass on the synced state, and returns the commands for the leader to propose.
     ///
-    /// Nothing, when nothing has changed. What is beyond `limit` comes with the next look.
+    /// The order is an array's late admission, the assignments, and then either the late admissions of jobs or changed
+    /// wait reasons. Commands beyond `limit` follow after the next sync. The plan is empty if nothing has changed.
     package mutating func plan(limit: Int = 512) -> [Command] {
         guard !nodeCache.present.isEmpty else { return [] }
         let array = admissionOfArray()
-        // Its tasks go first from now on, which only the next look sees.
+        // An admitted array's tasks move to the front of the queue, which takes effect at the next sync.
         if let array, array.isPromise { return [array.command] }
         let (starts, booked) = pass(limit: limit) { [arraysAwaitingAdmission] in $0.parent.map(arraysAwaitingAdmission.contains) != true }
         var commands = array.map { [$0.command] } ?? []
         commands += starts.map { $0.command(at: now) }
         let verdicts = admissions(after: commands)
         guard verdicts.isEmpty else { return commands + verdicts }
-        // Why the others wait is told when all is placed that can be: the next plan would say the same.
+        // Report wait reasons only once every job that fits has been placed, so that they are stable.
         guard starts.count < limit else { return commands }
         for (record, reason) in reasons(booked) {
             guard let command = command(reporting: record, reason) else { continue }
@@ -82,15 +82,15 @@ extension Scheduler {
             start.gpus = gpus(of: offer, on: nodes)
             run(record, on: nodes, gpus: start.gpus)
             dirtyJobs.append(record.id)
-            // It keeps its place until its deadline is judged.
+            // An at-risk job holds its capacity in this pass, but starts only after its late admission.
             guard !atRiskJobs.contains(record.id) else {
                 awaitingAdmission += 1
                 continue
             }
             starts.append(start)
-            // The next task stands in line before it has a record, so that nothing overtakes it.
+            // Enqueue the array's next task although it has no record yet, so that no other job overtakes it.
             var entry = offer.entry
-            // A task that was updated by itself says nothing of the others.
+            // A task that was updated individually is no template for the next one.
             guard let array = entry.array, let whole = state.job(array),
                 whole.specification.scheduling == record.specification.scheduling, whole.demand == record.demand
             else { continue }
@@ -148,7 +148,7 @@ extension Scheduler {
         }
     }
 
-    /// Whether admitted deadlines that a node has, or has room booked for, need the vCPUs that are held for a job.
+    /// Whether a job's pinned vCPUs are needed by admitted jobs that run on a node or have booked it.
     func endangersAdmittedDeadlines(
         _ job: PlacementCandidate,
         on number: Int,
@@ -175,7 +175,7 @@ extension Scheduler {
         guard !unreportedJobs.isEmpty else { return [] }
         let records = unreportedJobs.intersection(explainedJobs).filter { !queue.isRunning($0) }.compactMap(state.job)
         unreportedJobs = []
-        // The pause before a next try is told by the rule that set it.
+        // A retry backoff is reported by the rule that set it.
         return records.filter { $0.notBefore ?? now <= now }.sorted { $0.sortKey < $1.sortKey }.map {
             ($0, reason(for: $0, booked))
         }
@@ -186,8 +186,8 @@ extension Scheduler {
             return wait.isReported(in: record)
                 ? nil : .job(.waiting(job: record.id, reason: wait.message, time: now, cause: wait.reason))
         }
-        // A node that only hesitates may keep what nobody else can take, and one that knows more of what is in the way
-        // says it itself. It must not keep what the line has given to others meanwhile: vCPUs, GPUs and quota.
+        // A job stays assigned to a suspect node if no other can take it, and to a node that reports a more precise
+        // obstacle itself. It is unassigned if it holds vCPUs, GPUs or quota, which the queue may have given to others.
         if let place = state.node(node), place.acceptsAssignments, !takesCPUOrQuota(record), record.assignment?.gpus == nil,
             !UnschedulableReason.isDiskFull(place) || record.restoreObstacle != nil
         {
@@ -196,7 +196,7 @@ extension Scheduler {
         return .job(.unassign(job: record.id, reason: wait.message, time: now, cause: wait.reason))
     }
 
-    /// Whether a job takes something that only the line counts, and no node.
+    /// Whether a job takes dedicated vCPUs or quota, which only the queue tracks and no node enforces.
     func takesCPUOrQuota(_ record: JobRecord) -> Bool {
         record.holdsCPU || ResourceVector(state.shares.rules(of: record.shareAccount).quota) != .unlimited
     }

@@ -3,62 +3,67 @@ package import ClusterState
 import QoS
 import Queueing
 
-/// Keeps a `Line` in step with the replicated state, and says which jobs start where.
+/// Decides which jobs start on which nodes.
 ///
-/// It remembers only to be fast: a look costs what has changed since the last one.
+/// ``sync(at:suspects:now:)`` updates a `SchedulingQueue` from the difference between two replicated states.
+/// ``plan(limit:)`` then runs a pass, in which the queue offers jobs in order and ``Placement`` chooses among the
+/// offered nodes.
+///
+/// The scheduler is only a cache, so a new leader can start with an empty one. Every job that a pass changes is marked
+/// dirty and reloaded at the next sync, so a lost proposal leaves no trace.
 package struct Scheduler: Sendable {
-    /// Waiting jobs whose stories say why, which costs a look at every node; others are told when somebody asks.
+    /// The most waiting jobs whose reasons are written to the log, since each reason scans every node.
+    ///
+    /// The reasons of other jobs are computed on request.
     private var explainedLimit: Int { min(64, 1 + 4000 / max(1, nodeCache.present.count)) }
 
     @Boxed private(set) var state = ClusterState()
     private(set) var now = Timestamp.epoch
     var queue = SchedulingQueue()
     var nodeCache = NodeCache()
-    /// A job that is only tried.
+    /// The job of a dry run, which is not in the state.
     @Rare var dryRunJob: JobRecord?
     private(set) var accounts: [AccountID: Int] = [:]
-    /// Jobs that the line has otherwise than their records say; the next look reads them again.
+    /// The jobs whose queue entries may differ from their records, to be reloaded at the next sync.
     var dirtyJobs: [JobID] = []
-    /// Jobs that are read again at some moment: that of a next try, a reservation or a deadline.
+    /// When to reload each job: at the end of a retry backoff, the start of a reservation, or a deadline.
     private(set) var timers: [JobID: Timestamp] = [:]
     private var nextTimer = Timestamp(rawValue: .max)
-    /// The live arrays and functions, with the seconds that their tasks or calls have taken.
+    /// The unfinished arrays and functions, with the average seconds that a task or call has taken.
     private(set) var arrays: [JobID: Double?] = [:]
-    /// Those of them whose deadlines were admitted.
+    /// The arrays whose deadlines were admitted.
     private(set) var admittedArrays: Set<JobID> = []
-    /// Those of them that have become ready, and whose deadlines are still to be judged.
+    /// The arrays that have become ready and await late admission.
     var arraysAwaitingAdmission: Set<JobID> = []
     /// The gangs and GPU jobs with run times that lack only capacity, and whether their deadlines were admitted.
     private(set) var waitingGangs: [JobID: Bool] = [:]
-    /// Whether the line counts the vCPUs that deadlines and services need, since arrays and gangs plan with the rest.
+    /// Whether the queue allocates the guaranteed vCPUs of deadlines and services, as arrays and gangs plan with the
+    /// rest.
     private var guaranteesHoldCPUs = false
     private(set) var explainedJobs: Set<JobID> = []
-    /// Those of them whose reason may be news.
+    /// The subset of `explainedJobs` whose wait reason may have changed.
     var unreportedJobs: Set<JobID> = []
-    /// Jobs whose deadlines were never judged, and that no node keeps.
+    /// The jobs that await late admission, and whose deadlines no existing node meets.
     var atRiskJobs: Set<JobID> = []
-    /// Made when a job's reason to wait first needs it after a look.
+    /// Computed on demand for wait reasons, once per sync.
     var absentMachines: AbsentMachines?
     private var lastReport = Timestamp.epoch
-    /// When the next reservation comes near, or ends.
+    /// When the cache must be rebuilt, because a reservation becomes imminent or ends.
     private var validUntil = Timestamp.epoch
 
-    /// Knows nothing yet.
     package init() {}
 
-    /// Jobs that could start if there were room.
+    /// The number of jobs that are ready and wait for capacity.
     package var waitingCount: Int { queue.waitingCount }
 
-    /// Takes in what has changed.
+    /// Updates the cache to a new state, at a cost proportional to the changes.
     ///
-    /// - Parameters:
-    ///   - new: any state; it should have what was proposed of the last plan.
-    ///   - suspects: nodes that gossip suspects or that the leader does not hear from.
-    ///   - moment: the present.
+    /// `new` may be any state, but should include the proposals of the last plan. `suspects` are the nodes that gossip
+    /// suspects or that the leader does not hear from.
     package mutating func sync(at new: ClusterState, suspects: Set<NodeID> = [], now moment: Timestamp) {
-        // The pools of jobs that wait depend on whose nodes there are.
+        // Pool keys depend on the set of node owners.
         let hasNewOwners = new.nodes != nodeCache.records && NodeCache.owners(among: new.nodes) != nodeCache.owners
-        // The tickets of waiting shares are fractions of the largest GPU.
+        // Waiting fractional GPU requests are measured against the largest GPU.
         let hasOtherGPUs = new.nodes != nodeCache.records && NodeCache.largestGPUMemory(among: new.nodes) != nodeCache.largestGPUMemory
         // Jobs that have shared a pool may differ in a mount that has just failed.
         let hasNewFaults =
@@ -100,14 +105,14 @@ package struct Scheduler: Sendable {
             if let record, record.state == .completed, old.job(id)?.state != .completed { recordRunTime(from: record) }
             if let record, record.deadline != nil { deadlineJobs.append(record) } else { reload(id, record) }
         }
-        // Their order depends on who was there first.
+        // The order of admitted jobs depends on their insertion order, so reload them oldest first.
         for record in deadlineJobs.sorted(by: { $0.sortKey < $1.sortKey }) { reload(record.id, record) }
         updateHeldCPUs()
         queue.halfLife = new.usage.halfLife.inSeconds
         if accounts.count > 1 { for (account, number) in accounts { readUsage(of: account, number) } }
     }
 
-    /// Reads the running deadlines and services again if `promisesHoldCPUs` has to change.
+    /// Updates `guaranteesHoldCPUs`, and reloads the affected running jobs if it changes.
     mutating func updateHeldCPUs() {
         let holds =
             !admittedArrays.isEmpty
@@ -155,7 +160,7 @@ package struct Scheduler: Sendable {
         noteIfUnschedulable(record)
     }
 
-    /// Gives a job room.
+    /// Records a job as running, in both the queue and the node cache.
     mutating func run(_ record: JobRecord, on nodes: [NodeID], gpus: [[String]]? = nil) {
         let entry = holdingGuaranteedCPUs(makeEntry(for: record), of: record)
         let since = entry.duration != QueueEntry.unknownDuration ? now : record.incarnationStarted ?? now
@@ -163,7 +168,7 @@ package struct Scheduler: Sendable {
         queue.run(entry, on: queueNodes, gpus: gpus ?? heldGPUs(of: record, on: queueNodes), since: since.seconds)
     }
 
-    /// The devices of a placed job; all of its node until that has said which it chose.
+    /// The GPUs of a placed job, or all GPUs of a node that has not reported its choice yet.
     func heldGPUs(of record: JobRecord, on queueNodes: [Int]) -> [[String]]? {
         guard record.specification.resources.gpus > 0 else { return nil }
         return queueNodes.map(nodeCache.node).map { node -> [String] in
@@ -171,13 +176,15 @@ package struct Scheduler: Sendable {
         }
     }
 
-    /// Whether a job lacks nothing but its moment and room; one that waits for a lost node was told so then.
+    /// Whether a job waits only for its start time and for capacity.
+    ///
+    /// A job whose checkpoint is on a lost node is not ready; it got its wait reason when the node was lost.
     func isReady(_ record: JobRecord) -> Bool {
         record.state == .queued && !record.isGated && !record.isOnHold && state.absentHolders(for: record).isEmpty
             && (!record.role.isGang || state.members(of: record.id).allSatisfy { state.absentHolders(for: $0).isEmpty })
     }
 
-    /// The moment of a job's next try or of its reservation, while that is to come.
+    /// The end of a job's retry backoff or the start of its reservation, if that is in the future.
     func earliestStart(of record: JobRecord) -> Timestamp? {
         let reservation = record.specification.scheduling.reservation.flatMap(state.shares.reservation)
         let moment = max(record.notBefore ?? now, reservation?.start ?? now)
@@ -189,9 +196,11 @@ package struct Scheduler: Sendable {
         nextTimer = min(nextTimer, moment)
     }
 
-    /// What a job holds where it has not begun and cannot stay counts against nobody.
+    /// The nodes on which a job holds resources.
+    ///
+    /// A job that is assigned to a node on which it can no longer start holds none, and so is placed again.
     func occupiedNodes(_ job: JobRecord) -> [NodeID] {
-        // A member is not placed again by itself.
+        // A gang member is never reassigned on its own.
         if !job.role.hasOwnLifecycle { return job.occupiedNodes }
         guard job.state == .queued else { return job.state.mayHaveContainer ? job.occupiedNodes : [] }
         guard let node = job.assignedNode, !nodeCache.suspects.contains(node), let record = state.node(node),
@@ -202,7 +211,7 @@ package struct Scheduler: Sendable {
         return [node]
     }
 
-    // MARK: Tickets
+    // MARK: Queue entries
 
     mutating func makeEntry(for record: JobRecord) -> QueueEntry {
         var entry = QueueEntry(id: record.id, size: ResourceVector(record.demand))
@@ -246,7 +255,7 @@ package struct Scheduler: Sendable {
         return entry
     }
 
-    /// Lets a job hold the vCPUs that it must have while an array or a gang counts on the rest.
+    /// Adds a job's guaranteed vCPUs to its entry, and allocates them while `guaranteesHoldCPUs` is set.
     func holdingGuaranteedCPUs(_ entry: QueueEntry, of record: JobRecord) -> QueueEntry {
         guard !entry.holdsCPU,
             record.role.hasCPUGuarantee || guaranteesHoldCPUs && (entry.hasAdmittedDeadline || record.pinnedAllocation != nil)
@@ -255,7 +264,7 @@ package struct Scheduler: Sendable {
         }
         var held = entry
         let milliCPUs = ResourceVector(Amounts(vcpus: PlacementCandidate(record, in: state, now: now).rate)).milliCPUs
-        // A quota counts all that it asks for.
+        // A quota is charged the whole request.
         held.guaranteedMilliCPUs = takesCPUOrQuota(record) ? max(entry.size.milliCPUs, milliCPUs) : milliCPUs
         guard guaranteesHoldCPUs else { return held }
         held.size.milliCPUs = held.guaranteedMilliCPUs
@@ -269,7 +278,7 @@ package struct Scheduler: Sendable {
         let rules = state.shares.rules(of: account)
         let number = queue.addAccount(weight: rules.weight, quota: ResourceVector(rules.quota))
         accounts[account] = number
-        // That of the only account was of no interest.
+        // Load the first account's usage too, since `sync` skips it while there is only one.
         for (name, other) in accounts where other == 0 || other == number { readUsage(of: name, other) }
         return number
     }
@@ -280,7 +289,7 @@ package struct Scheduler: Sendable {
         queue.setUsage(Usage(milliCPUs: used.vcpus * 1000, memoryBytes: used.memory, gpus: gpus), of: number)
     }
 
-    /// Takes note of how long a job had its room.
+    /// Updates the average run times of a completed job's account and array.
     private mutating func recordRunTime(from record: JobRecord) {
         guard let ended = record.ended, let started = record.firstStarted, record.incarnation.rawValue == 1,
             record.role.countsAsJob
@@ -298,10 +307,10 @@ package struct Scheduler: Sendable {
 extension JobRecord {
     fileprivate var hasUnknownGPUs: Bool { specification.resources.gpus > 0 && assignment?.gpus == nil }
 
-    /// Whether it waits for vCPUs of its own.
+    /// Whether the job waits for dedicated vCPUs instead of sharing a node's.
     ///
-    /// Tasks, calls, gangs and exclusive jobs do, and jobs without a deadline that have any terms or require their
-    /// CPUs; an instance of a service shares them, like a job with a deadline, unless it requires them.
+    /// Tasks, calls, gangs and exclusive jobs do. So do jobs without a deadline that set a scheduling option or require
+    /// their CPUs. A service instance does only if it requires its CPUs.
     var holdsCPU: Bool {
         guard specification.hasContainer else { return false }
         guard !role.hasCPUGuarantee else { return specification.requiredCPUs != nil }

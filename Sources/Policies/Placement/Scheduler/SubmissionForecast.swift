@@ -2,28 +2,31 @@ package import JobModel
 package import ClusterState
 package import QoS
 
-/// What can be said of a job before it is accepted.
+/// The admission verdict and the expected placement of a job that is being submitted.
+///
+/// It starts from one node's verdict, and adds the wait in the queue. An infeasible deadline may still be admitted with
+/// a new machine or with preemption. A deadline that would make an admitted gang or array late is refused.
 package struct SubmissionForecast: Sendable {
-    /// What keeps the job from running comes first in its reason, and what no waiting changes makes it infeasible.
+    /// The verdict, whose reason begins with any obstacle; a permanent obstacle makes it infeasible.
     package var admission: AdmissionSummary
     package var dryRun: DryRun
-    /// Whether time is what its deadline lacks.
+    /// Whether the verdict is infeasible for lack of time.
     package private(set) var isLate: Bool
-    /// The node where it would begin, as far as that is known.
+    /// The node on which the job would start, if known.
     package var node: NodeID?
 
-    /// Why it would wait, if the admission's reason starts with that.
+    /// Why the job would wait, if the admission's reason begins with that.
     package private(set) var obstacle: WaitReason?
-    /// What follows the obstacle in the admission's reason.
+    /// The text after the obstacle in the admission's reason.
     private var addendum = ""
 
     /// The admission's reason, worded for a job that is not submitted.
     package var refusal: String { obstacle.map { $0.refusal + addendum } ?? admission.reason }
 
-    /// Whether it would not begin at once.
+    /// Whether the job would have to wait.
     package var isWaiting: Bool { dryRun.start == nil }
 
-    /// `admission` is the answer of the node that the job gets, now or when others have ended.
+    /// Starts from the verdict of the node that the job would get, now or after waiting.
     package init(_ admission: AdmissionSummary, _ dryRun: DryRun) {
         self.admission = admission
         self.dryRun = dryRun
@@ -31,8 +34,7 @@ package struct SubmissionForecast: Sendable {
         node = dryRun.start?.node
     }
 
-    /// Adds what a cluster knows beyond that node: the job's wait, machines that could come for it, and arrays that
-    /// count on what it would take.
+    /// Revises the node's verdict for the job's wait, autoscaling, preemption and other admitted deadlines.
     package mutating func complete(
         for job: JobSpecification,
         by user: UserID,
@@ -88,7 +90,7 @@ package struct SubmissionForecast: Sendable {
         if let obstacle { admission.reason = obstacle.message + addendum }
     }
 
-    /// Admits the deadline of a GPU job if preempting jobs without one frees enough; says whether it has.
+    /// Admits a GPU job's deadline if preempting best-effort jobs frees enough, and returns whether it did.
     private mutating func preemptForGPUs(_ submission: Submission, _ queue: GangAdmission) -> Bool {
         // Two deadlines must not count on the same preemption.
         guard dryRun.lacksOnlyNodes, queue.waitingAdmittedJobs.isEmpty else { return false }
@@ -102,7 +104,7 @@ package struct SubmissionForecast: Sendable {
         return true
     }
 
-    /// Admits a deadline that lacks only what gangs without one hold.
+    /// Admits a deadline if preempting gangs without deadlines frees enough.
     private mutating func preemptGangs(for submission: Submission, in state: ClusterState, suspects: Set<NodeID>) {
         guard state.count(of: .placedGangs) > 0, dryRun.competitors.isEmpty,
             dryRun.start != nil || dryRun.lacksOnlyNodes
@@ -156,7 +158,7 @@ package struct SubmissionForecast: Sendable {
         dryRun.estimate = nil
     }
 
-    /// Lets the job wait; `mayPass` says whether the obstacle ends without anybody's help.
+    /// Revises the verdict for a job that must wait; `isTransient` means that the obstacle clears by itself.
     private mutating func wait(because reason: WaitReason, isTransient: Bool) {
         (dryRun.start, obstacle, addendum) = (nil, reason, isTransient && isLate ? " \(admission.reason)" : "")
         defer { admission.reason = reason.message + addendum }
@@ -174,7 +176,7 @@ package struct SubmissionForecast: Sendable {
             return
         }
         guard !isLate, let deadline = admission.deadline, let end = dryRun.end else { return }
-        // Other jobs may make way, and then nobody knows when it ends.
+        // If preemption could shorten the wait, a late estimate is not a prediction.
         if end <= deadline || dryRun.isHardBlocked { admission.predictedEnd = end }
         guard end > deadline, dryRun.isHardBlocked else { return }
         admission.verdict = .infeasible
@@ -184,7 +186,7 @@ package struct SubmissionForecast: Sendable {
 }
 
 extension AdmissionSummary {
-    /// What is kept of the policy's answer.
+    /// The stored summary of the QoS policy's verdict.
     package init(_ answer: Admission) {
         self.init(
             verdict: Verdict(rawValue: answer.verdict.rawValue) ?? .infeasible,
