@@ -15,11 +15,8 @@ extension ClusterState {
         jobTable.dueRuns(at: now, in: context, zone: zone).map(Command.flow)
     }
 
-    /// The records that a run of a schedule is copied from: the schedule, or the jobs of its workflow.
-    package func templates(of schedule: JobRecord) -> [JobRecord] { jobTable.templates(of: schedule) }
-
     /// The templates whose copies can start as soon as a run begins, because they wait for no other step.
     package func initialTemplates(of schedule: JobRecord) -> [JobRecord] {
-        templates(of: schedule).filter { !$0.role.isTemplate || $0.mayQueueChildren }
+        jobTable.templates(of: schedule).filter { !$0.role.isTemplate || $0.mayQueueChildren }
     }
 }

@@ -171,10 +171,7 @@ extension JobRecord {
     /// When the job must be done; nil without an objective.
     package var deadline: Timestamp? { specification.objective != nil && role.isRunnable ? endOfObjective : nil }
 
-    /// The deadline of an array's tasks; the array itself has none.
-    package var deadlineOfTasks: Timestamp? { tasks == nil ? nil : endOfObjective }
-
-    private var endOfObjective: Timestamp? {
+    var endOfObjective: Timestamp? {
         switch specification.objective {
         case .cpuTime(_, let frame): submitted + frame
         case .iterations(_, _, _, let deadline): submitted + deadline

@@ -48,6 +48,14 @@ extension JobRecord {
     }
 }
 
+extension JobRecord {
+    /// The deadline of an array's tasks; the array itself has none.
+    package var deadlineOfTasks: Timestamp? { tasks == nil ? nil : endOfObjective }
+
+    /// Whether it is an array whose deadline was admitted, or a task of one.
+    package var sharesAdmittedArrayDeadline: Bool { hasAdmittedDeadline && (role.isTask || role == .array) }
+}
+
 extension JobTable {
     /// How many waiting tasks of an array have a record; they represent the others in the queue.
     static let lookahead = 4

@@ -27,9 +27,6 @@ extension JobRecord {
     /// Whether admission control has guaranteed the job's deadline.
     package var hasAdmittedDeadline: Bool { admission?.verdict.isAdmitted == true }
 
-    /// Whether it is an array whose deadline was admitted, or a task of one.
-    package var sharesAdmittedArrayDeadline: Bool { hasAdmittedDeadline && (role.isTask || tasks != nil) }
-
     /// The fixed vCPUs that the node allocates before it serves any deadline; nil if the policy sets the allocation.
     ///
     /// A user can pin them. A task of an array with an admitted deadline gets all that it can use, since pacing it to
