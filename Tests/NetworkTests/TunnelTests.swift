@@ -11,7 +11,7 @@ struct TunnelTests {
     private let c = NodeID(rawValue: "c")
 
     @Test func aMessageOpensOnceAndOnlyWhileItsSenderIsKnown() throws {
-        var (one, other) = try (ProbeSeal(a), ProbeSeal(b))
+        var (one, other) = try (ProbeCipher(a), ProbeCipher(b))
         one.learn(other.publicKey, of: b)
         other.learn(one.publicKey, of: a)
         let sealed = (0..<3).compactMap { one.seal(.traced(number: $0, path: [a]), for: b) }

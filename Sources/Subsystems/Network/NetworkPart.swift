@@ -6,34 +6,33 @@ package import Replication
 import Synchronization
 package import Tunnels
 
-/// Keeps one part of a machine's network as the plan has it.
+/// Reconciles one part of a machine's network with the plan.
 package protocol NetworkPart: Sendable {
-    /// Called after every change of the state and once a second, while the network is on; what it throws is told in
-    /// `godwit status`.
+    /// Applies the plan after every change of the state and once a second; errors appear in `godwit status`.
     func follow(_ plan: NetworkPlan, _ state: ClusterState) async throws
-    /// Removes what it has made, also in an earlier run; not called when the agent only stops.
+    /// Removes what this part has created, even in an earlier run; not called when the agent merely stops.
     func remove() async
 }
 
-/// The interfaces within a site.
+/// The names and the port of the interfaces within a site.
 package enum NetworkNames {
-    /// Where containers are.
+    /// The bridge to which containers are attached.
     package static let bridge = RoutedNetwork.bridge
     /// The VXLAN between the nodes of a site.
     package static let site = NetworkMember.link
-    /// Its UDP port.
+    /// The VXLAN's UDP port.
     package static let port: UInt16 = 7419
-    /// With a number: where a gateway holds an address for the other machines of its site.
+    /// The name prefix of the interfaces on which a gateway holds a floating address for its LAN.
     package static let lanPrefix = "godwit-lan"
 }
 
-/// What all parts share.
+/// The dependencies of all network parts.
 package struct NetworkContext: Sendable {
     package let own: OwnNode
     package let replica: Replica
     /// The machine's interfaces and routes.
     package let kernel: any KernelNetwork
-    /// Lasts as long as interfaces do: over restarts of the agent, and not of the machine.
+    /// A runtime folder which, like the interfaces, survives a restart of the agent but not a reboot.
     package let folder: String
     package let logger: Logger
     /// The wall clock.
@@ -41,12 +40,11 @@ package struct NetworkContext: Sendable {
     /// Whether this gateway should attract its site's packets.
     package let fitness = Fitness()
 
-    /// `ipv4` and `ipv6`, where the machine was no router before Godwit made it one.
+    /// The address families (`ipv4`, `ipv6`) for which forwarding was off before Godwit enabled it.
     package var unforwarded: [String] { forwarding.familiesThatWereOff }
 
     var forwarding: Forwarding { Forwarding(kernel: kernel, path: folder + "/forwarding") }
 
-    /// Takes the values as they are.
     package init(
         own: OwnNode,
         replica: Replica,
@@ -64,12 +62,12 @@ package struct NetworkContext: Sendable {
     }
 }
 
-/// Whether a gateway has a way to other sites.
+/// Whether a gateway has a working route to other sites.
 package final class Fitness: Sendable {
     private let value = Atomic(true)
     var isFit: Bool { value.load(ordering: .relaxed) }
 
-    /// Counts from the next tick on.
+    /// Sets the value for the next round of the gateway election.
     package func set(_ isFit: Bool) { value.store(isFit, ordering: .relaxed) }
 }
 

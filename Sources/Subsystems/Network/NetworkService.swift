@@ -7,10 +7,14 @@ package import Replication
 import ServiceLifecycle
 import Tunnels
 
-/// Keeps this machine's network as the replicated state has it, and tells the state how that goes.
+/// Reconciles this machine's network with the replicated state, and reports its readiness and problems.
+///
+/// Each pass derives a `NetworkPlan` and applies it: first the firewalls, then the interfaces within the site, then the
+/// other parts. No interface is created before its firewall is in place. Reports are proposed in the background, so
+/// passes continue without a leader.
 package actor NetworkService: Service {
-    /// After so long the kernel is compared with the plan again, which mends what others have removed.
-    private static let trust = Duration.seconds(5)
+    /// How often the kernel is compared with an unchanged plan, to restore what other programs have removed.
+    private static let resyncPeriod = Duration.seconds(5)
 
     let context: NetworkContext
     private let hub: ChangeHub
@@ -23,15 +27,16 @@ package actor NetworkService: Service {
     private var sources: (table: NetworkTable, nodes: [NodeRecord])?
     private var placed: [JobID: PlacedAddress] = [:]
     private var plan: NetworkPlan?
-    private var made: (plan: NetworkPlan, at: ContinuousClock.Instant)?
+    private var applied: (plan: NetworkPlan, at: ContinuousClock.Instant)?
     private var hasLeftovers: Bool
     private var address: IPAddress?
     private var reporting: Task<Void, Never>?
     /// Why the state does not have this node's report.
     private(set) var unreported: String?
 
-    /// `guards` follow before any interface is made, `parts` afterwards; `underlay` gives this node's address in its
-    /// site, and is called at every pass.
+    /// `guards` are the firewalls, which are applied before any interface is made; `parts` are applied afterwards.
+    ///
+    /// `underlay` returns this node's address in its site, and is called in every pass.
     package init(
         _ context: NetworkContext,
         hub: ChangeHub,
@@ -48,7 +53,7 @@ package actor NetworkService: Service {
         hasLeftovers = context.forwarding.isNoted
     }
 
-    /// Makes the bridge before the node's jobs are taken up, which need it after the machine has started anew.
+    /// Creates the bridge before the node's jobs are resumed, since they need it after a reboot.
     package func prepare() async {
         let state = await context.replica.state
         if state.network.settings != nil, let plan = state.networkPlan(of: context.own.node) {
@@ -71,7 +76,7 @@ package actor NetworkService: Service {
         for await _ in subscription.changes {
             timer?.cancel()
             let isOn = await reconcile(changed: subscription.take())
-            // A busy cluster without the network pays for ten passes a second.
+            // While the network is disabled, a busy cluster causes at most ten passes a second.
             if !isOn { try? await Task.sleep(for: .milliseconds(100)) }
             guard isOn || hasLeftovers else { continue }
             timer = Task(name: "network.timer") {
@@ -81,7 +86,7 @@ package actor NetworkService: Service {
         }
     }
 
-    /// Says whether the network is on.
+    /// Runs one pass, and returns whether the network is enabled.
     private func reconcile(changed: [JobID]) async -> Bool {
         let state = await context.replica.state
         guard state.network.settings != nil, state.node(context.own.node)?.state != .left else {
@@ -103,7 +108,7 @@ package actor NetworkService: Service {
         return true
     }
 
-    /// Goes through all jobs only when nodes or settings have changed.
+    /// Updates the plan; it visits all jobs only when nodes or settings have changed.
     private func replan(_ state: ClusterState, changed: [JobID]) {
         if sources?.table != state.network || sources?.nodes != state.members {
             sources = (state.network, state.members)
@@ -123,46 +128,46 @@ package actor NetworkService: Service {
         return problems
     }
 
-    /// Returns what keeps containers from joining.
+    /// Applies the firewalls and the site's interfaces, and returns the problems that keep containers from joining.
     private func make(_ plan: NetworkPlan, _ state: ClusterState) async -> [String] {
         var problems: [String] = []
         do {
-            if made?.plan.own.address != plan.own.address {
+            if applied?.plan.own.address != plan.own.address {
                 try site.requireVacant(for: plan)
                 try context.forwarding.note()
                 hasLeftovers = true
             }
             problems = await follow(guards, plan, state)
-            // Nothing is opened unguarded; what is open stays behind the guards that it had.
+            // Never create interfaces without a firewall. Existing ones stay protected by the previous rules.
             if problems.isEmpty || watch != nil { try makeSite(plan) }
         } catch {
-            made = nil
+            applied = nil
             problems.append("\(error)")
         }
         return problems.map { $0 + " Until then its containers get no address; `godwit forward` works." }
     }
 
     private func makeSite(_ plan: NetworkPlan) throws {
-        var known = made.flatMap { $0.at.duration(to: .now) < Self.trust ? $0.plan : nil }
+        var known = applied.flatMap { $0.at.duration(to: .now) < Self.resyncPeriod ? $0.plan : nil }
         guard known != plan else { return }
         known?.containers = plan.containers
         if known != plan {
             try site.make(plan)
             try context.forwarding.switchOn()
-            made = (plan, .now)
+            applied = (plan, .now)
         }
-        // Before the routes: the kernel takes none through an address that a former gateway still holds.
+        // This precedes the routes: the kernel refuses a next hop that a former gateway still holds as its own address.
         if let watch, watch.address == plan.own.address {
-            watch.follow(plan, posts: site.posts)
+            watch.follow(plan, floatingInterfaces: site.floatingInterfaces)
         } else {
             watch?.end()
-            watch = try GatewayWatch(context, plan, posts: site.posts)
+            watch = try GatewayWatch(context, plan, floatingInterfaces: site.floatingInterfaces)
         }
         try site.route(plan)
-        made?.plan = plan
+        applied?.plan = plan
     }
 
-    /// Beside the passes, which must not wait for a leader.
+    /// Proposes a changed report in the background, because passes must not wait for a leader.
     private func report(isReady: Bool, problems: [String], _ state: ClusterState) {
         guard reporting == nil, !Task.isCancelled else { return }
         do { address = try underlay() } catch { unreported = "\(error). Set cluster.advertise." }
@@ -180,18 +185,18 @@ package actor NetworkService: Service {
         reporting = Task(name: "network.report") {
             let outcome = try? await context.replica.propose(.network(.reportNetwork(report)))
             unreported = outcome == nil ? report.problems.first : outcome?.refusal?.message
-            // A problem that comes and goes must not fill the log.
+            // A flapping problem must not fill the Raft log.
             if outcome?.acceptance == nil || known != nil { try? await Task.sleep(for: .seconds(1)) }
             reporting = nil
             hub.publish([])
         }
     }
 
-    /// Removes all that this agent, or one before it, has made.
+    /// Removes everything that this agent or an earlier one has created.
     package func remove() async {
         sources = nil
         plan = nil
-        made = nil
+        applied = nil
         unreported = nil
         guard hasLeftovers else { return }
         watch?.end()

@@ -10,7 +10,7 @@ import TLS
 import Transport
 
 extension Subsystem {
-    /// Switches the cluster's network, gives out its addresses, and keeps this machine in it.
+    /// Configures the cluster network, assigns its addresses, and keeps this machine connected to it.
     package static func network(_ service: NetworkService) -> Subsystem {
         let context = service.context
         let routes = [
@@ -26,7 +26,7 @@ extension Subsystem {
 }
 
 extension ClusterState {
-    /// One line for all nodes that say the same.
+    /// One line for each distinct problem that nodes report.
     fileprivate var networkProblems: [String] {
         var nodes: [String: [NodeID]] = [:]
         for report in network.attachments.map(\.report) where node(report.node)?.state != .lost {
@@ -43,7 +43,7 @@ extension NetworkContext {
     fileprivate func set(_ request: WireNetworkSetRequest, _ call: RPCCall) async throws -> WireNetworkReply {
         let command = try await command(request, by: UserID(rawValue: call.peer.commonName))
         if let refusal = try await replica.propose(.network(command)).refusal { throw RPCFailure(refusal) }
-        // So that the answer tells how it went, and a job can follow at once.
+        // Wait for the nodes' reports, so that the reply shows the result and a job can be submitted at once.
         try await replica.wait(within: .seconds(5), every: .milliseconds(50)) { state in
             let nodes = state.members.filter { $0.state == .active }.map(\.node) + [own.node]
             let haveSpoken = nodes.allSatisfy {

@@ -88,14 +88,14 @@ final class Dialler: Sendable {
     }
 
     /// Sends a request and reads the response up to `end`; on a timeout, closes the channel and returns nil.
-    func ask(_ question: [UInt8], on channel: any Channel, until end: [UInt8]) async -> [UInt8]? {
+    func ask(_ query: [UInt8], on channel: any Channel, until end: [UInt8]) async -> [UInt8]? {
         let answer = eventLoop.makePromise(of: [UInt8]?.self)
         let limit = eventLoop.scheduleTask(in: TimeAmount(settings.dialTimeout)) { channel.close(promise: nil) }
         defer { limit.cancel() }
         channel.closeFuture.whenComplete { _ in answer.succeed(nil) }
         eventLoop.execute {
             try? channel.pipeline.syncOperations.addHandler(AnswerReader(end: end, answer: answer))
-            channel.writeAndFlush(ByteBuffer(bytes: question), promise: nil)
+            channel.writeAndFlush(ByteBuffer(bytes: query), promise: nil)
         }
         return try? await answer.futureResult.get()
     }

@@ -3,17 +3,17 @@ internal import Glibc
 package import LinuxSystem
 package import Overlay
 
-/// A UDP port that never waits: what cannot be sent is as good as lost on the line.
+/// A non-blocking UDP socket; a datagram that cannot be sent counts as lost in the network.
 package struct UDPPort: Sendable {
     private let socket: Socket
-    /// The one that it got.
+    /// The bound port number.
     package let number: UInt16
 
-    /// Port 0 is any.
+    /// Binds the socket; port 0 lets the kernel choose.
     package init(_ endpoint: UDPEndpoint) throws(SystemError) {
         socket = try Socket(AF_INET, SOCK_DGRAM)
         socket.set(Int32(IPPROTO_IP), IP_PKTINFO, Int32(1).native)
-        // What waits for a dead neighbour's hardware address must leave room for the probes of the living.
+        // Datagrams that wait for ARP to a dead neighbour must leave buffer space for the probes to live ones.
         for option in [SO_SNDBUFFORCE, SO_RCVBUFFORCE] { socket.set(SOL_SOCKET, option, Int32(2 << 20).native) }
         guard let bound = socket.bind(to: endpoint.socketAddress) else {
             throw .last("open", "UDP port \(endpoint.port)")
@@ -21,29 +21,33 @@ package struct UDPPort: Sendable {
         number = UDPEndpoint(socketAddress: bound).port
     }
 
-    /// For ``Readiness``.
+    /// The descriptor to poll for reading.
     package var descriptor: Int32 { socket.descriptor.rawValue }
 
     /// Sends one datagram.
     package func send(_ bytes: [UInt8], over hop: Hop) {
         // `cmsghdr` and `in_pktinfo`, see ip(7).
         var control = Self.control
-        control.replaceSubrange(20..<24, with: hop.source.bytes)
+        control.replaceSubrange(Self.sourceRange, with: hop.source.bytes)
         socket.send(bytes, to: hop.endpoint.socketAddress, control: control)
     }
 
-    private static let control: [UInt8] = 28.native + Int32(IPPROTO_IP).native + IP_PKTINFO.native + UInt128(0).native
+    /// The position of `ipi_spec_dst` in the control message.
+    private static let sourceRange = 20..<24
+    /// `CMSG_LEN(sizeof(struct in_pktinfo))`.
+    private static let controlBytes = 28
+    private static let control: [UInt8] = controlBytes.native + Int32(IPPROTO_IP).native + IP_PKTINFO.native + UInt128(0).native
 
-    /// The next datagram, and how to answer it.
+    /// Returns the next datagram and the hop for a reply; nil if none is waiting.
     package func receive() -> (bytes: [UInt8], hop: Hop)? {
         socket.receive().map { bytes, address, control in
-            let own = IPv4Address(rawValue: UInt32(native: control[20...]).bigEndian)
+            let own = IPv4Address(rawValue: UInt32(native: control[Self.sourceRange]).bigEndian)
             return (bytes, Hop(from: own, to: UDPEndpoint(socketAddress: address)))
         }
     }
 }
 
-/// Sends echo requests of ICMPv6 (RFC 4443) to link-local addresses, and hears the replies.
+/// Sends ICMPv6 echo requests (RFC 4443) to link-local addresses, and receives the replies.
 package struct EchoPort: Sendable {
     /// A link-local address, and the index of its interface.
     package struct Target: Sendable, Hashable {
@@ -51,48 +55,57 @@ package struct EchoPort: Sendable {
         let link: UInt32
     }
 
-    /// The headers alone.
-    package static let leastBytes = 48
+    /// The size of an echo without payload: the IPv6 and ICMPv6 headers.
+    package static let minimumBytes = 48
+    private static let ipHeaderBytes = 40
+    private static let echoRequest: UInt8 = 128  // ICMP6_ECHO_REQUEST
+    private static let echoReply = 129  // ICMP6_ECHO_REPLY
+    private static let filterOption: Int32 = 1  // ICMP6_FILTER
+    /// `CMSG_LEN(sizeof(struct in6_pktinfo))`.
+    private static let controlBytes = 36
     private let socket: Socket
 
-    /// Needs root.
+    /// Opens a raw socket, which requires root.
     package init() throws(SystemError) {
         socket = try Socket(AF_INET6, SOCK_RAW, protocol: Int32(IPPROTO_ICMPV6))
-        // ICMP6_FILTER: no type but 129.
-        socket.set(Int32(IPPROTO_ICMPV6), 1, (0..<32).map { $0 == 16 ? 0xfd : 0xff })
+        // The filter has one bit for each ICMPv6 type, and a set bit blocks that type.
+        var filter = [UInt8](repeating: 0xff, count: 256 / 8)
+        filter[Self.echoReply / 8] = ~(UInt8(1) << (Self.echoReply % 8))
+        socket.set(Int32(IPPROTO_ICMPV6), Self.filterOption, filter)
     }
 
-    /// For ``Readiness``.
+    /// The descriptor to poll for reading.
     package var descriptor: Int32 { socket.descriptor.rawValue }
 
     /// Sends a packet of that size, from an address of the same interface.
     package func send(bytes: Int, from source: IPAddress, to target: Target) {
         let address: [UInt8] = Int(AF_INET6).native + target.address + target.link.native
         // `cmsghdr` and `in6_pktinfo`: the kernel may have given the interface an address that the peer does not allow.
-        let head: [UInt8] = 36.native + Int32(IPPROTO_IPV6).native + IPV6_PKTINFO.native
+        let head: [UInt8] = Self.controlBytes.native + Int32(IPPROTO_IPV6).native + IPV6_PKTINFO.native
         socket.send(
-            [128] + [UInt8](repeating: 0, count: bytes - 41),
+            [Self.echoRequest] + [UInt8](repeating: 0, count: bytes - Self.ipHeaderBytes - 1),
             to: address,
             control: head + source.bytes + 0.native
         )
     }
 
-    /// The next reply.
+    /// Returns the size and sender of the next reply; nil if none is waiting.
     package func receive() -> (bytes: Int, from: Target)? {
         socket.receive().map { bytes, address, _ in
-            (bytes.count + 40, Target(address: Array(address[8..<24]), link: UInt32(native: address[24...])))
+            // `sin6_addr` and `sin6_scope_id` of a `sockaddr_in6`.
+            let sender = Target(address: Array(address[8..<24]), link: UInt32(native: address[24...]))
+            return (bytes.count + Self.ipHeaderBytes, sender)
         }
     }
 }
 
 extension EchoPort.Target {
-    /// Takes the values as they are.
     package init(_ address: IPAddress, link: UInt32) { self.init(address: address.bytes, link: link) }
 }
 
-/// For a thread that serves ports.
-package enum Readiness {
-    /// Those of some descriptors that have something to read, as soon as one has or the time is over.
+/// Helpers for a dedicated thread that polls sockets.
+package enum PollingThread {
+    /// Waits until a descriptor is readable or the time is up, and returns the readable ones.
     package static func wait(for descriptors: [Int32], within limit: Duration) -> [Int32] {
         var queries = descriptors.map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
         let milliseconds = Int32(clamping: (max(0, limit.nanoseconds) + 999_999) / 1_000_000)
@@ -100,9 +113,9 @@ package enum Readiness {
         return queries.filter { $0.revents != 0 }.map(\.fd)
     }
 
-    /// Lets the calling thread go before others, as far as it may; it must then work only briefly between waits.
-    package static func hurry() {
-        // Niceness counts only within the agent's cgroup. But some kernels allow no real time in one.
+    /// Gives the calling thread real-time priority if possible; it must then work only briefly between waits.
+    package static func raisePriority() {
+        // Niceness counts only within the agent's cgroup, but is the fallback where the kernel refuses real time.
         setpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0, -20)
         var lowest = sched_param(sched_priority: 1)
         unsafe sched_setscheduler(0, SCHED_RR, &lowest)

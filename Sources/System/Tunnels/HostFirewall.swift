@@ -4,12 +4,12 @@ internal import LinuxSystem
 package struct HostRule: Sendable, Equatable {
     /// `FORWARD` or `INPUT`.
     package let chain: String
-    /// What it matches, word by word and as `iptables -S` prints it.
+    /// The match arguments, as `iptables -S` prints them.
     package let match: [String]
     /// Whether it is for IPv4 alone.
     package let isIPv4Only: Bool
 
-    /// Takes the match as one text; nothing that a user wrote may be in it.
+    /// Splits `match` at spaces without quoting, so it must contain no user input.
     package init(_ chain: String, _ match: String, isIPv4Only: Bool = false) {
         self.chain = chain
         self.match = match.split(separator: " ").map(String.init)
@@ -19,7 +19,7 @@ package struct HostRule: Sendable, Equatable {
     /// The comment by which Godwit knows its rules.
     static let mark = ["-m", "comment", "--comment", "godwit"]
 
-    /// What follows `-I` or `-D`.
+    /// The arguments that follow `-I` or `-D`.
     var words: [String] { [chain] + match + Self.mark + ["-j", "ACCEPT"] }
 }
 
@@ -33,7 +33,7 @@ package protocol HostFirewall: Sendable {
 
 /// The firewalls of this network namespace. One caller at a time.
 package actor SystemHostFirewall: HostFirewall {
-    /// The legacy backend tells of no change, so it is read again after this time.
+    /// The legacy iptables backend has no generation counter, so it is read again after this time.
     private static let legacyInterval = Duration.seconds(5)
 
     private struct Check {
@@ -45,7 +45,6 @@ package actor SystemHostFirewall: HostFirewall {
 
     private var last: Check?
 
-    /// Changes nothing yet.
     package init() {}
 
     package func allow(_ rules: [HostRule]) async throws {
@@ -88,10 +87,10 @@ package actor SystemHostFirewall: HostFirewall {
         return nil
     }
 
-    /// Changes with every change of nftables, and costs no process: NFT_MSG_GETGEN and its NFTA_GEN_ID.
+    /// Reads the generation counter of nftables, which changes with every transaction, without starting nft(8).
     private static func generation() -> UInt32? {
-        let answer = try? NetlinkSocket(.netfilter).request(0x0A10, body: [0, 0, 0, 0], doing: "read nftables")
-        return answer?.first.flatMap { NetlinkAttributes(parsing: $0.dropFirst(4)).integer(1) }
+        let answer = try? NetlinkSocket(.netfilter).request(NFT.getGeneration, body: [0, 0, 0, 0], doing: "read nftables")
+        return answer?.first.flatMap { NetlinkAttributes(parsing: $0.dropFirst(NFT.headerBytes)).integer(NFT.generationID) }
     }
 
     private static var hasLegacyTables: Bool {
@@ -161,12 +160,11 @@ struct NftChain: Equatable {
     }
 }
 
-/// A firewall that only remembers, for tests.
+/// Records the rules without applying them, for tests.
 package actor InMemoryHostFirewall: HostFirewall {
-    /// What was allowed last.
+    /// The rules of the last call.
     package private(set) var rules: [HostRule] = []
 
-    /// Without any rule.
     package init() {}
 
     package func allow(_ rules: [HostRule]) { self.rules = rules }

@@ -3,25 +3,25 @@ internal import Glibc
 package import LinuxSystem
 internal import Synchronization
 
-/// The twin of ``SystemNetwork``: it keeps what it is told, and carries no packet.
+/// An in-memory replacement for ``SystemNetwork``, which records the configuration and carries no packets.
 package final class InMemoryNetwork: KernelNetwork, FramePort {
-    /// All that it keeps, mostly by the names of interfaces.
+    /// The recorded configuration; most dictionaries are keyed by interface name.
     package struct Content: Sendable, Equatable {
         package var links: [String: KernelLink] = [:]
-        /// Those that stay.
+        /// The permanent addresses.
         package var addresses: [String: [IPAddress]] = [:]
-        /// Those that move; they never expire here.
-        package var moving: [String: [IPAddress]] = [:]
-        /// As they were set last.
+        /// The floating addresses, which never expire here.
+        package var floating: [String: [IPAddress]] = [:]
+        /// The static neighbour entries.
         package var neighbours: [String: Set<Neighbour>] = [:]
-        /// Of the VXLANs.
+        /// The forwarding entries of VXLAN interfaces.
         package var remotes: [String: Set<Neighbour>] = [:]
-        /// Godwit's table.
+        /// The routes in Godwit's routing table.
         package var routes: [RouteOwner: [KernelRoute]] = [:]
         package var machineRoutes: [KernelRoute] = []
-        /// Only Godwit's.
+        /// Godwit's routing rules.
         package var rules: Set<KernelRule> = []
-        /// No others exist.
+        /// The sysctls; only those listed here exist.
         package var settings = ["ipv4/ip_forward": "0", "ipv6/conf/all/forwarding": "0"]
         /// Whether interfaces may be made.
         package var isPermitted = true
@@ -32,10 +32,10 @@ package final class InMemoryNetwork: KernelNetwork, FramePort {
     /// A machine without interfaces.
     package init() {}
 
-    /// As it is now.
+    /// The current configuration.
     package var content: Content { state.withLock { $0 } }
 
-    /// Changes it, as another program would.
+    /// Changes the configuration, as another program would.
     package func change(_ body: (inout Content) -> Void) { state.withLock { body(&$0) } }
 
     package func links() -> [KernelLink] { content.links.values.sorted { $0.index < $1.index } }
@@ -61,7 +61,7 @@ package final class InMemoryNetwork: KernelNetwork, FramePort {
         change {
             $0.links[name] = nil
             $0.addresses[name] = nil
-            $0.moving[name] = nil
+            $0.floating[name] = nil
             $0.neighbours[name] = nil
             $0.remotes[name] = nil
             $0.routes = $0.routes.mapValues { $0.filter { $0.device != name } }
@@ -69,10 +69,10 @@ package final class InMemoryNetwork: KernelNetwork, FramePort {
     }
 
     package func setAddresses(_ addresses: [IPAddress], on link: String) { change { $0.addresses[link] = addresses } }
-    package func movingAddresses(on link: String) -> [IPAddress] { content.moving[link] ?? [] }
+    package func floatingAddresses(on link: String) -> [IPAddress] { content.floating[link] ?? [] }
 
-    package func setMovingAddresses(_ addresses: [IPAddress], on link: String, lifetime: Duration?) {
-        change { if $0.links[link] != nil { $0.moving[link] = addresses } }
+    package func setFloatingAddresses(_ addresses: [IPAddress], on link: String, lifetime: Duration?) {
+        change { if $0.links[link] != nil { $0.floating[link] = addresses } }
     }
 
     package func setRoutes(_ routes: [KernelRoute], of owner: RouteOwner) {

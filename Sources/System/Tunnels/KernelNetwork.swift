@@ -2,14 +2,14 @@ package import ClusterModel
 internal import Glibc
 package import LinuxSystem
 
-/// A machine's interfaces and routes.
+/// A machine's network interfaces, addresses and routes.
 ///
-/// What is made here carries a mark, and nothing else is changed. Each `set` takes all that is wanted of its kind, and
-/// leaves alone what is so already.
+/// Everything created here carries Godwit's mark, and nothing unmarked is changed. Each `set` method takes the complete
+/// desired state and applies only the difference.
 package protocol KernelNetwork: Sendable {
     /// All interfaces.
     func links() throws(SystemError) -> [KernelLink]
-    /// Nil when there is none of that name.
+    /// Returns the interface with this name, if it exists.
     func link(_ name: String) throws(SystemError) -> KernelLink?
     /// Makes an interface, marked and down.
     func addLink(_ name: String, _ kind: LinkKind, hardwareAddress: [UInt8]?) throws(SystemError)
@@ -17,32 +17,32 @@ package protocol KernelNetwork: Sendable {
     func raiseLink(_ name: String, mtu: Int, alias: String?) throws(SystemError)
     /// Removes an interface, if it is there and marked.
     func removeLink(_ name: String) throws(SystemError)
-    /// Gives an interface single addresses, without routes; those that move stay.
+    /// Sets the permanent host addresses of an interface; it adds no routes and leaves floating addresses alone.
     func setAddresses(_ addresses: [IPAddress], on link: String) throws(SystemError)
-    /// The addresses that move, as far as an interface has them now.
-    func movingAddresses(on link: String) throws(SystemError) -> [IPAddress]
-    /// Sets them; after `lifetime` the kernel takes them away.
-    func setMovingAddresses(_ addresses: [IPAddress], on link: String, lifetime: Duration?) throws(SystemError)
+    /// Returns the floating addresses that an interface has now; these fail over between gateways.
+    func floatingAddresses(on link: String) throws(SystemError) -> [IPAddress]
+    /// Sets the floating addresses of an interface; the kernel removes them after `lifetime`.
+    func setFloatingAddresses(_ addresses: [IPAddress], on link: String, lifetime: Duration?) throws(SystemError)
     /// Sets one owner's routes in Godwit's table; one that fails does not keep the others from being made.
     func setRoutes(_ routes: [KernelRoute], of owner: RouteOwner) throws(SystemError)
     /// The routes of the machine's main table.
     func machineRoutes() throws(SystemError) -> [KernelRoute]
-    /// Sets which packets look into Godwit's table.
+    /// Sets the policy routing rules that direct packets to Godwit's table.
     func setRules(_ rules: Set<KernelRule>) throws(SystemError)
-    /// Sets the hardware addresses that an interface need not ask for.
+    /// Sets the static ARP and NDP entries of an interface.
     func setNeighbours(_ neighbours: Set<Neighbour>, on link: String) throws(SystemError)
     /// Sets where a VXLAN sends the frames for each hardware address; all zeros stands for broadcasts.
     func setRemotes(_ remotes: Set<Neighbour>, on link: String) throws(SystemError)
-    /// A value below /proc/sys/net, such as `ipv4/ip_forward`; nil when there is none.
+    /// Reads a sysctl below /proc/sys/net, such as `ipv4/ip_forward`; nil if it does not exist.
     func setting(_ path: String) -> String?
-    /// Changes such a value, if there is one.
+    /// Writes such a sysctl, if it exists.
     func set(_ path: String, to value: String) throws(SystemError)
-    /// Opens a port for the Ethernet frames of one type.
+    /// Opens a socket for the Ethernet frames of one EtherType.
     func frames(ofType type: UInt16) throws(SystemError) -> any FramePort
 }
 
 extension KernelNetwork {
-    /// Makes an interface unless it is there as wanted, and claims it; refuses one that somebody else made.
+    /// Creates or recreates an interface as specified, and claims it; throws if another program owns the name.
     package func ensureLink(
         _ name: String,
         _ kind: LinkKind,
@@ -61,7 +61,7 @@ extension KernelNetwork {
         try claimLink(name, mtu: mtu)
     }
 
-    /// Marks an interface that was made for Godwit, fits it for ways that differ by direction, and sets it up.
+    /// Marks an interface as Godwit's, configures it for asymmetric routing, and brings it up.
     package func claimLink(_ name: String, mtu: Int) throws(SystemError) {
         for (key, value) in [
             ("rp_filter", "2"), ("accept_redirects", "0"), ("send_redirects", "0"), ("arp_ignore", "1"),
@@ -81,7 +81,7 @@ extension KernelNetwork {
     }
 }
 
-/// What an interface is.
+/// The type of a network interface.
 package enum LinkKind: Sendable, Equatable {
     case bridge, wireGuard
     /// Ethernet in UDP, from an address of this machine.
@@ -90,7 +90,7 @@ package enum LinkKind: Sendable, Equatable {
     case macvlan(parent: UInt32)
 }
 
-/// An interface.
+/// A network interface.
 package struct KernelLink: Sendable, Equatable {
     /// At most fifteen characters.
     package var name: String
@@ -110,21 +110,23 @@ package struct KernelLink: Sendable, Equatable {
     package var alias: String?
 }
 
-/// The part of the agent that keeps a route; it is the route's metric, so the first wins among equal prefixes.
+/// The part of the agent that maintains a route.
+///
+/// The raw value is the route's metric, so the lowest wins among equal prefixes.
 package enum RouteOwner: UInt32, Sendable, CaseIterable {
     case guests = 10
     case paths = 20
     case site = 30
 }
 
-/// Where packets for a network go.
+/// An entry of a routing table.
 package struct KernelRoute: Sendable, Hashable {
     package var prefix: IPPrefix
     /// The next hop, which is taken to be on the link.
     package var via: IPAddress?
-    /// Nil means that they are dropped: in silence for one address, with "unreachable" for a network.
+    /// The outgoing interface; nil makes a blackhole route for one address, or an unreachable route for a network.
     package var device: String?
-    /// The sender of the machine's own packets.
+    /// The preferred source address for the machine's own packets.
     package var source: IPAddress?
 
     /// All addresses are of the prefix's family.
@@ -136,13 +138,13 @@ package struct KernelRoute: Sendable, Hashable {
     }
 }
 
-/// Packets that look into Godwit's table before the machine's own.
+/// A policy routing rule, which selects packets that use Godwit's table before the main table.
 package enum KernelRule: Sendable, Hashable {
     case to(IPPrefix)
     case from(IPPrefix)
-    /// All that the machine did not send itself.
+    /// All packets that the machine did not send itself.
     case forwarded(isIPv6: Bool)
-    /// Not those to this network, whatever the other rules say.
+    /// Packets to this network use the main table, whatever the other rules say.
     case except(IPPrefix)
 }
 
@@ -152,7 +154,6 @@ package struct Neighbour: Sendable, Hashable {
     /// Six bytes on Ethernet.
     package var hardwareAddress: [UInt8]
 
-    /// Takes the values as they are.
     package init(_ address: IPAddress, _ hardwareAddress: [UInt8]) {
         self.address = address
         self.hardwareAddress = hardwareAddress
@@ -161,8 +162,8 @@ package struct Neighbour: Sendable, Hashable {
 
 /// Sends and receives whole Ethernet frames.
 package protocol FramePort: Sendable {
-    /// A frame that cannot be sent is as good as lost on the wire.
+    /// Sends a frame; one that cannot be sent counts as lost in the network.
     func send(_ frame: [UInt8], through link: String)
-    /// What has come through an interface; blocks until something has, or the time is over.
+    /// Returns the frames that have arrived on an interface; blocks until there is one or the time is up.
     func receive(from link: String, within limit: Duration) -> [[UInt8]]
 }

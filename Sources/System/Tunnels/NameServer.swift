@@ -2,28 +2,30 @@ package import ClusterModel
 internal import Glibc
 internal import LinuxSystem
 
-/// Answers for the names below `godwit`, and asks the machine's own servers for all others.
+/// A DNS server for the `godwit` domain, which forwards other queries to the machine's resolvers.
 package protocol NameServer: Sendable {
-    /// Has it listen at an address of this machine, with these lines of hosts(5); starts it when it does not run.
+    /// Serves these hosts(5) lines at a local address, and starts the server if necessary.
     func serve(_ hosts: String, at address: IPv4Address) async throws
-    /// Ends it, also one that an agent before this one started.
+    /// Stops the server, even if an earlier agent started it.
     func stop() async
 }
 
-/// dnsmasq(8), without root. It outlives the agent, as the containers do that ask it.
+/// Runs dnsmasq(8) as an unprivileged user.
+///
+/// The process outlives the agent, as do the containers that query it.
 package actor Dnsmasq: NameServer {
     struct Failure: Error, CustomStringConvertible {
         let description: String
     }
 
     private let addressFile: String
-    /// The agent's own folders are closed to it; a network namespace has one such server for each port at most.
+    /// Lies in /run, because dnsmasq cannot enter the agent's folders; the namespace and port make its name unique.
     private let hostsFile: String
     private let port: UInt16
     private var served: (hosts: String, address: IPv4Address, process: ProcessIdentity)?
     private var failure: (error: Failure, until: ContinuousClock.Instant)?
 
-    /// `addressFile` tells new containers where it listens, while it does.
+    /// While the server runs, `addressFile` holds its address for new containers.
     package init(addressFile: String, port: UInt16 = 53) {
         self.addressFile = addressFile
         self.port = port
@@ -47,7 +49,7 @@ package actor Dnsmasq: NameServer {
         served = nil
     }
 
-    /// Only for the server's user, since the names of jobs are private.
+    /// Writes the hosts file, readable only by the server's user because the names of jobs are private.
     private func write(_ hosts: String) throws {
         try FileSystem.removeAll(hostsFile + ".next")
         try FileSystem.create(hostsFile + ".next", mode: 0o600).write(Array(hosts.utf8), path: hostsFile)
@@ -57,7 +59,7 @@ package actor Dnsmasq: NameServer {
 
     private var processFile: String { addressFile + ".pid" }
 
-    /// Known by its arguments, since another may have the number by now.
+    /// The running server, recognised by its arguments because its PID may have been reused.
     private var process: ProcessIdentity? {
         guard let number = try? Int32(FileSystem.readLine(processFile)), let identity = ProcessIdentity(of: number),
             let words = try? FileSystem.readText("/proc/\(number)/cmdline")
@@ -80,7 +82,7 @@ package actor Dnsmasq: NameServer {
             "--listen-address=\(address)", "--port=\(port)",
             "--no-hosts", "--addn-hosts=\(hostsFile)", "--local=/godwit/",
         ]
-        // It goes into the background when it listens.
+        // dnsmasq daemonises once it is listening.
         let result = try await ProcessRunner.run(.tool(program, arguments), timeout: .seconds(20))
         if result.hasTimedOut { throw failing("dnsmasq did not start within 20 s; the machine may be overloaded.") }
         guard result.isSuccess else {
@@ -92,12 +94,11 @@ package actor Dnsmasq: NameServer {
     }
 }
 
-/// A server that only remembers, for tests.
+/// Records the hosts without serving them, for tests.
 package actor InMemoryNameServer: NameServer {
-    /// Nil while it does not run.
+    /// The hosts(5) lines; nil while the server is stopped.
     package private(set) var hosts: String?
 
-    /// Not running.
     package init() {}
 
     package func serve(_ hosts: String, at address: IPv4Address) { self.hosts = hosts }

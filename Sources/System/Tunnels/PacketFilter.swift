@@ -2,23 +2,23 @@ internal import LinuxSystem
 
 /// A table of nftables that belongs to Godwit: `inet godwit-NAME`.
 package struct FilterTable: Sendable, Equatable {
-    /// Without `godwit-`.
+    /// The name without the prefix `godwit-`.
     package let name: String
     /// Sets and chains in the language of nft(8), which wants a line end before the closing brace of each.
     package let body: String
 
-    /// Takes the text as it is: nothing that a user wrote may be in it.
+    /// `body` is not escaped, so it must contain no user input.
     package init(_ name: String, _ body: String) {
         self.name = name
         self.body = body
     }
 }
 
-/// The packet filter of a machine, as far as it is Godwit's.
+/// Godwit's tables in a machine's packet filter.
 package protocol PacketFilter: Sendable {
-    /// Puts a table in the place of the one with its name; each packet meets either the old or the new.
+    /// Replaces a table atomically, so that each packet meets either the old or the new rules.
     func replace(_ table: FilterTable) async throws
-    /// Removes a table; none there is no error.
+    /// Removes a table, if it exists.
     func remove(_ name: String) async throws
 }
 
@@ -26,14 +26,13 @@ package protocol PacketFilter: Sendable {
 package actor Nftables: PacketFilter {
     private var written: [String: String] = [:]
 
-    /// Writes nothing yet.
     package init() {}
 
     package func replace(_ table: FilterTable) async throws {
         // A firewall that is reloaded may remove all tables.
         if written[table.name] == table.body, Self.exists(table.name) { return }
         written[table.name] = nil
-        // Only what exists can be deleted, and adding what exists does no harm.
+        // Adding the table first lets the deletion succeed whether or not it existed.
         let head = "table inet godwit-\(table.name)"
         try await run("add \(head)\ndelete \(head)\n\(head) {\n\(table.body)\n}\n")
         written[table.name] = table.body
@@ -44,12 +43,12 @@ package actor Nftables: PacketFilter {
         if Self.exists(name) { try await run("delete table inet godwit-\(name)\n") }
     }
 
-    /// Costs no process: NFT_MSG_GETTABLE for NFPROTO_INET, with NFTA_TABLE_NAME.
+    /// Asks the kernel for a table through netlink, which is cheaper than starting nft(8).
     private static func exists(_ name: String) -> Bool {
         var attributes = NetlinkAttributes()
-        attributes.add(1, "godwit-\(name)")
-        return (try? NetlinkSocket(.netfilter).request(0x0A01, body: [1, 0, 0, 0] + attributes.bytes, doing: "find"))
-            != nil
+        attributes.add(NFT.tableName, "godwit-\(name)")
+        let body = [NFT.inet, 0, 0, 0] + attributes.bytes
+        return (try? NetlinkSocket(.netfilter).request(NFT.getTable, body: body, doing: "find")) != nil
     }
 
     /// One script is one transaction.
@@ -58,12 +57,11 @@ package actor Nftables: PacketFilter {
     }
 }
 
-/// A filter that only remembers, for tests.
+/// Records the tables without applying them, for tests.
 package actor InMemoryFilter: PacketFilter {
-    /// The bodies by their names.
+    /// The body of each table, by name.
     package private(set) var tables: [String: String] = [:]
 
-    /// Without any table.
     package init() {}
 
     package func replace(_ table: FilterTable) { tables[table.name] = table.body }

@@ -1,9 +1,9 @@
 internal import Glibc
 import LinuxSystem
 
-/// A socket of packet(7); it finds interfaces by name each time, so that it outlasts one that is made anew.
+/// A packet(7) socket; it looks interfaces up by name each time, so it keeps working when one is recreated.
 final class PacketSocket: FramePort {
-    /// `struct sockaddr_ll`, and where the interface is in it.
+    /// The size of `struct sockaddr_ll`, and the offset of `sll_ifindex`.
     private static let address = (length: socklen_t(20), index: 4)
     private let socket: OwnedDescriptor
 
@@ -28,7 +28,7 @@ final class PacketSocket: FramePort {
 
     func receive(from link: String, within limit: Duration) -> [[UInt8]] {
         let index = unsafe if_nametoindex(link)
-        // So that a flood on another interface does not wake the caller; zero keeps the type.
+        // Binding keeps a flood on another interface from waking the caller. Protocol 0 keeps the socket's EtherType.
         if index != 0 { _ = unsafe bind(socket.rawValue, Self.address(of: index, type: [0, 0]), Self.address.length) }
         var query = pollfd(fd: socket.rawValue, events: Int16(POLLIN), revents: 0)
         guard unsafe poll(&query, 1, Int32(max(0, limit / .milliseconds(1)).rounded(.up))) > 0 else { return [] }

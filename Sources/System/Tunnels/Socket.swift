@@ -25,7 +25,7 @@ final class Socket: Sendable {
         }
     }
 
-    /// The address that it got.
+    /// Binds the socket and returns the bound address; nil on failure.
     func bind(to address: [UInt8]) -> [UInt8]? {
         var (address, length) = (address, socklen_t(address.count))
         let isBound = unsafe address.withUnsafeMutableBytes { bytes in
@@ -45,14 +45,14 @@ final class Socket: Sendable {
         return count == bytes.count
     }
 
-    /// Never waits; cuts a datagram off at 4 KiB.
+    /// Receives a datagram without blocking, truncated to 4 KiB.
     func receive() -> (bytes: [UInt8], address: [UInt8], control: [UInt8])? {
         var all = [UInt8](repeating: 0, count: 64 + 4096)
         let count = unsafe withHeader(&all, 32, 32) { unsafe recvmsg(descriptor.rawValue, &$0, Int32(MSG_DONTWAIT)) }
         return count < 0 ? nil : (Array(all[64..<64 + count]), Array(all[32..<64]), Array(all[..<32]))
     }
 
-    /// `all` is the control messages, the address and the payload.
+    /// Calls `call` with a `msghdr` over `all`, which holds the control messages, the address and the payload.
     private func withHeader(_ all: inout [UInt8], _ control: Int, _ address: Int, _ call: (inout msghdr) -> Int) -> Int
     {
         unsafe all.withUnsafeMutableBytes { all in

@@ -3,14 +3,17 @@ internal import Glibc
 package import LinuxSystem
 package import Overlay
 
-/// Has the kernel send WireGuard's data through one port, and on to the next gateway, by its receiver index.
+/// Multiplexes all WireGuard interfaces on one UDP port, and relays their packets, entirely in the kernel.
 ///
-/// nft(8) writes the rules once. Their maps change through netlink, which is quick enough for a failover.
+/// Every WireGuard data packet has a receiver index in clear text. nftables maps that index to a local interface or to
+/// the next gateway, and rewrites addresses and ports. nft(8) writes the rules once, and the maps change through
+/// netlink, which is fast enough for a failover. All entries of one index change in one transaction, so no packet sees
+/// half of a change.
 package struct SteeringTable: Sendable {
-    /// What happens to the packets with an index.
+    /// Where the packets with one receiver index go.
     package enum Target: Sendable, Equatable {
         case onward(Hop)
-        /// They go to the interface with the port `listener`, which believes its peer to be at the port `sender`.
+        /// To the local interface on port `listener`, which expects its peer at port `sender`.
         case here(listener: UInt16, sender: UInt16)
     }
 
@@ -20,12 +23,9 @@ package struct SteeringTable: Sendable {
         var value: [UInt8]?
     }
 
-    /// `NFT_MSG_*SETELEM` of linux/netfilter/nf_tables.h.
-    private enum Verb: UInt16 { case add = 0xa0c, get, delete }
-
     /// The name of its ``FilterTable``.
     package static let name = "paths"
-    /// In no table that somebody else has written anew.
+    /// An element that is missing if another program has recreated the table.
     private static let witness = Element(set: "witness", key: [0, 1])
 
     private let socket: Socket
@@ -33,15 +33,16 @@ package struct SteeringTable: Sendable {
     private var listeners: Set<UInt16> = []
     private var hasFailed = true
 
-    /// Changes nothing yet.
-    package init() throws(SystemError) { socket = try Socket(AF_NETLINK, SOCK_RAW, protocol: 12) }
+    /// Opens the netlink socket.
+    package init() throws(SystemError) { socket = try Socket(AF_NETLINK, SOCK_RAW, protocol: NetlinkSocket.Family.netfilter.rawValue) }
 
     /// The rules, with empty maps.
     ///
-    /// They rewrite before the machine's own firewall on the way out and after it on the way in, so that sees only
-    /// `port`. An interface believes its peers to be on this machine: packets that are routed to the loopback first
-    /// have checksums that survive both rewriting and segmentation.
+    /// They rewrite outgoing packets before the machine's own firewall and incoming ones after it, so that firewall
+    /// sees only `port`. Each interface is configured with local peers, because packets that are routed to the loopback
+    /// first have checksums that survive both rewriting and segmentation.
     package static func rules(port: UInt16) -> FilterTable {
+        // After the UDP header come the message type, which is 4 for data, and the receiver index.
         let data = "@th,64,32 0x04000000"
         let index = "@th,96,32"
         let guests = WireGuardNames.guestPort
@@ -80,10 +81,10 @@ package struct SteeringTable: Sendable {
         return FilterTable(name, body)
     }
 
-    /// Whether the kernel has all that was set; if not, write the rules anew and call `fill`.
-    package var isIntact: Bool { !hasFailed && code(of: Self.message(.get, Self.witness)) == 0 }
+    /// Whether the kernel has all entries; if not, the caller writes the rules again and calls `fill`.
+    package var isIntact: Bool { !hasFailed && code(of: Self.message(NFT.getElement, Self.witness)) == 0 }
 
-    /// Puts all that was set into empty maps.
+    /// Writes all entries into empty maps.
     package mutating func fill() throws(SystemError) {
         hasFailed = false
         let all = targets.map(Self.elements) + [listeners.map(Self.element) + [Self.witness]]
@@ -125,47 +126,43 @@ package struct SteeringTable: Sendable {
         return values.map { Element(set: $0.key, key: index.bigEndian.native, value: $0.value) }
     }
 
-    /// Each step is within one transaction.
+    /// Applies changes in batches, never splitting a step; returns 0 or an errno.
     @discardableResult
     private mutating func commit(_ steps: [(old: [Element], new: [Element])]) -> Int32 {
         for start in stride(from: 0, to: steps.count, by: 64) where !hasFailed {
-            // NFNL_MSG_BATCH_BEGIN and NFNL_MSG_BATCH_END.
-            var batch = Self.frame(16, [0, 0, 0, 10])
+            var batch = NetlinkSocket.message(NFT.batchBegin, body: [0, 0, 0, NFT.subsystem])
             for (old, new) in steps[start...].prefix(64) {
-                for gone in old where !new.contains(gone) { batch += Self.message(.delete, gone) }
-                for added in new where !old.contains(added) { batch += Self.message(.add, added) }
+                for gone in old where !new.contains(gone) { batch += Self.message(NFT.deleteElement, gone) }
+                for added in new where !old.contains(added) { batch += Self.message(NFT.addElement, added) }
             }
-            let code = code(of: batch + Self.frame(17, [0, 0, 0, 10]))
+            let code = code(of: batch + NetlinkSocket.message(NFT.batchEnd, body: [0, 0, 0, NFT.subsystem]))
             hasFailed = code != 0
             if hasFailed { return code }
         }
         return 0
     }
 
-    /// The kernel has done it when `send` returns, and has answered what failed with NLMSG_ERROR.
+    /// Sends a request and returns 0 or an errno; the kernel has processed it by the time `send` returns.
     private func code(of request: [UInt8]) -> Int32 {
         var code = socket.send(request, to: []) ? 0 : errno
-        // The first read fails when there were more errors than room.
+        // A read fails once if the errors have overflowed the receive buffer.
         while let answer = (socket.receive() ?? socket.receive())?.bytes {
-            if UInt16(native: answer.dropFirst(4)) == 2 { code = -Int32(native: answer.dropFirst(16)) }
+            if UInt16(native: answer.dropFirst(NLMSG.typeOffset)) == NLMSG.error { code = -Int32(native: answer.dropFirst(NLMSG.headerBytes)) }
         }
         return code
     }
 
-    private static func message(_ verb: Verb, _ element: Element) -> [UInt8] {
+    private static func message(_ type: UInt16, _ element: Element) -> [UInt8] {
         var list = NetlinkAttributes()
-        list.add(1, "godwit-\(name)")
-        list.add(2, element.set)
-        list.nest(3) { elements in
-            elements.nest(1) { one in
-                one.nest(1) { $0.add(1, element.key) }
-                if verb == .add, let value = element.value { one.nest(2) { $0.add(1, value) } }
+        list.add(NFT.listTable, "godwit-\(name)")
+        list.add(NFT.listSet, element.set)
+        list.nest(NFT.listElements) { elements in
+            elements.nest(NFT.element) { one in
+                one.nest(NFT.elementKey) { $0.add(NFT.value, element.key) }
+                if type == NFT.addElement, let value = element.value { one.nest(NFT.elementData) { $0.add(NFT.value, value) } }
             }
         }
-        return frame(verb.rawValue, [1, 0, 0, 0] + list.bytes)
+        return NetlinkSocket.message(type, body: [NFT.inet, 0, 0, 0] + list.bytes)
     }
 
-    private static func frame(_ type: UInt16, _ body: [UInt8]) -> [UInt8] {
-        [UInt32(16 + body.count).native, type.native, [1, 0], 0.native, body].flatMap(\.self)
-    }
 }

@@ -5,30 +5,24 @@ package import LinuxSystem
 extension SystemNetwork {
     // MARK: Routes
 
-    private enum RTA {
-        static let destination: UInt16 = 1, device: UInt16 = 4, via: UInt16 = 5, metric: UInt16 = 6
-        static let source: UInt16 = 7, table: UInt16 = 15, mainTable: UInt32 = 254
-        static let unicast: UInt8 = 1, blackhole: UInt8 = 6, unreachable: UInt8 = 7, onLink: UInt8 = 4
-    }
-
-    /// Of both families.
+    /// Returns the IPv4 and IPv6 routes of the main table.
     package func machineRoutes() throws(SystemError) -> [KernelRoute] { try routes(in: RTA.mainTable) { _ in true } }
 
-    /// Without default routes.
+    /// Lists the routes of a table, except default routes.
     private func routes(in table: UInt32, where counts: (Message) -> Bool) throws(SystemError) -> [KernelRoute] {
-        var question = Message(header: [])
-        question.attributes.add(RTA.table, table)
+        var query = Message(header: [])
+        query.attributes.add(RTA.table, table)
         var names: [UInt32: String] = [:]
-        return try list(.route, question).compactMap { message in
+        return try list(.route, query).compactMap { message in
             guard message.attributes[RTA.table] == table.native, counts(message),
                 let address = message.address(RTA.destination)
             else { return nil }
             let index: UInt32 = message.attributes.integer(RTA.device) ?? 0
             if names[index] == nil { names[index] = Self.name(ofLink: index) }
             return KernelRoute(
-                IPPrefix(address, length: Int(message.header[1])),
+                IPPrefix(address, length: Int(message.header[RTM.destinationLengthOffset])),
                 via: message.address(RTA.via),
-                device: message.header[7] == RTA.unicast ? names[index] : nil,
+                device: message.header[RTM.typeOffset] == RTA.unicast ? names[index] : nil,
                 source: message.address(RTA.source)
             )
         }
@@ -44,7 +38,7 @@ extension SystemNetwork {
     package func setRoutes(_ wanted: [KernelRoute], of owner: RouteOwner) throws(SystemError) {
         let found = Set(
             try routes(in: Self.mark) {
-                $0.header[5] == Self.origin && $0.attributes[RTA.metric] == owner.rawValue.native
+                $0.header[RTM.protocolOffset] == Self.origin && $0.attributes[RTA.metric] == owner.rawValue.native
             }
         )
         func message(_ route: KernelRoute) -> (String, Message) {
@@ -58,7 +52,7 @@ extension SystemNetwork {
             message.attributes.add(RTA.destination, prefix.address.bytes)
             message.attributes.add(RTA.table, Self.mark)
             message.attributes.add(RTA.metric, owner.rawValue)
-            // An interface that is gone gets a number that the kernel refuses.
+            // A missing interface gets an index that the kernel refuses.
             if let device = route.device { message.attributes.add(RTA.device, (try? index(device)) ?? .max >> 1) }
             if let via = route.via { message.attributes.add(RTA.via, via.bytes) }
             if let source = route.source { message.attributes.add(RTA.source, source.bytes) }
@@ -75,12 +69,7 @@ extension SystemNetwork {
 
     // MARK: Rules
 
-    private enum FRA {
-        static let to: UInt16 = 1, from: UInt16 = 2, input: UInt16 = 3, priority: UInt16 = 6, origin: UInt16 = 21
-        static let lookUp: UInt8 = 1, invert: UInt8 = 2
-    }
-
-    /// Exceptions come one priority before the others.
+    /// Sets the routing rules; exceptions take precedence over the others.
     package func setRules(_ wanted: Set<KernelRule>) throws(SystemError) {
         let found = try list(.rule, Message(header: [])).filter { $0.attributes[FRA.origin] == [Self.origin] }.map(
             Self.rule
@@ -94,9 +83,9 @@ extension SystemNetwork {
     }
 
     private static func rule(_ message: Message) -> KernelRule {
-        if let address = message.address(FRA.from) { return .from(IPPrefix(address, length: Int(message.header[2]))) }
-        guard let address = message.address(FRA.to) else { return .forwarded(isIPv6: message.header[0] == AF_INET6) }
-        let prefix = IPPrefix(address, length: Int(message.header[1]))
+        if let address = message.address(FRA.from) { return .from(IPPrefix(address, length: Int(message.header[RTM.sourceLengthOffset]))) }
+        guard let address = message.address(FRA.to) else { return .forwarded(isIPv6: message.header[RTM.familyOffset] == AF_INET6) }
+        let prefix = IPPrefix(address, length: Int(message.header[RTM.destinationLengthOffset]))
         return message.attributes[RTA.table] == mark.native ? .to(prefix) : .except(prefix)
     }
 
@@ -104,16 +93,16 @@ extension SystemNetwork {
         var message = Message(header: [0, 0, 0, 0, 0, 0, 0, FRA.lookUp, 0, 0, 0, 0])
         switch rule {
         case .to(let prefix), .except(let prefix):
-            message.header[0] = prefix.address.family
-            message.header[1] = UInt8(prefix.length)
+            message.header[RTM.familyOffset] = prefix.address.family
+            message.header[RTM.destinationLengthOffset] = UInt8(prefix.length)
             message.attributes.add(FRA.to, prefix.address.bytes)
         case .from(let prefix):
-            message.header[0] = prefix.address.family
-            message.header[2] = UInt8(prefix.length)
+            message.header[RTM.familyOffset] = prefix.address.family
+            message.header[RTM.sourceLengthOffset] = UInt8(prefix.length)
             message.attributes.add(FRA.from, prefix.address.bytes)
         case .forwarded(let isIPv6):
-            message.header[0] = UInt8(isIPv6 ? AF_INET6 : AF_INET)
-            message.header[8] = FRA.invert
+            message.header[RTM.familyOffset] = UInt8(isIPv6 ? AF_INET6 : AF_INET)
+            message.header[RTM.flagsOffset] = FRA.invert
             message.attributes.add(FRA.input, "lo")
         }
         let (priority, table) = if case .except = rule { (mark - 1, RTA.mainTable) } else { (mark, mark) }
@@ -125,16 +114,12 @@ extension SystemNetwork {
 
     // MARK: Neighbours
 
-    private enum NDA {
-        static let address: UInt16 = 1, hardwareAddress: UInt16 = 2, permanent: UInt8 = 0x80, own: UInt8 = 2
-    }
-
-    /// What the kernel has learned by itself stays.
+    /// Sets the static neighbours, and keeps those that the kernel has learned.
     package func setNeighbours(_ neighbours: Set<Neighbour>, on link: String) throws(SystemError) {
         try set(neighbours, on: link, areRemotes: false)
     }
 
-    /// As `bridge fdb` shows them.
+    /// Sets the forwarding entries of a VXLAN, which `bridge fdb` shows.
     package func setRemotes(_ remotes: Set<Neighbour>, on link: String) throws(SystemError) {
         try set(remotes, on: link, areRemotes: true)
     }
@@ -146,7 +131,7 @@ extension SystemNetwork {
             .neighbour,
             Message(header: areRemotes ? [UInt8(AF_BRIDGE), 0, 0, 0] + index.native : [])
         ) {
-            guard message.number(at: 4) == index, message.header[8] & NDA.permanent != 0,
+            guard message.number(at: NDA.indexOffset) == index, message.header[NDA.stateOffset] & NDA.permanent != 0,
                 let address = message.address(NDA.address), let hardware = message.attributes[NDA.hardwareAddress]
             else { continue }
             found.insert(Neighbour(address, hardware))
@@ -158,7 +143,7 @@ extension SystemNetwork {
             message.attributes.add(NDA.hardwareAddress, neighbour.hardwareAddress)
             return ("the neighbour \(neighbour.address) on \(link)", message)
         }
-        // First, since the kernel knows an entry by one half of the pair.
+        // Remove first: the kernel identifies an entry by only one of its two addresses.
         try change(.neighbour, [], making: [], removing: found.subtracting(wanted).map(message))
         try change(.neighbour, areRemotes ? .append : .replace, making: wanted.subtracting(found).map(message))
     }

@@ -4,15 +4,14 @@ package import LinuxSystem
 
 /// The network namespace of the calling thread, through rtnetlink(7).
 package struct SystemNetwork: KernelNetwork {
-    /// The group of Godwit's interfaces, its routing table, the priority of its rules and the number of its VXLAN.
+    /// Godwit's interface group, routing table, rule priority and VXLAN ID.
     package static let mark: UInt32 = 7420
-    /// The protocol of its routes and rules.
+    /// The routing protocol number of Godwit's routes and rules.
     static let origin: UInt8 = 174
 
-    /// Opens nothing.
     package init() {}
 
-    /// `RTM_NEW*`; the next type removes, the one after it asks.
+    /// A kind of kernel object; the raw value is its `RTM_NEW*` message type.
     enum Object: UInt16 {
         case link = 16
         case address = 20
@@ -20,6 +19,11 @@ package struct SystemNetwork: KernelNetwork {
         case neighbour = 28
         case rule = 32
 
+        var newType: UInt16 { rawValue }
+        var deleteType: UInt16 { rawValue + 1 }
+        var getType: UInt16 { rawValue + 2 }
+        var setType: UInt16 { rawValue + 3 }
+        /// The size of `ifinfomsg`, `ifaddrmsg`, or else `rtmsg` and `ndmsg`.
         var headerBytes: Int { self == .link ? 16 : self == .address ? 8 : 12 }
     }
 
@@ -29,24 +33,29 @@ package struct SystemNetwork: KernelNetwork {
         var attributes = NetlinkAttributes()
 
         var bytes: [UInt8] { header + attributes.bytes }
+        mutating func setLinkUp() {
+            header[IFLA.flagsOffset] = IFLA.up
+            header[IFLA.changeOffset] = IFLA.up
+        }
+
         func number(at offset: Int) -> UInt32 { UInt32(native: header.dropFirst(offset)) }
         func address(_ type: UInt16) -> IPAddress? { attributes[type].flatMap(IPAddress.init(bytes:)) }
     }
 
     func list(
         _ object: Object,
-        _ question: Message,
+        _ query: Message,
         flags: NetlinkSocket.Flags = .dump
     ) throws(SystemError) -> [Message] {
-        var question = question
+        var query = query
         let length = object.headerBytes
-        question.header += repeatElement(0, count: length - question.header.count)
+        query.header += repeatElement(0, count: length - query.header.count)
         do throws(SystemError) {
             return try NetlinkSocket(.route)
                 .request(
-                    object.rawValue + 2,
+                    object.getType,
                     flags: flags,
-                    body: question.bytes,
+                    body: query.bytes,
                     doing: "read the kernel's \(object) table"
                 )
                 .map { Message(header: Array($0.prefix(length)), attributes: .init(parsing: $0.dropFirst(length))) }
@@ -56,7 +65,9 @@ package struct SystemNetwork: KernelNetwork {
         }
     }
 
-    /// Makes, then removes, so that no packet finds nothing; goes on after a failure and throws the first.
+    /// Creates objects before it removes others, so that no packet is dropped in between.
+    ///
+    /// It continues after a failure, and throws the first one at the end.
     func change(
         _ object: Object,
         _ flags: NetlinkSocket.Flags,
@@ -67,13 +78,13 @@ package struct SystemNetwork: KernelNetwork {
         let socket = try NetlinkSocket(.route)
         let hasIPv6 = FileSystem.exists("/proc/sys/net/ipv6")
         var failure: SystemError?
-        for (name, message) in making where hasIPv6 || message.header[0] != AF_INET6 {
-            do { try socket.request(object.rawValue, flags: flags, body: message.bytes, doing: "make \(name)") } catch {
+        for (name, message) in making where hasIPv6 || message.header[RTM.familyOffset] != AF_INET6 {
+            do { try socket.request(object.newType, flags: flags, body: message.bytes, doing: "make \(name)") } catch {
                 failure = failure ?? error
             }
         }
         for (name, message) in removing {
-            do { try socket.request(object.rawValue + 1, body: message.bytes, doing: "remove \(name)") } catch {
+            do { try socket.request(object.deleteType, body: message.bytes, doing: "remove \(name)") } catch {
                 if !error.isAbsent { failure = failure ?? error }
             }
         }
@@ -88,12 +99,6 @@ package struct SystemNetwork: KernelNetwork {
 
     // MARK: Interfaces
 
-    private enum IFLA {
-        static let address: UInt16 = 1, name: UInt16 = 3, mtu: UInt16 = 4, parent: UInt16 = 5, info: UInt16 = 18
-        static let alias: UInt16 = 20, group: UInt16 = 27, kind: UInt16 = 1, data: UInt16 = 2
-        static let vxlanID: UInt16 = 1, local: UInt16 = 4, learning: UInt16 = 7, port: UInt16 = 15, local6: UInt16 = 17
-    }
-
     package func links() throws(SystemError) -> [KernelLink] { try list(.link, Message(header: [])).map(Self.link) }
 
     package func link(_ name: String) throws(SystemError) -> KernelLink? {
@@ -101,7 +106,7 @@ package struct SystemNetwork: KernelNetwork {
     }
 
     static func naming(_ name: String) -> Message {
-        var message = Message(header: [UInt8](repeating: 0, count: 16))
+        var message = Message(header: [UInt8](repeating: 0, count: Object.link.headerBytes))
         message.attributes.add(IFLA.name, name)
         return message
     }
@@ -116,18 +121,18 @@ package struct SystemNetwork: KernelNetwork {
             case "wireguard": .wireGuard
             case "macvlan": .macvlan(parent: all.integer(IFLA.parent) ?? 0)
             case "vxlan":
-                IPAddress(bytes: data[IFLA.local] ?? data[IFLA.local6] ?? []).map {
-                    .vxlan(local: $0, port: UInt16(bigEndian: data.integer(IFLA.port) ?? 0))
+                IPAddress(bytes: data[VXLAN.local] ?? data[VXLAN.local6] ?? []).map {
+                    .vxlan(local: $0, port: UInt16(bigEndian: data.integer(VXLAN.port) ?? 0))
                 }
             default: nil
             }
         return KernelLink(
             name: all.text(IFLA.name) ?? "",
-            index: message.number(at: 4),
+            index: message.number(at: IFLA.indexOffset),
             kind: kind,
             hardwareAddress: all[IFLA.address] ?? [],
             isOurs: all[IFLA.group] == mark.native,
-            isUp: message.header[8] & 1 == 1,
+            isUp: message.header[IFLA.flagsOffset] & IFLA.up != 0,
             mtu: all.integer(IFLA.mtu) ?? 0,
             alias: all.text(IFLA.alias)
         )
@@ -147,10 +152,10 @@ package struct SystemNetwork: KernelNetwork {
             message.attributes.add(IFLA.parent, parent)
         case .vxlan(let local, let port):
             module = "vxlan"
-            data.add(IFLA.vxlanID, Self.mark)
-            data.add(local.isIPv6 ? IFLA.local6 : IFLA.local, local.bytes)
-            data.add(IFLA.learning, UInt8(0))
-            data.add(IFLA.port, port.bigEndian)
+            data.add(VXLAN.id, Self.mark)
+            data.add(local.isIPv6 ? VXLAN.local6 : VXLAN.local, local.bytes)
+            data.add(VXLAN.learning, UInt8(0))
+            data.add(VXLAN.port, port.bigEndian)
         }
         message.attributes.nest(IFLA.info) {
             $0.add(IFLA.kind, module)
@@ -164,9 +169,7 @@ package struct SystemNetwork: KernelNetwork {
 
     package func raiseLink(_ name: String, mtu: Int, alias: String?) throws(SystemError) {
         var message = Self.naming(name)
-        // IFF_UP, among the flags and among those that change.
-        message.header[8] = 1
-        message.header[12] = 1
+        message.setLinkUp()
         message.attributes.add(IFLA.group, Self.mark)
         message.attributes.add(IFLA.mtu, UInt32(mtu))
         if let alias { message.attributes.add(IFLA.alias, alias) }
@@ -180,37 +183,35 @@ package struct SystemNetwork: KernelNetwork {
 
     // MARK: Addresses
 
-    private enum IFA {
-        static let address: UInt16 = 1, local: UInt16 = 2, lifetimes: UInt16 = 6, flags: UInt16 = 8
-        static let noDAD: UInt32 = 0x02, deprecated: UInt8 = 0x20, noPrefixRoute: UInt32 = 0x200
-    }
-
     package func setAddresses(_ addresses: [IPAddress], on link: String) throws(SystemError) {
-        try set(addresses, on: link, movingFor: nil)
+        try set(addresses, on: link, floatingFor: nil)
     }
 
-    package func movingAddresses(on link: String) throws(SystemError) -> [IPAddress] {
-        try addresses(of: index(link), moving: true)
+    package func floatingAddresses(on link: String) throws(SystemError) -> [IPAddress] {
+        try addresses(of: index(link), floating: true)
     }
 
-    package func setMovingAddresses(_ addresses: [IPAddress], on link: String, lifetime: Duration?) throws(SystemError)
+    package func setFloatingAddresses(_ addresses: [IPAddress], on link: String, lifetime: Duration?) throws(SystemError)
     {
-        try set(addresses, on: link, movingFor: lifetime.map { UInt32($0.components.seconds) } ?? .max)
+        try set(addresses, on: link, floatingFor: lifetime.map { UInt32($0.components.seconds) } ?? .max)
     }
 
-    /// Those that move are deprecated from the start, which tells them apart and keeps them from being chosen to send.
-    private func addresses(of index: UInt32, moving: Bool) throws(SystemError) -> [IPAddress] {
+    /// Lists the permanent or the floating host addresses of an interface.
+    ///
+    /// Floating addresses are deprecated from the start. That identifies them, and keeps the kernel from choosing them
+    /// as a source.
+    private func addresses(of index: UInt32, floating: Bool) throws(SystemError) -> [IPAddress] {
         try list(.address, Message(header: [0, 0, 0, 0] + index.native)).compactMap { message in
-            guard message.number(at: 4) == index, (message.header[2] & IFA.deprecated != 0) == moving,
-                let address = message.address(IFA.address), message.header[1] == address.bytes.count * 8
+            guard message.number(at: IFA.indexOffset) == index, (message.header[IFA.flagsOffset] & IFA.deprecated != 0) == floating,
+                let address = message.address(IFA.address), message.header[IFA.lengthOffset] == address.bytes.count * 8
             else { return nil }
             return address
         }
     }
 
-    private func set(_ wanted: [IPAddress], on link: String, movingFor seconds: UInt32?) throws(SystemError) {
+    private func set(_ wanted: [IPAddress], on link: String, floatingFor seconds: UInt32?) throws(SystemError) {
         let index = try index(link)
-        let found = try addresses(of: index, moving: seconds != nil)
+        let found = try addresses(of: index, floating: seconds != nil)
         func message(_ address: IPAddress) -> (String, Message) {
             var message = Message(header: [address.family, UInt8(address.bytes.count * 8), 0, 0] + index.native)
             message.attributes.add(IFA.local, address.bytes)

@@ -4,14 +4,14 @@ package import LinuxSystem
 
 /// One step in the configuration of an interface.
 enum WireGuardChange {
-    /// Port 0 stays as it is.
+    /// Sets the private key and the listening port; port 0 keeps the current one.
     case identify(secret: [UInt8], port: UInt16)
     /// Adds a peer, or prefixes to one; no other peer has them afterwards.
     case add(WireGuardPeer)
     case remove([UInt8])
 }
 
-/// How one interface is read and changed.
+/// Reads and configures one WireGuard interface.
 protocol WireGuardControl {
     func read() throws(SystemError) -> (port: UInt16, peers: [WireGuardPeer])
     func apply(_ changes: [WireGuardChange]) throws(SystemError)
@@ -49,7 +49,7 @@ package struct SystemWireGuard: WireGuard {
         throw SystemError("open the port of", name, code: ETIMEDOUT)
     }
 
-    /// The program goes into the background when interface and socket are there, and ends with the interface.
+    /// Starts wireguard-go, which daemonises once its interface and socket exist, and exits with the interface.
     private func launch(_ name: String) throws(SystemError) {
         guard let program = WireGuardProgram.path else {
             throw SystemError("make the interface", name, code: EOPNOTSUPP, remedy: WireGuardProgram.remedy)
@@ -74,9 +74,10 @@ package struct SystemWireGuard: WireGuard {
             changes.append(.add(peer))
         }
         stale.subtract(peers.flatMap(\.allowed).map(\.network))
-        // To replace a peer's prefixes would take all away for a moment. So the stale ones go to a peer that goes.
-        let nobody = [UInt8](repeating: 0x55, count: 32)
-        if !stale.isEmpty { changes += [.add(WireGuardPeer(key: nobody, allowed: Array(stale))), .remove(nobody)] }
+        // Replacing a peer's prefixes would drop all of them for a moment. Instead, the stale ones are moved to a dummy
+        // peer, which is then removed.
+        let dummyPeer = [UInt8](repeating: 0x55, count: 32)
+        if !stale.isEmpty { changes += [.add(WireGuardPeer(key: dummyPeer, allowed: Array(stale))), .remove(dummyPeer)] }
         try control.apply(found.keys.map(WireGuardChange.remove) + changes)
     }
 
@@ -85,7 +86,7 @@ package struct SystemWireGuard: WireGuard {
     package func stop(_ name: String) throws(SystemError) {
         guard try kernel.link(name)?.isOurs != false else { return }
         try kernel.removeLink(name)
-        // A program that was killed has left it.
+        // wireguard-go leaves its socket behind when it is killed.
         try? FileSystem.removeAll(WireGuardSocket(name: name).path)
     }
 }

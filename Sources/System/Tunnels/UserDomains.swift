@@ -9,13 +9,13 @@ internal import Synchronization
 package final class UserDomains: Sendable {
     private let keyFile: String
     private let known = Mutex<[UserID: String]>([:])
-    /// Two objects must not both make the key.
+    /// Keeps two instances from both creating the key.
     private static let making = Mutex(())
 
     /// The folder lasts as long as containers do; the key is made there when it is first needed.
     package init(runtimeFolder: String) { keyFile = runtimeFolder + "/name-key" }
 
-    /// Such as `9f86d081884c7d659a2f.godwit`.
+    /// Returns a user's domain, such as `9f86d081884c7d659a2f.godwit`.
     package func domain(of user: UserID) throws -> String {
         if let domain = known.withLock({ $0[user] }) { return domain }
         let key = try Self.making.withLock { _ in

@@ -5,21 +5,21 @@ import Synchronization
 
 /// Names and numbers of WireGuard's interfaces that several parts of the agent rely on.
 package enum WireGuardNames {
-    /// Those between gateways begin so.
+    /// The name prefix of the interfaces between gateways.
     package static let tunnelPrefix = "gwt"
-    /// Where the one for guests listens, behind the tunnel port.
+    /// The local port of the interface for VPN clients, to which the tunnel port forwards.
     package static let guestPort: UInt16 = 7423
 }
 
-/// Whom an interface of WireGuard talks to.
+/// A peer of a WireGuard interface.
 package struct WireGuardPeer: Sendable, Equatable {
-    /// The public one.
+    /// The peer's public key.
     package var key: [UInt8]
-    /// What is sent to it, and what it may send from.
+    /// WireGuard's `AllowedIPs`: the destinations routed to the peer, and the sources accepted from it.
     package var allowed: [IPPrefix]
-    /// Where it is looked for until it is heard; never read back.
+    /// The peer's initial address; it is written but never read back.
     package var endpoint: UDPEndpoint?
-    /// Only ever read.
+    /// Reported by WireGuard, and ignored when peers are set.
     package var lastHandshake: Timestamp?
 
     package init(key: [UInt8], allowed: [IPPrefix], endpoint: UDPEndpoint? = nil) {
@@ -29,27 +29,27 @@ package struct WireGuardPeer: Sendable, Equatable {
     }
 }
 
-/// A machine's interfaces of WireGuard.
+/// A machine's WireGuard interfaces.
 ///
 /// Their names must differ even between network namespaces.
 package protocol WireGuard: Sendable {
-    /// Makes an interface, or takes over Godwit's of that name; returns its port, which is any for 0.
+    /// Creates an interface or adopts Godwit's existing one, and returns its port; 0 lets the system choose.
     @discardableResult
     func start(_ name: String, secret: [UInt8], port: UInt16, mtu: Int) throws(SystemError) -> UInt16
-    /// Makes these its peers; what stays loses no packet.
+    /// Sets an interface's peers; unchanged peers and prefixes lose no packets.
     func setPeers(_ peers: [WireGuardPeer], on name: String) throws(SystemError)
-    /// Its peers now.
+    /// Returns an interface's current peers.
     func peers(on name: String) throws(SystemError) -> [WireGuardPeer]
-    /// Removes it, if it is there.
+    /// Removes an interface, if it exists.
     func stop(_ name: String) throws(SystemError)
 }
 
-/// Interfaces that only remember, for tests.
+/// Records interfaces and peers without carrying packets, for tests.
 package final class InMemoryWireGuard: WireGuard {
     private let kernel: any KernelNetwork
     private let devices = Mutex<[String: [WireGuardPeer]]>([:])
 
-    /// They appear in `kernel`.
+    /// The interfaces are created in `kernel`.
     package init(_ kernel: any KernelNetwork) { self.kernel = kernel }
 
     package func start(_ name: String, secret: [UInt8], port: UInt16, mtu: Int) throws(SystemError) -> UInt16 {

@@ -3,7 +3,7 @@ internal import Glibc
 import LinuxSystem
 import Overlay
 
-/// Speaks to wireguard-go: lines of `KEY=VALUE`, and an empty one.
+/// Configures wireguard-go through its Unix socket; a message is `KEY=VALUE` lines and an empty line.
 struct WireGuardSocket: WireGuardControl {
     let name: String
 
@@ -50,13 +50,14 @@ struct WireGuardSocket: WireGuardControl {
 
     private func ask(_ lines: [String]) throws(SystemError) -> [Substring] {
         let socket = try Socket(AF_UNIX, SOCK_STREAM)
-        for option in [SO_RCVTIMEO, SO_SNDTIMEO] { socket.set(SOL_SOCKET, option, 2.native + 0.native) }
-        let question = Array((lines.joined(separator: "\n") + "\n\n").utf8)
-        guard socket.connect(to: UInt16(AF_UNIX).native + path.utf8), socket.send(question, to: [], flags: 0) else {
+        let timeout = 2.native + 0.native  // A `timeval` of two seconds.
+        for option in [SO_RCVTIMEO, SO_SNDTIMEO] { socket.set(SOL_SOCKET, option, timeout) }
+        let query = Array((lines.joined(separator: "\n") + "\n\n").utf8)
+        guard socket.connect(to: UInt16(AF_UNIX).native + path.utf8), socket.send(query, to: [], flags: 0) else {
             throw .last("reach wireguard-go at", path)
         }
         var answer: [UInt8] = []
-        while answer.suffix(2) != [10, 10] {
+        while !answer.suffix(2).elementsEqual("\n\n".utf8) {
             let more = (try? socket.descriptor.read(upTo: 65_536)) ?? []
             guard !more.isEmpty, answer.count < 64 << 20 else {
                 throw SystemError("hear wireguard-go at", path, code: EIO)

@@ -27,7 +27,7 @@ extension Parts {
         let configuration = dependencies.network.configuration
         let port = configuration.listen.tunnelPort
         let outside = configuration.cluster.tunnelAddress
-        let guests = GuestPart(
+        let guests = VPNPart(
             context,
             wireGuard: dependencies.relay == nil ? InMemoryWireGuard(context.kernel) : SystemWireGuard(context.kernel),
             keyFile: configuration.folders.state + "/guests.key",

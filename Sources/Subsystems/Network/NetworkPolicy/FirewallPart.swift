@@ -2,7 +2,7 @@ import ClusterModel
 package import ClusterState
 package import Tunnels
 
-/// Keeps this node's packet filter as the rules say.
+/// Writes the cluster's firewall rules into this node's packet filter.
 package actor FirewallPart: NetworkPart {
     private static let name = "rules"
     private let filter: any PacketFilter
@@ -10,7 +10,6 @@ package actor FirewallPart: NetworkPart {
     private let tunnelPort: Int
     private var last: (firewall: Firewall, text: String)?
 
-    /// Writes nothing yet.
     package init(_ context: NetworkContext, filter: any PacketFilter, tunnelPort: Int) {
         self.context = context
         self.filter = filter
@@ -20,7 +19,7 @@ package actor FirewallPart: NetworkPart {
     package func follow(_ plan: NetworkPlan, _ state: ClusterState) async throws {
         let machine = Firewall.Machine(
             interfaces: [
-                WireGuardNames.tunnelPrefix + "*", NetworkNames.site, NetworkNames.bridge, GuestPart.prefix + "*",
+                WireGuardNames.tunnelPrefix + "*", NetworkNames.site, NetworkNames.bridge, VPNPart.prefix + "*",
             ],
             sitePort: Int(NetworkNames.port),
             tunnelPort: tunnelPort,

@@ -14,7 +14,6 @@ package actor HostFirewallPart: NetworkPart {
     private let tunnelPort: Int
     private var allowed: (rules: [HostRule], at: ContinuousClock.Instant)?
 
-    /// Changes nothing yet.
     package init(_ firewall: any HostFirewall, tunnelPort: Int) {
         self.firewall = firewall
         self.tunnelPort = tunnelPort
@@ -22,11 +21,11 @@ package actor HostFirewallPart: NetworkPart {
 
     package func follow(_ plan: NetworkPlan, _ state: ClusterState) async throws {
         let interfaces = [
-            NetworkNames.bridge, NetworkNames.site, WireGuardNames.tunnelPrefix + "+", GuestPart.prefix + "+",
+            NetworkNames.bridge, NetworkNames.site, WireGuardNames.tunnelPrefix + "+", VPNPart.prefix + "+",
         ]
         var rules = interfaces.flatMap { [HostRule("FORWARD", "-i \($0)"), HostRule("FORWARD", "-o \($0)")] }
         if plan.own.isGateway {
-            // What a relay passes on.
+            // The tunnel packets that this gateway relays for other sites.
             rules.append(HostRule("FORWARD", "-p udp -m udp --sport \(tunnelPort) -m conntrack --ctstate UNTRACKED"))
         }
         for port in [53, NetworkSettings.privateNamePort] {

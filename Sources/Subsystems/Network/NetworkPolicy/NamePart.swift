@@ -2,14 +2,14 @@ package import ClusterModel
 package import ClusterState
 package import Tunnels
 
-/// Keeps this node's name servers told of all jobs and nodes.
+/// Publishes the names of all jobs and nodes to this node's DNS servers.
 package actor NamePart: NetworkPart {
     private let server: any NameServer
     private let isolatedServer: any NameServer
     private let domain: @Sendable (UserID) throws -> String
     private var last = (hosts: (shared: "", isolated: ""), until: ContinuousClock.now)
 
-    /// Starts nothing yet; `isolated` answers isolated containers, and `domain` gives a user's domain.
+    /// `isolated` serves isolated containers, and `domain` returns a user's domain.
     package init(
         _ server: any NameServer,
         isolated: any NameServer,
@@ -22,13 +22,13 @@ package actor NamePart: NetworkPart {
 
     package func follow(_ plan: NetworkPlan, _ state: ClusterState) async throws {
         if .now >= last.until {
-            // All names are gone through, so the more there are, the less often.
+            // Rebuilding visits every name, so a larger cluster does it less often.
             let count = plan.members.count + state.count(of: .active)
             let hosts = try state.hosts(in: plan, domain: domain)
             last = (hosts, .now + min(.seconds(1), .milliseconds(max(0, count - 50))))
         }
         try await server.serve(last.hosts.shared, at: plan.settings.gateway)
-        // Before the first isolated container, whose first query would be refused.
+        // Start it before the first isolated container, whose first query would otherwise be refused.
         if state.access.isClosed(.privacy) || plan.containers.contains(where: \.isIsolated) {
             try await isolatedServer.serve(last.hosts.isolated, at: plan.settings.gateway)
         } else {

@@ -11,7 +11,7 @@ import TLS
 import Transport
 
 extension Subsystem {
-    /// `godwit site firewall` and `godwit site vpn`.
+    /// Answers `godwit site firewall` and `godwit site vpn`.
     package static func perimeter(replica: Replica, now: @escaping @Sendable () -> Timestamp) -> Subsystem {
         let policy = NetworkPolicyEndpoint(replica: replica, now: now)
         return Subsystem(
@@ -22,13 +22,13 @@ extension Subsystem {
                 Route(.guestAdd, policy.addGuest), Route(.guestRemove, policy.removeGuest),
                 Route(.guestList) { _, _ in await policy.guests() },
             ],
-            controllers: [GuestController()]
+            controllers: [VPNClientExpiryController()]
         )
     }
 }
 
-/// Removes the guests whose date is over; their gateways do not wait for that.
-struct GuestController: LeaderController {
+/// Removes expired VPN clients from the state; their gateways refuse them without waiting for that.
+struct VPNClientExpiryController: LeaderController {
     let name = "guests"
 
     func steps(_ view: LeaderView) -> [LeaderStep] {

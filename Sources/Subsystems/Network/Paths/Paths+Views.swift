@@ -13,7 +13,7 @@ import Transport
 import Tunnels
 
 extension Subsystem {
-    /// Shows how packets go between sites, and says what keeps them from it.
+    /// Shows the routes of packets between sites, and reports missing ones.
     package static func paths(_ paths: Paths) -> Subsystem {
         let routes = [
             Route(.siteRoutes) { request, _ in try await paths.routes(from: request.from) },
@@ -44,7 +44,7 @@ extension Paths {
         return lost + core.problems(now: ProbeLoop.now) { "\(date($0))" }
     }
 
-    /// The gateway of that name, or else those of the site or the worker's site; all for none.
+    /// Returns the named gateway, or the gateways of the named site or worker; all gateways for an empty name.
     private func gateways(_ name: String) async throws -> [NetworkMember] {
         let state = await context.replica.state
         guard state.network.settings != nil else {
@@ -60,9 +60,7 @@ extension Paths {
         throw RPCFailure(.notFound, "the network has no node or site \(quoted(name)); see `godwit network show`")
     }
 
-    /// Only a gateway knows its own.
-    ///
-    /// Returns the answers of the others, and who gave none.
+    /// Asks each gateway for its own data, and returns the replies and the gateways that did not answer.
     private func ask<Reply>(
         _ method: Method<WirePathsRequest, Reply>,
         of name: String,
@@ -88,7 +86,7 @@ extension Paths {
     func routes(from name: String) async throws -> WireSiteRoutesReply {
         var reply = WireSiteRoutesReply()
         if let core {
-            let isActive = (try? context.kernel.movingAddresses(on: NetworkNames.site))?.isEmpty == false
+            let isActive = (try? context.kernel.floatingAddresses(on: NetworkNames.site))?.isEmpty == false
             for (site, known) in sites.sorted(by: { $0.key < $1.key }) {
                 let route = core.route(to: site)
                 var row = WirePacketRoute()

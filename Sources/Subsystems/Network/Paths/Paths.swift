@@ -10,17 +10,17 @@ package import Sites
 import Synchronization
 import Tunnels
 
-/// What the configuration means to tunnels.
+/// The agent's settings for tunnels.
 struct PathConfiguration: Sendable {
     let port: UInt16
     let endpoint: UDPEndpoint?
     let keyPeriod: Duration
 }
 
-/// The part of the network between the gateways of different sites.
+/// Maintains the WireGuard tunnels and routes between the gateways of different sites.
 package actor Paths: NetworkPart, Service {
-    /// What the keeper's thread and this actor tell each other.
-    private struct Orders {
+    /// The state that this actor shares with the thread of ``TunnelKeeper``.
+    private struct KeeperState {
         var plan: NetworkPlan?
         var isStopping = false
         var problem: String?
@@ -32,13 +32,12 @@ package actor Paths: NetworkPart, Service {
     /// Nil on a network in memory, where there is nothing to do.
     private let relay: Relay?
     private let filter = Nftables()
-    private let orders = Mutex(Orders())
+    private let keeperState = Mutex(KeeperState())
     private var isGateway: Bool?
     private(set) var running: (loop: ProbeLoop, wake: ThreadEvent, ended: AsyncStream<Never>)?
-    /// Since when each other site has gateways.
+    /// When each other site first appeared in the plan.
     private(set) var sites: [SiteID: Duration] = [:]
 
-    /// Does nothing before it follows a plan.
     package init(_ context: NetworkContext, _ agent: AgentConfiguration, relay: Relay?, peers: any PeerLink) {
         self.context = context
         self.relay = relay
@@ -52,9 +51,9 @@ package actor Paths: NetworkPart, Service {
     }
 
     package func follow(_ plan: NetworkPlan, _ state: ClusterState) async throws {
-        guard let relay, !orders.withLock(\.isStopping) else { return }
+        guard let relay, !keeperState.withLock(\.isStopping) else { return }
         let others = Set(plan.members.map(\.site)).subtracting([plan.own.site])
-        // Before the first plan, tunnels may be left of the agent before.
+        // Before the first plan, tunnels of the previous agent may still exist.
         let mayHaveTunnels = plan.own.isGateway ? running != nil || isGateway == nil : isGateway != false
         if mayHaveTunnels, !plan.own.isGateway || others.isEmpty { await remove() }
         isGateway = plan.own.isGateway
@@ -62,7 +61,7 @@ package actor Paths: NetworkPart, Service {
         sites = Dictionary(uniqueKeysWithValues: others.map { ($0, sites[$0] ?? ProbeLoop.now) })
         guard !others.isEmpty else {
             context.fitness.set(true)
-            // Guests come through the same port.
+            // VPN clients use the same port.
             return try await filter.replace(SteeringTable.rules(port: configuration.port))
         }
         guard state.nodes.contains(where: { $0.role == .gateway }) else {
@@ -76,8 +75,8 @@ package actor Paths: NetworkPart, Service {
             try await filter.replace(SteeringTable.rules(port: configuration.port))
             try loop.state.withLock { try $0.steering.fill() }
         }
-        if orders.withLock({ exchange(&$0.plan, with: plan) }) != plan { running?.wake.signal() }
-        if let problem = orders.withLock(\.problem) { throw NetworkProblem(problem) }
+        if keeperState.withLock({ exchange(&$0.plan, with: plan) }) != plan { running?.wake.signal() }
+        if let problem = keeperState.withLock(\.problem) { throw NetworkProblem(problem) }
     }
 
     private func start(_ relay: Relay) throws -> ProbeLoop {
@@ -100,9 +99,9 @@ package actor Paths: NetworkPart, Service {
         let wireGuard = SystemWireGuard(context.kernel)
         var keeper = TunnelKeeper(context, loop: loop, wireGuard: wireGuard, keyPeriod: configuration.keyPeriod)
         while !loop.state.withLock({ $0.isEnded }) {
-            if case (let plan?, let isStopping) = orders.withLock({ ($0.plan, $0.isStopping) }) {
+            if case (let plan?, let isStopping) = keeperState.withLock({ ($0.plan, $0.isStopping) }) {
                 let problem = keeper.reconcile(plan, relay.attachments, isStopping: isStopping)
-                orders.withLock { $0.problem = problem }
+                keeperState.withLock { $0.problem = problem }
             }
             _ = wake.wait(within: .milliseconds(200))
         }
@@ -113,15 +112,15 @@ package actor Paths: NetworkPart, Service {
         loop.state.withLock { $0.isEnded = true }
         wake.signal()
         for await _ in ended {}
-        orders.withLock { ($0.plan, $0.problem) = (nil, nil) }
+        keeperState.withLock { ($0.plan, $0.problem) = (nil, nil) }
     }
 
-    /// When the agent stops, gives the others time to take other paths.
+    /// Waits for the agent's shutdown, and then gives other gateways time to switch paths.
     ///
-    /// The kernel carries on for those who have none.
+    /// The kernel keeps forwarding for those that have no other path.
     package func run() async {
         try? await gracefulShutdown()
-        orders.withLock { $0.isStopping = true }
+        keeperState.withLock { $0.isStopping = true }
         running?.wake.signal()
         if running != nil { try? await Task.sleep(for: .milliseconds(300)) }
         await stop()

@@ -4,22 +4,22 @@ import Overlay
 import Synchronization
 import Tunnels
 
-/// Runs the core on the tunnel port.
+/// Drives the `Gateway` state machine: feeds it datagrams and ticks, and carries out its effects.
 ///
-/// Its thread waits for nothing else: who is late with probes is taken for dead.
+/// It has its own thread and never blocks on anything else, because a gateway whose probes are late is considered dead.
 final class ProbeLoop: Sendable {
     struct State {
         var core: Gateway
-        var seal: ProbeSeal
+        var seal: ProbeCipher
         var steering: SteeringTable
         var tunnels: [TunnelID: OpenTunnel] = [:]
         var exits: [SiteID: TunnelID] = [:]
-        /// How far each trace has come, and when.
+        /// The replies to each running trace: the path so far, and the time of arrival.
         var traces: [UInt64: [(path: [NodeID], at: Duration)]] = [:]
         var isEnded = false
     }
 
-    /// Datagrams that are read from a port before the others and the clock have their turn.
+    /// The most datagrams that are read from one socket before the other sockets and the timer are served.
     private static let burstLimit = 512
 
     let state: Mutex<State>
@@ -43,13 +43,13 @@ final class ProbeLoop: Sendable {
         echoes = try EchoPort()
         self.exitsChanged = exitsChanged
         self.advertise = advertise
-        let seal = try ProbeSeal(node)
+        let seal = try ProbeCipher(node)
         var advert = GatewayAdvert(probeKey: seal.publicKey, port: configuration.port)
         advert.endpoints = configuration.endpoint.map { [$0] } ?? []
         state = Mutex(State(core: Gateway(node, site: site, advert: advert), seal: seal, steering: try SteeringTable()))
     }
 
-    /// Takes up the keys and tunnels that WireGuard has now.
+    /// Passes WireGuard's current keys and tunnels to the state machine.
     func follow(_ set: TunnelSet, isDraining: Bool) {
         state.withLock { state in
             state.steering.setListeners(set.listeners)
@@ -60,19 +60,19 @@ final class ProbeLoop: Sendable {
         }
     }
 
-    /// Until the state says that it has ended.
+    /// Runs until `State.isEnded` is set.
     func run() {
-        Readiness.hurry()
+        PollingThread.raisePriority()
         var tickAt = Self.now
         var restedAt = Self.now
         var debt = Duration.zero
         while let tunnels = state.withLock({ $0.isEnded ? nil : $0.tunnels }) {
             let descriptors = [port.descriptor, echoes.descriptor] + tunnels.values.map(\.handshakes.descriptor)
-            let ready = Readiness.wait(for: descriptors, within: tickAt - Self.now)
+            let ready = PollingThread.wait(for: descriptors, within: tickAt - Self.now)
             let start = Self.now
             state.withLock { state in
                 guard !state.isEnded else { return }
-                // Taken before reading, so that no link is judged by a time whose probes lie unread.
+                // Read the clock first, so that no link times out while its probes wait in the socket.
                 let now = Self.now
                 read(ready, &state)
                 if now >= tickAt {
@@ -81,7 +81,7 @@ final class ProbeLoop: Sendable {
                 }
                 carryOut(&state)
             }
-            // It goes before all others, so a flood of datagrams must not get it more than half of a core.
+            // The thread has real-time priority, so it limits itself to half a core under a flood of datagrams.
             debt = max(.zero, debt - (start - restedAt)) + (Self.now - start)
             if debt > .milliseconds(5) {
                 MonotonicClock.sleepThread(for: min(exchange(&debt, with: .zero), Gateway.period))
@@ -100,7 +100,7 @@ final class ProbeLoop: Sendable {
         for _ in 0..<Self.burstLimit {
             guard let (count, target) = echoes.receive() else { break }
             guard let id = state.tunnels.first(where: { $0.value.far == target })?.key else { continue }
-            state.core.echoed(id, isLarge: count > EchoPort.leastBytes, now: Self.now)
+            state.core.echoed(id, isLarge: count > EchoPort.minimumBytes, now: Self.now)
         }
         for (id, tunnel) in state.tunnels where ready.contains(tunnel.handshakes.descriptor) {
             guard let (bytes, hop) = tunnel.handshakes.receive(), hop.endpoint.port == tunnel.listener else { continue }
@@ -133,7 +133,7 @@ final class ProbeLoop: Sendable {
                 }
             case .echo(let id, let isLarge):
                 guard let tunnel = state.tunnels[id] else { continue }
-                echoes.send(bytes: isLarge ? tunnel.mtu : EchoPort.leastBytes, from: tunnel.near, to: tunnel.far)
+                echoes.send(bytes: isLarge ? tunnel.mtu : EchoPort.minimumBytes, from: tunnel.near, to: tunnel.far)
             case .advertise(let advert): advertise(advert)
             case .route(let exits):
                 state.exits = exits

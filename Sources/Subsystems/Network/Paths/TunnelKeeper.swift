@@ -8,21 +8,22 @@ import Sites
 import Synchronization
 import Tunnels
 
-/// Does for a gateway all that may block: interfaces, keys and routes.
+/// Does a gateway's blocking work on a dedicated thread: interfaces, key rotation and routes.
 ///
-/// It belongs to one thread.
+/// A new key gets its own interfaces. The old key stays until echoes pass through all new tunnels or `overlapLimit`
+/// expires, so there are at most two keys and a rotation does not interrupt traffic.
 struct TunnelKeeper {
-    /// An old key goes after so long even if somebody has not changed over.
+    /// An old key is dropped after this time, even if a peer has not switched to the new one.
     private static let overlapLimit = Duration.seconds(60)
 
     private let context: NetworkContext
     private let loop: ProbeLoop
     private let keyPeriod: Duration
     private var set: TunnelSet
-    private var told: [NodeID: (attachment: Attachment, keys: [[UInt8]])] = [:]
+    private var peerAdverts: [NodeID: (attachment: Attachment, keys: [[UInt8]])] = [:]
     private var plan: NetworkPlan?
     private var prefixes: [SiteID: [IPPrefix]] = [:]
-    /// A site without a path keeps its last tunnel: that carries on while the agent there starts anew.
+    /// The tunnel to each site; one without a path keeps its last tunnel, which works while the agent there restarts.
     private var exits: [SiteID: TunnelID] = [:]
     private var routed: (routes: Set<KernelRoute>, at: Duration)?
     private var keyMadeAt = Duration.zero
@@ -35,7 +36,7 @@ struct TunnelKeeper {
         set = TunnelSet(context.own.node, kernel: context.kernel, wireGuard: wireGuard)
     }
 
-    /// Returns what is wrong.
+    /// Runs one pass, and returns a problem if there is one.
     mutating func reconcile(_ new: NetworkPlan, _ attachments: [NodeID: Attachment], isStopping: Bool) -> String? {
         if new != plan {
             let others = new.sites.map(\.site).filter { $0 != new.own.site }
@@ -43,7 +44,7 @@ struct TunnelKeeper {
             prefixes = Dictionary(uniqueKeysWithValues: others.map { ($0, new.prefixes(of: $0)) })
         }
         learn(attachments, new)
-        // First, since a failover waits for it.
+        // Routes come first, because a failover waits for them.
         var problem: String?
         do { try route(new) } catch { problem = "\(error)" }
         if failure.map({ ProbeLoop.now - $0.at > .seconds(1) }) ?? true {
@@ -61,17 +62,17 @@ struct TunnelKeeper {
         return failure?.text ?? problem
     }
 
-    /// Believes those whom both their certificate and the state make gateways of the same site.
+    /// Accepts the adverts of gateways whose site is the same in their certificate and in the state.
     private mutating func learn(_ attachments: [NodeID: Attachment], _ plan: NetworkPlan) {
-        var gone = Set(told.keys)
+        var gone = Set(peerAdverts.keys)
         for member in plan.members where member.isGateway {
             guard let attachment = attachments[member.node], attachment.site == member.site else { continue }
-            if attachment != told[member.node]?.attachment {
+            if attachment != peerAdverts[member.node]?.attachment {
                 guard var advert = GatewayAdvert(attachment.bytes) else { continue }
                 let inner = plan.containerNetworks
                 let hosts = attachment.hosts.filter { host in !inner.contains { $0.contains(IPAddress(host)) } }
                 advert.endpoints += hosts.map { [port = advert.port] in UDPEndpoint($0, port: port) }
-                told[member.node] = (attachment, advert.keys)
+                peerAdverts[member.node] = (attachment, advert.keys)
                 loop.state.withLock { [advert] in
                     $0.seal.learn(advert.probeKey, of: member.node)
                     $0.core.take(advert, of: member.node, site: member.site, now: ProbeLoop.now)
@@ -80,7 +81,7 @@ struct TunnelKeeper {
             gone.remove(member.node)
         }
         for node in gone {
-            told[node] = nil
+            peerAdverts[node] = nil
             loop.state.withLock {
                 $0.seal.learn(nil, of: node)
                 $0.core.forget(node)
@@ -102,7 +103,7 @@ struct TunnelKeeper {
             context.logger.info("tunnel.key.replaced")
         }
         var wanted = TunnelSet.Wanted(prefixes: prefixes, mtu: plan.settings.mtu, address: IPAddress(plan.own.address))
-        for (node, known) in told where known.attachment.site != plan.own.site {
+        for (node, known) in peerAdverts where known.attachment.site != plan.own.site {
             wanted.keys[known.attachment.site, default: [:]][node] = known.keys
         }
         try set.make(wanted)

@@ -3,14 +3,14 @@ import Overlay
 import TLS
 import Tunnels
 
-/// A peer on an interface of WireGuard.
+/// A tunnel to another gateway, which is one peer on a WireGuard interface.
 struct OpenTunnel: Sendable {
     let device: String
     let site: SiteID
     let key: [UInt8]
     /// The interface's port.
     let listener: UInt16
-    /// What the interface takes for the peer.
+    /// The loopback socket that the interface uses as the peer's endpoint; handshakes arrive there.
     let handshakes: UDPPort
     let near: IPAddress
     let far: EchoPort.Target
@@ -19,15 +19,15 @@ struct OpenTunnel: Sendable {
 
 /// A gateway's keys, and a tunnel from each of them to each key of the other sites' gateways.
 ///
-/// On one interface only one peer may send from an address. So the tunnels to one site are on different interfaces, and
-/// the routes choose; those to different sites share them.
+/// WireGuard allows a prefix for only one peer of an interface. Tunnels to the same site therefore use different
+/// interfaces, and the routes select one. Tunnels to different sites share interfaces.
 struct TunnelSet {
-    /// What the tunnels follow from.
+    /// The desired state from which the tunnels are derived.
     struct Wanted: Equatable {
         var keys: [SiteID: [NodeID: [[UInt8]]]] = [:]
         var prefixes: [SiteID: [IPPrefix]] = [:]
         var mtu: Int
-        /// The gateway's own: without one, the kernel's check of sources refuses what takes another way back.
+        /// The gateway's own address; without one, the reverse path filter drops asymmetrically routed packets.
         var address: IPAddress
     }
 
@@ -41,12 +41,12 @@ struct TunnelSet {
     private let node: NodeID
     private let kernel: any KernelNetwork
     private let wireGuard: any WireGuard
-    /// By their public halves; they are nowhere but here and in WireGuard.
+    /// The private keys by their public keys; they are never written to disk.
     private var secrets: [[UInt8]: [UInt8]] = [:]
     private var devices: [Device] = []
     private var deviceCount = 0
     private var made: Wanted?
-    /// The newest last.
+    /// The public keys, the newest last.
     private(set) var keys: [[UInt8]] = []
     private(set) var tunnels: [TunnelID: OpenTunnel] = [:]
 
@@ -58,7 +58,7 @@ struct TunnelSet {
 
     var listeners: Set<UInt16> { Set(devices.map(\.port)) }
 
-    /// False when an interface is gone, as it is when its wireguard-go has died.
+    /// False if an interface is missing, for example because its wireguard-go has died.
     var isWhole: Bool { devices.allSatisfy { (try? kernel.link($0.name)?.isUp) == true } }
 
     mutating func addKey() throws {
@@ -128,7 +128,7 @@ struct TunnelSet {
         at site: SiteID,
         _ wanted: Wanted
     ) throws {
-        // One who tells another's key as its own must not take that one's place.
+        // A gateway that advertises another one's key must not replace that peer on the interface.
         let taken = Set(tunnels.filter { $0.value.site == site || $0.key.far.key == id.far.key }.map(\.value.device))
         let device = try devices.first { $0.key == own && !taken.contains($0.name) } ?? addDevice(own, wanted)
         tunnels[id] = OpenTunnel(
@@ -149,13 +149,14 @@ struct TunnelSet {
         let name =
             WireGuardNames.tunnelPrefix + String(TunnelID.End(node, key).key >> 24 + UInt64(deviceCount), radix: 16)
         let port = try wireGuard.start(name, secret: secrets[key] ?? [], port: 0, mtu: wanted.mtu)
-        // Echoes need the route to fe80::/64, which comes with such an address. The kernel's WireGuard makes none.
+        // Echoes need a route to fe80::/64, which comes with a link-local address. The kernel's WireGuard creates none
+        // unless the mode is 3, IN6_ADDR_GEN_MODE_RANDOM.
         try kernel.set("ipv6/conf/\(name)/addr_gen_mode", to: "3")
         devices.append(Device(name: name, key: key, port: port, index: try kernel.link(name)?.index ?? 0))
         return devices[devices.count - 1]
     }
 
-    /// Where the holder of a key answers echoes.
+    /// The link-local address at which the holder of a key answers echoes.
     private static func address(of key: [UInt8]) -> IPAddress {
         guard let address = IPAddress(bytes: [0xfe, 0x80, 0, 0, 0, 0, 0, 0] + key.prefix(8)) else {
             preconditionFailure("a key of \(key.count) bytes")

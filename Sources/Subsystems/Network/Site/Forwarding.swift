@@ -1,10 +1,9 @@
 import LinuxSystem
 import Tunnels
 
-/// The machine's own switches that a router needs, and a file with what they were before.
+/// Enables IP forwarding, and records the changed sysctls in a file so that they can be restored.
 ///
-/// The file is written before anything else is made and removed last, so it also tells that there is something to
-/// remove.
+/// The file is written before anything else is created and deleted last, so it also shows that cleanup is needed.
 struct Forwarding {
     private static let switches = ["ipv4/ip_forward", "ipv6/conf/all/forwarding"]
 
@@ -14,14 +13,14 @@ struct Forwarding {
     var isNoted: Bool { FileSystem.exists(path) }
     var familiesThatWereOff: [String] { noted.filter(Self.switches.contains).map { String($0.prefix(4)) } }
 
-    /// The settings that are changed.
+    /// The sysctls that Godwit has changed.
     private var noted: [String] { ((try? FileSystem.readText(path)) ?? "").split(separator: "\n").map(String.init) }
 
     func note() throws {
         guard !isNoted else { return }
         var keys = Self.switches.filter { kernel.setting($0) == "0" }
         if keys.contains(Self.switches[1]) {
-            // With 1 a router ignores advertisements, and the machine would lose its default route.
+            // With `accept_ra` at 1, a forwarding machine ignores router advertisements and loses its default route.
             let names = try kernel.links().filter { !$0.isOurs }.map(\.name) + ["default"]
             keys = names.map { "ipv6/conf/\($0)/accept_ra" }.filter { kernel.setting($0) == "1" } + keys
         }

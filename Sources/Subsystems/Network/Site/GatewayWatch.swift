@@ -5,22 +5,36 @@ import Logging
 import Synchronization
 import Tunnels
 
-/// Exchanges heartbeats with the gateways of this site, and on a gateway does what their election says.
+/// Exchanges heartbeats with this site's gateways, and moves the floating addresses to the elected one, as VRRP does.
 ///
-/// It has its own thread, so that a busy agent is not taken for dead. A heartbeat is an Ethernet frame on the VXLAN,
-/// which no container can send: the header, the rank, and 0, 1 for a holder or 2 for a worker, who is only answered, to
-/// show that the way works.
+/// It has its own thread, so that a busy agent is not considered dead. A heartbeat is an Ethernet frame on the VXLAN,
+/// which no container can send. Its payload is the sender's rank and role. Workers send heartbeats only to check that a
+/// gateway answers.
 final class GatewayWatch: Sendable {
-    /// IEEE 802's for local experiments.
+    /// The EtherType that IEEE 802 reserves for local experiments.
     private static let type: [UInt8] = [0x88, 0xB5]
-    /// After this the kernel takes the addresses from an agent that has crashed.
+    /// The lifetime of the floating addresses, after which the kernel removes those of a crashed agent.
     private static let lifetime = Duration.seconds(3)
+
+    /// The layout of a heartbeat frame.
+    private enum Frame {
+        static let sender = 6..<12
+        static let rank = 14
+        static let role = 15
+        static let byteCount = 16
+    }
+
+    private enum Role {
+        static let standby: UInt8 = 0
+        static let holder: UInt8 = 1
+        static let worker: UInt8 = 2
+    }
 
     private struct State {
         var own: NetworkMember
         var gateways: [NetworkMember] = []
-        var posts: [Post] = []
-        var lacksPost = false
+        var floatingInterfaces: [FloatingInterface] = []
+        var lacksInterface = false
         var election: GatewayElection
         var heard: [NodeID: ContinuousClock.Instant] = [:]
         var due = ContinuousClock.now
@@ -34,15 +48,15 @@ final class GatewayWatch: Sendable {
     private let port: any FramePort
     private let state: Mutex<State>
 
-    init(_ context: NetworkContext, _ plan: NetworkPlan, posts: [Post]) throws {
+    init(_ context: NetworkContext, _ plan: NetworkPlan, floatingInterfaces: [FloatingInterface]) throws {
         self.context = context
         address = plan.own.address
         port = try context.kernel.frames(ofType: UInt16(Self.type[0]) << 8 | UInt16(Self.type[1]))
-        let holds = try !context.kernel.movingAddresses(on: NetworkNames.site).isEmpty
+        let holds = try !context.kernel.floatingAddresses(on: NetworkNames.site).isEmpty
         state = Mutex(State(own: plan.own, election: GatewayElection(address, holds: holds, now: .now)))
-        follow(plan, posts: posts)
+        follow(plan, floatingInterfaces: floatingInterfaces)
         try SystemThread.start(name: "godwit-beats") { [self] in
-            Readiness.hurry()
+            PollingThread.raisePriority()
             var frames: [[UInt8]] = []
             while let due = state.withLock({ $0.hasEnded ? nil : step(&$0, frames) }) {
                 frames = port.receive(from: NetworkNames.site, within: due - .now)
@@ -50,16 +64,16 @@ final class GatewayWatch: Sendable {
         }
     }
 
-    func follow(_ plan: NetworkPlan, posts: [Post]) {
+    func follow(_ plan: NetworkPlan, floatingInterfaces: [FloatingInterface]) {
         let gateways = plan.neighbours.filter(\.isGateway)
         state.withLock { state in
             // A new gateway is answered at its first heartbeat, before it thinks itself alone.
             if gateways != state.gateways { state.due = .now }
-            let isNew = posts != state.posts
+            let isNew = floatingInterfaces != state.floatingInterfaces
             state.own = plan.own
             state.gateways = gateways
-            state.posts = posts
-            state.lacksPost = posts.count <= plan.site(plan.own.site)?.gatewayAddresses.count ?? 0
+            state.floatingInterfaces = floatingInterfaces
+            state.lacksInterface = floatingInterfaces.count <= plan.site(plan.own.site)?.gatewayAddresses.count ?? 0
             let heard = gateways.filter(\.isLive).map { ($0.node, state.heard[$0.node] ?? .now) }
             state.heard = Dictionary(uniqueKeysWithValues: heard)
             if isNew { carryOut(state.election.own.holds ? .hold : .release, &state) }
@@ -69,15 +83,15 @@ final class GatewayWatch: Sendable {
     var problems: [String] {
         state.withLock { state in
             let silent = state.heard.filter { $0.value.duration(to: .now) > .seconds(10) }.keys.sorted()
-            // One dead gateway is told by the others, and not by every worker.
-            let isTold = !silent.isEmpty && (state.own.isGateway || silent.count == state.heard.count)
+            // A single dead gateway is reported by the other gateways, not by every worker.
+            let isReported = !silent.isEmpty && (state.own.isGateway || silent.count == state.heard.count)
             let names = silent.map(\.rawValue).joined(separator: ", ")
             let line = "It receives nothing from gateway \(names). Allow UDP port \(NetworkNames.port) within the site."
-            return [state.failure, isTold ? line : nil].compactMap(\.self)
+            return [state.failure, isReported ? line : nil].compactMap(\.self)
         }
     }
 
-    /// Lets another gateway take the addresses; when none does, they stay for as long as the agent is away.
+    /// Offers the addresses to another gateway at shutdown; if none takes them, they stay here without expiry.
     func handOver() async {
         state.withLock { $0.isStopping = true }
         for _ in 0..<25 where state.withLock({ $0.election.own.holds && $0.election.hasCompany }) {
@@ -89,23 +103,24 @@ final class GatewayWatch: Sendable {
         }
     }
 
-    /// From here on it changes nothing.
+    /// Stops the thread, and leaves the addresses as they are.
     func end() { state.withLock { $0.hasEnded = true } }
 
     private func step(_ state: inout State, _ frames: [[UInt8]]) -> ContinuousClock.Instant {
         let now = ContinuousClock.now
-        for frame in frames where frame.count >= 16 {
-            let sender = Array(frame[6..<12])
+        for frame in frames where frame.count >= Frame.byteCount {
+            let sender = Array(frame[Frame.sender])
             if let gateway = state.gateways.first(where: { $0.hardwareAddress == sender }) {
                 state.heard[gateway.node]? = now
-                state.election.receive(.init(sender: gateway.address, rank: frame[14], holds: frame[15] == 1), now: now)
-            } else if state.own.isGateway, frame[15] == 2 {
+                state.election.receive(.init(sender: gateway.address, rank: frame[Frame.rank], holds: frame[Frame.role] == Role.holder), now: now)
+            } else if state.own.isGateway, frame[Frame.role] == Role.worker {
                 sendHeartbeat(to: sender, state)
             }
         }
         guard now >= state.due else { return state.due }
         let held = state.election.own.holds
-        let rank: UInt8 = (context.fitness.isFit ? 5 : 1) + (state.lacksPost ? 0 : 2) + (state.own.isDraining ? 0 : 1)
+        // Reaching other sites counts most, then having every LAN interface, then not draining.
+        let rank: UInt8 = (context.fitness.isFit ? 5 : 1) + (state.lacksInterface ? 0 : 2) + (state.own.isDraining ? 0 : 1)
         if state.own.isGateway, let effect = state.election.tick(rank: state.isStopping ? 0 : rank, now: now) {
             carryOut(effect, &state)
             if held != (effect == .hold) {
@@ -120,21 +135,21 @@ final class GatewayWatch: Sendable {
 
     private func sendHeartbeat(to receiver: [UInt8], _ state: State) {
         let own = state.election.own
-        let body: [UInt8] = state.own.isGateway ? [own.rank, own.holds ? 1 : 0] : [0, 2]
+        let body: [UInt8] = state.own.isGateway ? [own.rank, own.holds ? Role.holder : Role.standby] : [0, Role.worker]
         port.send(receiver + state.own.hardwareAddress + Self.type + body, through: NetworkNames.site)
     }
 
     private func carryOut(_ effect: GatewayElection.Effect, _ state: inout State) {
         let lifetime = state.election.hasCompany && !state.hasEnded ? Self.lifetime : nil
         state.failure = nil
-        for post in state.posts {
+        for floatingInterface in state.floatingInterfaces {
             do {
-                try context.kernel.setMovingAddresses(
-                    effect == .hold ? post.addresses : [],
-                    on: post.link,
+                try context.kernel.setFloatingAddresses(
+                    effect == .hold ? floatingInterface.addresses : [],
+                    on: floatingInterface.link,
                     lifetime: lifetime
                 )
-                for frame in post.announcements where effect == .hold { port.send(frame, through: post.link) }
+                for frame in floatingInterface.announcements where effect == .hold { port.send(frame, through: floatingInterface.link) }
             } catch { state.failure = "\(error)" }
         }
     }

@@ -2,7 +2,7 @@ package import ClusterModel
 package import ClusterState
 package import Tunnels
 
-// What the plan means for the kernel of one node, within its site.
+// Derives a node's routes, rules and neighbour entries within its site from the plan.
 
 extension NetworkPlan {
     /// The other nodes of this site that a VXLAN can reach from here.
@@ -31,16 +31,17 @@ extension NetworkPlan {
         guard own.isGateway else {
             return routes + (containerNetworks + sites.flatMap(\.lans)).map { route($0, site.router) }
         }
-        // The tunnels learn a moment later that a container has left, and its peers must not be told that it is gone.
+        // Drop packets for containers that have left the site silently. The tunnels learn of a migration a moment
+        // later, and peers must not get "unreachable" meanwhile.
         let routed = Set(routes.map(\.prefix))
         let left = containers.map(\.address).filter(site.subnet.contains).flatMap { settings.both($0) }
         routes += left.filter { !routed.contains($0) }.map { KernelRoute($0, device: nil) }
-        // What has no way must not leave by the machine's default route, unsealed.
+        // Packets without a tunnel must not leave unencrypted through the machine's default route.
         let elsewhere = sites.filter { $0.site != own.site }.flatMap(\.lans)
         return routes + (containerNetworks + elsewhere).map { KernelRoute($0, device: nil) }
     }
 
-    /// The machine's own packets to a LAN go as they did before: those of the agents and of the tunnels are among them.
+    /// The routing rules; they skip the machine's own packets to a LAN, which include those of agents and tunnels.
     var rules: Set<KernelRule> {
         let forwarded: [KernelRule] = own.isGateway ? [.forwarded(isIPv6: false), .forwarded(isIPv6: true)] : []
         return Set(containerNetworks.flatMap { [KernelRule.to($0), .from($0)] } + forwarded)
@@ -48,7 +49,7 @@ extension NetworkPlan {
 
     var siteNeighbours: Set<Neighbour> { Set(neighbours.flatMap { pairs($0.address, $0.hardwareAddress) }) }
 
-    /// Without those that are arriving: while the kernel asks for one, it keeps the packets that come too early.
+    /// The local containers, except those migrating here: the kernel queues early packets while it resolves an address.
     var bridgeNeighbours: Set<Neighbour> {
         let here = containers.filter { $0.node == own.node && !$0.isArriving }.map(\.address)
         return Set(here.flatMap { pairs($0, ContainerNetwork(address: IPv4Prefix($0, length: 32)).hardwareAddress) })
@@ -58,7 +59,7 @@ extension NetworkPlan {
         settings.both(address).map { Neighbour($0.address, hardware) }
     }
 
-    /// The only broadcasts are about the address that moves, so none goes from worker to worker.
+    /// The VXLAN's forwarding entries; broadcasts concern only the floating address, so workers exchange none.
     var remotes: Set<Neighbour> {
         let flooded = neighbours.filter { own.isGateway || $0.isGateway }
         return Set(
@@ -67,9 +68,10 @@ extension NetworkPlan {
         )
     }
 
-    /// The machine's networks that the cluster uses as well, each with a sentence.
+    /// Returns the machine's networks that overlap with the cluster's, each with a message.
     ///
-    /// A wide route through a router, or one to another site's LAN, is none: that is how packets come to the gateways.
+    /// A wider route through a router, or a route to another site's LAN, does not count: that is how packets reach the
+    /// gateways.
     func collisions(with routes: [KernelRoute]) -> [(prefix: IPPrefix, sentence: String)] {
         let ours = sites.map { $0.claims[0] } + settings.claims
         let lans = sites.filter { $0.site != own.site }.flatMap { $0.claims.dropFirst() }

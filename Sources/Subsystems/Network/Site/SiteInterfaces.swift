@@ -2,26 +2,26 @@ import ClusterModel
 import ClusterState
 import Tunnels
 
-/// Makes a node's bridge, its way to the other nodes of its site, and the routes between them.
+/// Creates a node's bridge, its VXLAN to the other nodes of the site, and the routes between them.
 struct SiteInterfaces {
     private let kernel: any KernelNetwork
-    /// Where the addresses that move are held; the first is the VXLAN.
-    private(set) var posts: [Post] = []
-    /// What is wrong although the interfaces are there.
+    /// The interfaces for floating addresses; the first is the VXLAN.
+    private(set) var floatingInterfaces: [FloatingInterface] = []
+    /// Problems that did not prevent creating the interfaces.
     private(set) var problems: [String] = []
-    /// Whether the machine's own routes leave the site's subnet alone.
+    /// Whether none of the machine's own routes overlaps the site's subnet.
     private(set) var isSubnetFree = true
 
     init(_ kernel: any KernelNetwork) { self.kernel = kernel }
 
-    /// Throws if even the first step would harm somebody.
+    /// Throws if the plan's addresses or interface names are already in use on this machine.
     func requireVacant(for plan: NetworkPlan) throws {
-        // One of them may be that of the machine's router.
+        // One of these addresses may be that of the machine's router.
         let taken = [plan.settings.gateway, plan.own.address].flatMap { plan.settings.both($0) }
         for (prefix, sentence) in plan.collisions(with: try kernel.machineRoutes()) {
             if taken.contains(where: prefix.overlaps) { throw NetworkProblem(sentence) }
         }
-        // The names are the same everywhere, so a network namespace has room for one agent.
+        // Interface names are fixed, so only one agent can use a network namespace.
         guard let bridge = try kernel.link(NetworkNames.bridge), bridge.isOurs, let owner = bridge.alias,
             owner != plan.own.node.rawValue
         else { return }
@@ -30,7 +30,7 @@ struct SiteInterfaces {
         )
     }
 
-    /// All but what follows the containers.
+    /// Configures everything that does not depend on where containers run.
     mutating func make(_ plan: NetworkPlan) throws {
         let settings = plan.settings
         let own = plan.own
@@ -42,7 +42,7 @@ struct SiteInterfaces {
         }
         try kernel.setAddresses(settings.both(settings.gateway).map(\.address), on: bridge)
         for family in ["ipv4", "ipv6"] {
-            // A container that arrives is asked for often, and for ten seconds.
+            // Resolve the address of a migrating container every 40 ms, for ten seconds.
             try kernel.set("\(family)/neigh/\(bridge)/retrans_time_ms", to: "40")
             try kernel.set("\(family)/neigh/\(bridge)/mcast_solicit", to: "250")
         }
@@ -62,7 +62,7 @@ struct SiteInterfaces {
                 "It is at \(own.underlay) and \(other.node) at \(other.underlay). Set cluster.advertise to one family."
             )
         }
-        try makePosts(plan, routes)
+        try makeFloatingInterfaces(plan, routes)
     }
 
     func route(_ plan: NetworkPlan) throws {
@@ -70,35 +70,35 @@ struct SiteInterfaces {
         try kernel.setRoutes(plan.siteRoutes, of: .site)
     }
 
-    private mutating func makePosts(_ plan: NetworkPlan, _ routes: [KernelRoute]) throws {
+    private mutating func makeFloatingInterfaces(_ plan: NetworkPlan, _ routes: [KernelRoute]) throws {
         guard let site = plan.site(plan.own.site) else { return }
         let router = plan.own.isGateway ? plan.settings.both(site.router).map(\.address) : []
-        posts = [Post(link: NetworkNames.site, hardwareAddress: plan.own.hardwareAddress, addresses: router)]
+        floatingInterfaces = [FloatingInterface(link: NetworkNames.site, hardwareAddress: plan.own.hardwareAddress, addresses: router)]
         for (number, address) in site.gatewayAddresses.enumerated() where plan.own.isGateway {
-            do { posts.append(try post(address, named: NetworkNames.lanPrefix + "\(number)", plan, routes)) } catch {
+            do { floatingInterfaces.append(try floatingInterface(address, named: NetworkNames.lanPrefix + "\(number)", plan, routes)) } catch {
                 problems.append("It cannot hold the gateway address \(address). \(error)")
             }
         }
         for link in try kernel.links() where link.name.hasPrefix(NetworkNames.lanPrefix) {
-            if !posts.contains(where: { $0.link == link.name }) { try kernel.removeLink(link.name) }
+            if !floatingInterfaces.contains(where: { $0.link == link.name }) { try kernel.removeLink(link.name) }
         }
     }
 
-    /// An interface of our own on the LAN, so that the machine's is not changed.
-    private func post(
+    /// Creates a macvlan on the LAN for a floating address, so that the machine's own interface stays unchanged.
+    private func floatingInterface(
         _ address: IPAddress,
         named name: String,
         _ plan: NetworkPlan,
         _ routes: [KernelRoute]
-    ) throws -> Post {
+    ) throws -> FloatingInterface {
         let onLink = routes.filter { $0.via == nil && $0.prefix.contains(address) }
         guard let device = onLink.max(by: { $0.prefix.length < $1.prefix.length })?.device,
             let parent = try kernel.link(device)
         else { throw NetworkProblem("Give the machine an address of its own in that LAN.") }
         try kernel.ensureLink(name, .macvlan(parent: parent.index), mtu: parent.mtu)
-        // The reverse path filter drops all that comes to an interface without an address, as during a hand-over.
+        // The reverse path filter drops all packets to an interface without an address, as during a failover.
         try kernel.setAddresses([IPAddress(plan.own.address)], on: name)
         guard let link = try kernel.link(name) else { throw NetworkProblem("Something removes \(name).") }
-        return Post(link: name, hardwareAddress: link.hardwareAddress, addresses: [address])
+        return FloatingInterface(link: name, hardwareAddress: link.hardwareAddress, addresses: [address])
     }
 }

@@ -5,8 +5,8 @@ import Replication
 import TLS
 package import Tunnels
 
-/// Lets a gateway's guests in, on an interface that exists only while it has some.
-package actor GuestPart: NetworkPart {
+/// Serves a gateway's VPN clients, on a WireGuard interface that exists only while there are any.
+package actor VPNPart: NetworkPart {
     static let prefix = "gwg"
 
     private struct Layout: Equatable {
@@ -18,11 +18,11 @@ package actor GuestPart: NetworkPart {
     private let wireGuard: any WireGuard
     private let keyFile: String
     private let outside: (address: IPAddress?, port: UInt16)
-    private var keys: (secret: [UInt8], open: [UInt8])?
-    private var made: (layout: Layout, at: ContinuousClock.Instant)?
+    private var keys: (secret: [UInt8], publicKey: [UInt8])?
+    private var applied: (layout: Layout, at: ContinuousClock.Instant)?
     private var isReporting = false
 
-    /// `outside` is where guests dial; without an address, at the node's in its site.
+    /// `outside` is the endpoint that clients dial; the default address is the node's own in its site.
     package init(
         _ context: NetworkContext,
         wireGuard: any WireGuard,
@@ -37,23 +37,23 @@ package actor GuestPart: NetworkPart {
 
     package func follow(_ plan: NetworkPlan, _ state: ClusterState) throws {
         guard plan.own.isGateway else {
-            if made?.layout != Layout() { remove() }
-            return made = (Layout(), .now)
+            if applied?.layout != Layout() { remove() }
+            return applied = (Layout(), .now)
         }
         let keys = try keys ?? readKeys()
         self.keys = keys
         let entrance = Entrance(
             node: plan.own.node,
-            key: keys.open,
+            key: keys.publicKey,
             address: outside.address ?? plan.own.underlay,
             port: outside.port
         )
         if state.perimeter.entrance(at: entrance.node) != entrance { report(entrance) }
 
-        let name = Self.prefix + keys.open.prefix(5).map { String($0, radix: 16) }.joined()
+        let name = Self.prefix + keys.publicKey.prefix(5).map { String($0, radix: 16) }.joined()
         let layout = layout(plan, on: name)
-        // Now and then nevertheless: wireguard-go may have been killed.
-        if let made, made.layout == layout, layout == Layout() || made.at.duration(to: .now) < .seconds(5) { return }
+        // An unchanged layout is still applied periodically, because wireguard-go may have been killed.
+        if let applied, applied.layout == layout, layout == Layout() || applied.at.duration(to: .now) < .seconds(5) { return }
         try stop(but: layout.peers.isEmpty ? nil : name)
         if !layout.peers.isEmpty {
             try wireGuard.start(name, secret: keys.secret, port: WireGuardNames.guestPort, mtu: plan.settings.mtu)
@@ -61,16 +61,16 @@ package actor GuestPart: NetworkPart {
             try context.kernel.setAddresses([IPAddress(plan.own.address)], on: name)
         }
         try context.kernel.setRoutes(layout.routes, of: .guests)
-        made = (layout, .now)
+        applied = (layout, .now)
     }
 
     package func remove() {
         try? stop(but: nil)
         try? context.kernel.setRoutes([], of: .guests)
-        made = nil
+        applied = nil
     }
 
-    /// Dates count by this machine's clock, so they hold in a site that is cut off.
+    /// Lists peers and routes; expiry uses the local clock, so it also works while the site is partitioned.
     private func layout(_ plan: NetworkPlan, on name: String) -> Layout {
         let gateways = plan.gateways(of: plan.own.site)
         let now = context.now()
@@ -96,7 +96,7 @@ package actor GuestPart: NetworkPart {
         }
     }
 
-    private func readKeys() throws -> (secret: [UInt8], open: [UInt8]) {
+    private func readKeys() throws -> (secret: [UInt8], publicKey: [UInt8]) {
         if !FileSystem.exists(keyFile) {
             try SecretStore.replace(keyFile, with: SecureRandom.bytes(SealingKey.byteCount))
         }
@@ -109,7 +109,7 @@ package actor GuestPart: NetworkPart {
         return (secret, pair.publicKey)
     }
 
-    /// Beside the passes, which must not wait for a leader.
+    /// Proposes the endpoint in the background, because reconciliation must not wait for a leader.
     private func report(_ entrance: Entrance) {
         guard !exchange(&isReporting, with: true) else { return }
         Task(name: "network.entrance") {

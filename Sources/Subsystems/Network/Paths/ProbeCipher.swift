@@ -3,14 +3,16 @@ import Overlay
 import TLS
 import WireFormat
 
-/// Seals what gateways say to each other over UDP, under a key for each pair and direction.
-struct ProbeSeal {
-    /// No packet of WireGuard begins so; the last byte is the version.
+/// Encrypts the UDP messages between gateways, with a key for each pair and direction.
+///
+/// The nonce is a counter. A receiver accepts only increasing values, which rejects replays.
+struct ProbeCipher {
+    /// No WireGuard packet has this prefix; the last byte is the version.
     private static let magic: [UInt8] = [0x67, 0x77, 0, 1]
 
     private let node: NodeID
     private let key: SealingKey
-    /// One for all peers, so that no nonce comes again when one is forgotten and learnt anew.
+    /// Shared by all peers, so that no nonce repeats when a peer is removed and added again.
     private var counter: UInt64 = 0
     private var peers:
         [NodeID: (key: [UInt8], sealing: AuthenticatedCipher, opening: AuthenticatedCipher, last: UInt64)] = [:]
@@ -21,7 +23,7 @@ struct ProbeSeal {
 
     var publicKey: [UInt8] { key.publicKey }
 
-    /// Nil forgets the peer, and so does a key that is none.
+    /// Derives the keys for a peer from its public key; nil or an invalid key removes the peer.
     mutating func learn(_ other: [UInt8]?, of peer: NodeID) {
         guard other != peers[peer]?.key else { return }
         peers[peer] = nil
@@ -44,7 +46,7 @@ struct ProbeSeal {
         return sealed == nil ? nil : bytes
     }
 
-    /// Nil also for what comes again, or after a later one.
+    /// Decrypts a datagram; nil if it is invalid, replayed or out of order.
     mutating func open(_ datagram: [UInt8]) -> (message: PathMessage, sender: NodeID)? {
         var bytes = datagram
         var offset = Self.magic.count
