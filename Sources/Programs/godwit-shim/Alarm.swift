@@ -1,11 +1,10 @@
 internal import CLinux
 internal import CPOSIX
 
-/// Warns and kills the container at the moments that the agent has named, whether or not the agent still runs.
+/// Enforces the container's time limit, even without an agent: sends the warning signal, the stop signal and SIGKILL.
 ///
-/// They come as lines `END WARNING SIGNAL [STOP SIGNAL]` through the named pipe `alarm`, so an idle shim looks at
-/// nothing and a full disk is no obstacle. They are nanoseconds of the wall clock, by which the job's record judges the
-/// end; 0 is never.
+/// The agent writes lines `END WARNING SIGNAL [STOP SIGNAL]` to the FIFO `alarm`, which needs no polling and works on a
+/// full disk. Times are wall-clock nanoseconds, as in the job's record; 0 means never.
 struct Alarm {
     /// A signal before the kill.
     private struct Notice {
@@ -18,7 +17,7 @@ struct Alarm {
         mutating func set(_ time: Int64, _ signal: Int64) {
             self.time = time
             self.signal = Int32(clamping: signal)
-            // An agent that restarts names the same moment again; a job that gets more time is told anew.
+            // A restarted agent repeats a past time, which is ignored; an extended time limit rearms the signal.
             if time > wallClockNanoseconds() { wasSent = false }
         }
 
@@ -37,20 +36,20 @@ struct Alarm {
 
     init() {
         _ = unsafe mkfifo("alarm", 0o600)
-        // For writing too, or it would be readable for ever once the agent has closed it.
+        // Open for writing too; otherwise the FIFO would stay readable after the agent closes it.
         event = unsafe godwit_open("alarm", O_RDWR | O_NONBLOCK | O_CLOEXEC, 0)
     }
 
-    /// Milliseconds until the next look, or -1; at most a second, because the clock can be set.
+    /// The poll timeout in milliseconds, or -1; at most a second, because the wall clock can step.
     var timeout: Int32 {
         guard end > 0 else { return -1 }
         let next = min(end, warning.pendingTime, stop.pendingTime)
         return Int32(min(1000, max(0, (next - wallClockNanoseconds()) / 1_000_000 + 1)))
     }
 
-    /// Takes the newest line.
+    /// Reads the newest line from the FIFO.
     mutating func listen() {
-        // All that a pipe holds, so that no line is cut.
+        // Read the whole pipe buffer, so that no line is split.
         guard let line = readPipe(event)?.split(separator: UInt8(ascii: "\n")).last else { return }
         let numbers = line.split(separator: UInt8(ascii: " ")).compactMap { Int64(String(decoding: $0, as: UTF8.self)) }
         guard numbers.count == 3 || numbers.count == 5 else { return }
@@ -61,7 +60,7 @@ struct Alarm {
 
     mutating func clear() { end = 0 }
 
-    /// The signal that is due now; each comes once.
+    /// Returns the signal that is due now, each only once.
     mutating func ring() -> Int32? {
         guard end > 0 else { return nil }
         let now = wallClockNanoseconds()

@@ -4,14 +4,14 @@ internal import Synchronization
 
 /// Keeps the container from running while the node's lease has expired.
 ///
-/// The agent may be stopped, killed or stuck at that moment, so everything is known from a file that it wrote before. A
-/// thread of its own reads that file: the other one writes the log, and may be held up by a disk that hangs. The
-/// lease's clock and the timer go on while the machine is suspended.
+/// The agent may be dead or stuck at that moment, so the expiry comes from a file that it wrote earlier. A separate
+/// thread reads the file, because the main thread writes the log and can block on a hung disk. The clock and the timer
+/// keep running while the machine is suspended.
 ///
-/// A running container is frozen, and only the agent thaws it: a renewed lease does not say that the job is still this
-/// node's. One that is still starting, or that cannot be frozen, is killed.
+/// A running container is frozen, and only the agent thaws it, because a renewed lease does not prove that the job is
+/// still on this node. A container that is still starting, or cannot be frozen, is killed.
 final class Fence: Sendable {
-    /// How long the shim has to kill the container in good order, in seconds; then this does it.
+    /// The seconds that the main thread has to kill the container before the fence's thread does.
     ///
     /// Both are within the 5 s that a leader counts on (`FencingConfiguration.stopTime`).
     private static let grace: UInt32 = 2
@@ -30,10 +30,12 @@ final class Fence: Sendable {
     private let killed = Atomic(false)
     /// Becomes readable when ``isClosed`` has become true, and stays so.
     let event: Int32
-    /// The other end of that pipe.
+    /// The write end of the pipe behind ``event``.
     private let bell: Int32
 
-    /// nil when the container has no lease; one that has expired already is closed from the beginning.
+    /// Starts enforcing the lease; nil if the container has none.
+    ///
+    /// An already expired lease closes the fence immediately.
     init?(_ specification: ShimSpecification, governor: Governor?) {
         guard let lease = specification.lease else { return nil }
         path = lease
@@ -50,12 +52,12 @@ final class Fence: Sendable {
         }
     }
 
-    /// Whether the container must be killed; once it must, that stays so, and whoever asked must see to it.
+    /// Whether the caller must kill the container; once true, it stays true.
     var isClosed: Bool { phase.load(ordering: .acquiring) == .closed }
-    /// Whether this had to kill the container, since the shim had not.
+    /// Whether the fence's thread killed the container because the main thread had not.
     var hasKilled: Bool { killed.load(ordering: .acquiring) }
 
-    /// The container runs: from now on it is frozen instead of killed.
+    /// Records that the container has started, so that an expiry freezes it instead of killing it.
     func containerRuns() {
         _ = phase.compareExchange(expected: .starting, desired: .running, ordering: .acquiringAndReleasing)
     }
@@ -77,7 +79,7 @@ final class Fence: Sendable {
             while !lease.isOver(at: bootNanoseconds(), file: read) {
                 var wait = pollfd(fd: timer, events: Int16(POLLIN), revents: 0)
                 if timer >= 0 { godwit_set_boot_timer(timer, lease.nextLook) }
-                // Without a timer (all descriptors are in use) it looks now and then.
+                // Without a timer (out of descriptors), poll every 500 ms.
                 _ = unsafe poll(&wait, 1, timer >= 0 ? -1 : 500)
             }
         } while freeze()
@@ -89,11 +91,11 @@ final class Fence: Sendable {
         }
     }
 
-    /// Freezes the container and lets a moment pass; false when it has to be killed instead.
+    /// Freezes the container and sleeps briefly; false if it must be killed instead.
     private func freeze() -> Bool {
         let found = phase.compareExchange(expected: .starting, desired: .closed, ordering: .acquiringAndReleasing)
         guard found.original == .running, let freezer else { return false }
-        // Without the mark nobody would thaw it.
+        // Retry until the marker exists, because the agent thaws only marked containers.
         while true {
             guard freezer.freeze() else { return false }
             let isMarked = freezer.mark()
@@ -127,7 +129,8 @@ private struct Freezer {
         return writeAll(Array((isUnified ? "1" : "FROZEN").utf8), to: descriptor)
     }
 
-    /// Made after the freeze, and removed by the agent before the thaw: a frozen container is never left without it.
+    /// Creates the marker after the freeze; the agent removes it before the thaw, so no frozen container stays
+    /// unmarked.
     func mark() -> Bool {
         let descriptor = unsafe godwit_open(markFile, O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
         if descriptor >= 0 { close(descriptor) }
@@ -135,7 +138,7 @@ private struct Freezer {
     }
 }
 
-/// Kills what a cgroup has of processes now; true when there was none.
+/// Sends SIGKILL to the processes in a `cgroup.procs` file; true if there were none.
 @discardableResult
 func killProcesses(listedIn file: String) -> Bool {
     let text = readFile(file, limit: 1 << 20) ?? []

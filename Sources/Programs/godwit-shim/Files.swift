@@ -20,9 +20,9 @@ func readFile(_ path: String, limit: Int) -> [UInt8]? {
     return result
 }
 
-/// Takes all that a pipe holds, or 64 KiB of it: empty at its end, nil when it is to be asked again.
+/// Reads up to 64 KiB from a pipe; empty at end of file, and nil if the read should be retried.
 ///
-/// The room is not cleared, so a container that prints little keeps no memory for it.
+/// The buffer is not zeroed, so its pages stay unallocated for a container that prints little.
 func readPipe(_ descriptor: Int32) -> [UInt8]? {
     let limit = 64 << 10
     var isEarly = false
@@ -49,7 +49,7 @@ func writeAll(_ bytes: [UInt8], to descriptor: Int32) -> Bool {
     return true
 }
 
-/// Writes `bytes` into `temporary`, over what it holds, and gives it the name `path`.
+/// Overwrites `temporary` with `bytes`, and renames it to `path`.
 @discardableResult
 func replaceFile(_ path: String, from temporary: String, with bytes: [UInt8], durably: Bool) -> Bool {
     let file = unsafe godwit_open(temporary, O_WRONLY | O_CREAT | O_CLOEXEC, 0o644)

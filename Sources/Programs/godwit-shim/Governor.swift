@@ -2,15 +2,16 @@ internal import CLinux
 internal import CPOSIX
 internal import Synchronization
 
-/// Stands in for the cgroup of a container that has none: it measures, limits and freezes the shim's descendants.
+/// Emulates a cgroup for a container that has none: it measures, limits and freezes the shim's descendants.
 ///
-/// It is the only one who stops and continues them, on a thread of its own, so limits and the lease hold while no agent
-/// runs. The agent's wishes and the readings are in the file `control` (`godwit_control_slot` in CLinux.h).
+/// A dedicated thread keeps a CPU budget that grows at the allowed rate and shrinks with use, and stops the processes
+/// with SIGSTOP while it is negative. Limits and the lease therefore hold without an agent. Limits and readings are
+/// exchanged through the file `control` (`godwit_control_slot` in CLinux.h).
 final class Governor: Sendable {
     private let file: Int32
     /// The named pipe that makes the thread read `control` at once.
     private let bell: Int32
-    /// Negative where the kernel refuses perf_event_open(2); then only /proc counts.
+    /// A perf counter of CPU time; negative if perf_event_open(2) is denied, in which case only /proc is used.
     private let counter: Int32
     private let isEnding = Atomic(false)
     private let thread = Atomic<UInt>(0)
@@ -29,7 +30,7 @@ final class Governor: Sendable {
         set { _ = godwit_control_write(file, slot, newValue) }
     }
 
-    /// Begins when the container runs, so that the runtime's CPU time is not the job's.
+    /// Starts the thread once the container runs, so that the runtime's CPU time is not charged to the job.
     ///
     /// `runtime` is Apptainer's process.
     func start(runtime: pid_t?) {
@@ -52,7 +53,6 @@ final class Governor: Sendable {
 
     // MARK: The thread
 
-    /// Microseconds between two readings: of a container that is limited, and of any other.
     private static let (slice, period): (Int64, Int64) = (20_000, 250_000)
 
     private func run(runtime: pid_t?) {
@@ -64,7 +64,7 @@ final class Governor: Sendable {
             let isLast = isEnding.load(ordering: .acquiring)
             let began = microseconds
             let table = ProcessTable(runtime: runtime)
-            // /proc misses children that nobody waits for, and the counter what has run a setuid program.
+            // Take the maximum: /proc misses children that nobody waits for, and the counter misses setuid programs.
             let total = max(used, countedTime - firstCount, table.cpuTime + ProcessTable.reapedTime - firstTime)
             self[GODWIT_CPU_TIME] = total * 1000
             if isLast { return }
@@ -76,13 +76,14 @@ final class Governor: Sendable {
                 self[GODWIT_DEMAND] = (3 * self[GODWIT_DEMAND] + 1000 * table.runnableThreads) / 4
                 lastDemand = now
             }
-            // Time that was not used is kept for one period, as a quota of the kernel's would.
+            // Unused time accumulates for at most 100 ms, as with a cgroup's CPU quota.
             budget = min(budget + (now - last) * limit / 1000 - (total - used), 100 * limit)
             if limit == 0 { budget = 0 }
             (used, last) = (total, now)
             var pause = limit == 0 ? Self.period : max(Self.slice, 10 * (now - began))
             if freeze != 0 {
-                // Once they have stopped they are left alone: CRIU runs its own code in them.
+                // Do not signal again after the freeze has completed, because CRIU runs its parasite code in the
+                // processes.
                 if self[GODWIT_FROZEN] != freeze {
                     if table.stop() { self[GODWIT_FROZEN] = freeze } else { pause = 2000 }
                 }
@@ -104,7 +105,7 @@ final class Governor: Sendable {
         var memory = table.memory
         let limit = self[GODWIT_MEMORY_LIMIT]
         if limit > 0, memory > limit {
-            // Pages that processes share after a fork were counted for each.
+            // RSS counts pages that are shared after a fork repeatedly, so confirm with PSS.
             memory = table.proportionalMemory
             if memory > limit {
                 self[GODWIT_MEMORY_KILLS] = 1
@@ -116,14 +117,14 @@ final class Governor: Sendable {
         self[GODWIT_THREADS] = table.threadCount
     }
 
-    /// In thousandths of a vCPU; 0 is none.
+    /// The effective CPU limit in thousandths of a vCPU; 0 means unlimited.
     private var cpuLimit: Int64 {
         let quota = self[GODWIT_CPU_QUOTA]
         let share = self[GODWIT_CPU_SHARE]
         return quota > 0 && share > 0 ? min(quota, share) : max(quota, share)
     }
 
-    /// Microseconds of all descendants, ended ones too.
+    /// The CPU time of all descendants, including exited ones, in microseconds.
     private var countedTime: Int64 {
         var count: Int64 = 0
         guard counter >= 0, unsafe read(counter, &count, 8) == 8 else { return 0 }

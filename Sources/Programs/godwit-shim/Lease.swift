@@ -1,18 +1,17 @@
-/// Until when the node may run a container, by what the agent wrote last; moments are nanoseconds of CLOCK_BOOTTIME.
+/// The expiry of the node's lease, as last read from the agent's file; times are nanoseconds of CLOCK_BOOTTIME.
 struct Lease {
-    /// The longest that a change of the file stays unseen.
+    /// The longest interval between reads of the file.
     static let interval: Int64 = 5_000_000_000
 
     /// The boot in which the container began.
     let boot: String
     private var end = Int64.max
-    /// When to ask next, at first at once: the file is to be read again then, or the lease ends.
+    /// When to check next: at the next read of the file or at the expiry, whichever comes first.
     private(set) var nextLook: Int64 = 0
 
     init(boot: String) { self.boot = boot }
 
-    /// Whether the lease has ended; `file` reads the file, only when it is time to, and returns nil where that cannot
-    /// be done.
+    /// Whether the lease has expired; `file` is called only when a read is due, and returns nil on failure.
     mutating func isOver(at now: Int64, file: () -> [UInt8]?) -> Bool {
         if now < nextLook { return false }
         if let text = file() { take(text) }
@@ -20,14 +19,14 @@ struct Lease {
         return now >= end
     }
 
-    /// What is not understood changes nothing.
+    /// Parses the file's content, and ignores it if it is malformed.
     private mutating func take(_ text: [UInt8]) {
         let words = text.split { $0 <= 32 }
         if words.count == 1, "none" ~= words[0] { end = .max }
         guard words.count == 4, "boot" ~= words[0], "until" ~= words[2],
             let moment = Int64(String(decoding: words[3], as: UTF8.self))
         else { return }
-        // This container began in this boot, so what is left of another was not meant for it.
+        // A lease from another boot counts as expired.
         end = boot ~= words[1] ? moment : 0
     }
 }

@@ -1,7 +1,7 @@
 internal import CLinux
 internal import CPOSIX
 
-/// Lines that came out of one read, as they stand in the file: `<unix ns> <stdout|stderr> <F|P> text`.
+/// The lines of one read, in the log's format: `<unix ns> <stdout|stderr> <F|P> text`.
 struct LogBatch {
     private let prefix: [UInt8]
     private(set) var bytes: [UInt8] = []
@@ -23,9 +23,8 @@ struct LogBatch {
 /// The container's log, in files of a bounded size of which the newest are kept: `0000000001.log`, `0000000002.log` and
 /// so on.
 ///
-/// A new file gets a new name and no file is ever renamed, so a reader that follows cannot lose its place. A line that
-/// cannot be written (full disk) is dropped and counted, and the count stands in the log once writing works again: the
-/// container matters more than its log.
+/// No file is ever renamed, so a following reader keeps its position. A full disk must not stop the container, so lines
+/// that cannot be written are dropped, and their count is logged once writing works again.
 struct LogWriter {
     private let folder: String
     private let fileBytes: Int
@@ -80,9 +79,9 @@ struct LogWriter {
 
     private mutating func openNext() {
         if descriptor >= 0 { close(descriptor) }
-        // Only now, so that a task which prints nothing costs no folder.
+        // Create the folder lazily, because many tasks print nothing.
         if number == 0 { _ = unsafe mkdir(folder, 0o755) }
-        // The oldest goes first: on a full disk that is what makes room.
+        // Delete the oldest file first, which frees space on a full disk.
         if number >= fileCount { _ = unsafe unlink(path(number - fileCount + 1)) }
         descriptor = unsafe godwit_open(path(number + 1), O_WRONLY | O_CREAT | O_APPEND | O_TRUNC | O_CLOEXEC, 0o640)
         if descriptor < 0 { return }

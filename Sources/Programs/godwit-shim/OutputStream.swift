@@ -1,11 +1,11 @@
 internal import CPOSIX
 
-/// One of the container's two outputs: reads the pipe and cuts it into lines.
+/// Reads the container's stdout or stderr pipe, and splits it into log lines.
 struct OutputStream {
     /// The longest text that is kept as one line; more is cut into partial lines, as the CRI log format does.
     static let lineLimit = 16 << 10
 
-    /// Which output it is, as the log names it.
+    /// The stream's name in the log.
     let name: String
     /// The pipe's end, or -1 when it has been closed.
     private(set) var descriptor: Int32
@@ -20,9 +20,7 @@ struct OutputStream {
 
     var isOpen: Bool { descriptor >= 0 }
 
-    /// Takes one bufferful from the pipe: the other output and the container's end get their turn in between.
-    ///
-    /// False when there was nothing.
+    /// Copies one buffer from the pipe, so that other events are not starved; false if there was no data.
     @discardableResult
     mutating func copy(to log: inout LogWriter, and recorder: inout StreamRecorder?) -> Bool {
         guard isOpen, let buffer = readPipe(descriptor) else { return false }
@@ -75,7 +73,7 @@ struct OutputStream {
             close(descriptor)
             descriptor = -1
         }
-        // A container that ends while it is frozen for a dump finishes its line in the next one.
+        // A container that is killed while frozen for a dump continues its line after the restore.
         let isDumped = ["frozen", "frozen.killed"].contains { (mark: String) in unsafe access(mark, F_OK) == 0 }
         endLine(in: &log, isPartial: isDumped)
     }

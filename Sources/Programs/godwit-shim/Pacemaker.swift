@@ -1,18 +1,18 @@
 internal import CLinux
 internal import CPOSIX
 
-/// Spares runc the kernel's wait before it may move a process into a cgroup.
+/// Warms up the kernel's cgroup migration lock, so that runc does not wait for it.
 ///
-/// The first move after a quiet time waits for a grace period of RCU, 8 to 20 ms at 250 Hz; one that follows within the
-/// next period does not (`cgroup_threadgroup_rwsem`). So a child asks for moves while runc is still loading. It names a
-/// process that has ended, so nothing moves; for the writer itself newer kernels would take no lock.
+/// After a quiet period, the first move of a process into a cgroup waits for an RCU grace period, 8 to 20 ms at 250 Hz;
+/// moves that follow closely do not (`cgroup_threadgroup_rwsem`). A child therefore requests moves while runc is still
+/// loading. It names a zombie, so nothing moves; if it named itself, newer kernels would skip the lock.
 struct Pacemaker {
-    /// A grace period is never shorter than two ticks, and runc asks within 30 ms unless the machine is busy.
     private static let (pauseMicroseconds, moveLimit): (UInt32, Int) = (4000, 8)
 
     private var children: [pid_t] = []
 
-    /// Writes to the parent of the cgroup whose `cgroup.procs` is `processes`; whatever fails only costs the wait.
+    /// Starts writing to the parent of the cgroup whose `cgroup.procs` is `processes`; a failure only loses the
+    /// speedup.
     init(before processes: String?) {
         guard let names = processes?.utf8.split(separator: UInt8(ascii: "/")), names.count > 2 else { return }
         let parent = names.dropLast(2).reduce("") { $0 + "/" + String(decoding: $1, as: UTF8.self) }
@@ -23,7 +23,7 @@ struct Pacemaker {
         let shim = getpid()
         let number = Array("\(ended)".utf8)
         _ = beget {
-            // Without the shim the number is free for a stranger.
+            // Stop if the shim dies, because the zombie is then reaped and its PID can be reused.
             for _ in 0..<Self.moveLimit where getppid() == shim {
                 writeAll(number, to: list)
                 usleep(Self.pauseMicroseconds)
@@ -31,7 +31,7 @@ struct Pacemaker {
         }
     }
 
-    /// Ends and collects the children, the one who asks first.
+    /// Kills and reaps the children, the writer first.
     func end() {
         for child in children.reversed() {
             kill(child, SIGKILL)

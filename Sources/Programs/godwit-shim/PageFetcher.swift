@@ -1,17 +1,16 @@
 internal import CLinux
 internal import CPOSIX
 
-/// The program that fetches a restored container's memory while the container runs: `criu lazy-pages`.
+/// Supervises `criu lazy-pages`, the daemon that fetches a container's memory during a post-copy restore.
 ///
-/// A page that it has not fetched reads as zeros from the moment on at which it is gone, so its end is the end of the
-/// container unless all pages have arrived. It is traced for that: the kernel holds it in its exit, whatever ends it,
-/// with its userfaultfds still open; whoever touches a missing page waits. It is let go when no process of the
-/// container is left.
+/// Once the daemon is gone, missing pages read as zeros, so the container must not outlive a failed daemon. The shim
+/// therefore traces it: ptrace holds it at its exit with its userfaultfds still open, and faulting threads keep
+/// waiting. It is released only after all of the container's processes have been killed.
 struct PageFetcher {
-    /// Where it gets its pages from; what the agent handed over.
+    /// The descriptor of the page server socket that the agent passed.
     private static let source: Int32 = 4
     private static let ready: Int32 = 5
-    /// How long it may take until it listens, in milliseconds.
+    /// The timeout for the daemon's startup, in milliseconds.
     private static let readyLimit: Int64 = 20_000
     /// Exists in the container's folder until all pages have arrived.
     private static let mark = "pages"
@@ -21,10 +20,10 @@ struct PageFetcher {
     let events: Int32
     private var isHeld = false
     private var hasEnded = false
-    /// Whether it ended before all pages had arrived, so that the container may not go on.
+    /// Whether the daemon exited before all pages had arrived, so that the container must be killed.
     private(set) var hasFailed = false
 
-    /// Starts it and waits until it listens; nil when it does not.
+    /// Starts the daemon and waits until it is ready; nil on failure.
     init?(_ specification: ShimSpecification) {
         let events = godwit_child_events()
         var ends: (Int32, Int32) = (-1, -1)
@@ -32,7 +31,7 @@ struct PageFetcher {
         var actions = unsafe posix_spawn_file_actions_t()
         unsafe posix_spawn_file_actions_init(&actions)
         for number: Int32 in 0...2 { unsafe posix_spawn_file_actions_addopen(&actions, number, "/dev/null", O_RDWR, 0) }
-        // The ready end may have the number that the source is to have, so each goes through a number above both.
+        // The two descriptors may have each other's target numbers, so move both through higher numbers.
         unsafe posix_spawn_file_actions_adddup2(&actions, ends.1, Self.ready + 10)
         unsafe posix_spawn_file_actions_adddup2(&actions, Self.source, Self.ready + 11)
         unsafe posix_spawn_file_actions_adddup2(&actions, Self.ready + 10, Self.ready)
@@ -45,7 +44,7 @@ struct PageFetcher {
         guard let child = child.pid else { return nil }
         process = child
         self.events = events
-        // Before it has taken over any memory: what ends it from here on is seen.
+        // Trace the daemon before it manages any memory, so that no exit is missed.
         guard godwit_trace_exit(process) == 0, waitUntilReady(ends.0) else {
             close(ends.0)
             end()
@@ -72,7 +71,7 @@ struct PageFetcher {
         return false
     }
 
-    /// Takes note of what has become of it, and passes on what only has to be passed on.
+    /// Handles the daemon's pending ptrace stops and its exit.
     mutating func look() {
         godwit_clear_child_events(events)
         var status: Int32 = 0
@@ -82,7 +81,7 @@ struct PageFetcher {
             guard found == process else { return }
             if godwit_is_exit_stop(status) != 0 {
                 if godwit_traced_status(process) == 0 {
-                    // All pages are there, so it may let go of the memory.
+                    // All pages have arrived, so the daemon may exit.
                     _ = unsafe unlink(Self.mark)
                     godwit_trace_continue(process, 0)
                 } else {
@@ -90,7 +89,7 @@ struct PageFetcher {
                     hasFailed = true
                 }
             } else if status & 0xFF == 0x7F {
-                // A signal on its way to it, or, with an event in the third byte, a stop of its group.
+                // Forward a signal, but not a group stop, which has an event number in the third byte.
                 godwit_trace_continue(process, status >> 16 == 0 ? (status >> 8) & 0xFF : 0)
             } else {
                 hasEnded = true
@@ -99,7 +98,7 @@ struct PageFetcher {
         }
     }
 
-    /// Lets it go for good; no process of the container may be left.
+    /// Kills and reaps the daemon; the container must have no processes left.
     mutating func end() {
         var status: Int32 = 0
         kill(process, SIGKILL)
@@ -114,7 +113,7 @@ struct PageFetcher {
     }
 }
 
-/// Starts a program with default signals and no signal blocked; the actions say what it gets as descriptors.
+/// Starts a program with default signal handling and an empty signal mask; `actions` set up its descriptors.
 func spawn(
     _ command: [String],
     _ actions: inout posix_spawn_file_actions_t,
@@ -122,7 +121,7 @@ func spawn(
 ) -> (pid: pid_t?, failure: Int32) {
     var attributes = posix_spawnattr_t()
     unsafe posix_spawnattr_init(&attributes)
-    // Ignored signals survive exec: without this a container would start deaf to SIGTERM.
+    // Ignored signals stay ignored across exec, so without this the container would ignore SIGTERM.
     var defaults = sigset_t()
     unsafe sigemptyset(&defaults)
     for signal in ignoredSignals { unsafe sigaddset(&defaults, signal) }
@@ -139,5 +138,5 @@ func spawn(
     return (failure == 0 ? child : nil, failure)
 }
 
-/// What a shim does not hear, so that whoever ends the agent does not end its containers; only SIGKILL ends one.
+/// The signals that the shim ignores, so that stopping the agent does not stop its containers.
 let ignoredSignals = [SIGHUP, SIGINT, SIGQUIT, SIGPIPE, SIGTERM, SIGUSR1, SIGUSR2, SIGALRM, SIGTSTP]

@@ -9,7 +9,7 @@ struct ProcessTable {
     }
 
     private var entries: [Entry] = []
-    /// Microseconds, with those of the children that they have waited for.
+    /// The CPU time of the processes and their reaped children, in microseconds.
     private(set) var cpuTime: Int64 = 0
 
     /// The process whose memory is not the job's.
@@ -27,7 +27,7 @@ struct ProcessTable {
         }
     }
 
-    /// Microseconds of the children that the shim has waited for.
+    /// The CPU time of the children that the shim has reaped, in microseconds.
     static var reapedTime: Int64 { status("/proc/self/stat").map { microseconds($0[13...14]) } ?? 0 }
 
     var threadCount: Int64 { Int64(entries.reduce(0) { $0 + $1.threads.count }) }
@@ -35,15 +35,15 @@ struct ProcessTable {
     /// Threads that run or wait for a CPU.
     var runnableThreads: Int64 { Int64(entries.reduce(0) { $0 + states(of: $1).count { $0 == UInt8(ascii: "R") } }) }
 
-    /// Resident bytes that are no file's, and so cannot be given back.
+    /// The resident anonymous and shared memory, which cannot be reclaimed, in bytes.
     var memory: Int64 { kibibytes(in: "status", ["RssAnon:", "RssShmem:"]) }
 
-    /// The same with each page counted once; slow.
+    /// Like ``memory``, but counts each shared page once (PSS); slow.
     var proportionalMemory: Int64 { kibibytes(in: "smaps_rollup", ["Pss_Anon:", "Pss_Shmem:"]) }
 
     func signal(_ number: Int32) { for entry in entries.reversed() { kill(entry.pid, number) } }
 
-    /// Stops those that run; true when none did.
+    /// Sends SIGSTOP to the running processes; true if all had already stopped.
     func stop() -> Bool {
         let running = entries.filter { states(of: $0).contains { !"TtZX".utf8.contains($0) } }
         // A parent of vfork(2) waits in the kernel for its stopped child, and would never count as stopped.
@@ -81,7 +81,7 @@ struct ProcessTable {
     }
 }
 
-/// The processes that these threads of a process have started or taken over.
+/// The children of these threads of a process, including adopted orphans.
 func children(of pid: pid_t, threads: [pid_t]) -> [pid_t] {
     threads.flatMap { thread in
         (readFile("/proc/\(pid)/task/\(thread)/children", limit: 1 << 20) ?? []).split(separator: UInt8(ascii: " "))

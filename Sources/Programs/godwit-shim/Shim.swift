@@ -1,9 +1,9 @@
 internal import CLinux
 internal import CPOSIX
 
-/// The life of a shim: start runc, tell who the first process is, copy its output, tell how it ended.
+/// The parent process of one container: starts runc, reports the init process, copies output, and records the exit.
 struct Shim {
-    /// The descriptor on which the agent waits for word; it may be gone at any time.
+    /// The pipe on which the agent waits for the start report; the agent may exit at any time.
     private static let reportDescriptor: Int32 = 3
     /// How long output is still read after the container has ended, in milliseconds.
     ///
@@ -15,11 +15,11 @@ struct Shim {
     private var log: LogWriter
     private var streams: [OutputStream] = []
     private var recorder: StreamRecorder?
-    /// nil when the container may run for ever.
+    /// Enforces the node's lease; nil if the container has none.
     private let fence: Fence?
     /// nil when the container has a cgroup.
     private let governor: Governor?
-    /// What fetches the container's memory; nil when all of it is there, or has arrived.
+    /// The page daemon of a post-copy restore, if any.
     private var fetcher: PageFetcher?
     /// nil unless the container is reused.
     private var relay: TaskRelay?
@@ -70,7 +70,7 @@ struct Shim {
         let end = wait(for: first)
         let moment = wallClockNanoseconds()
         governor?.finish()
-        // With the first process all of its PID namespace have ended.
+        // The exit of the init process has ended its whole PID namespace.
         fetcher?.end()
         drain()
         recordExit(end, at: moment)
@@ -79,7 +79,8 @@ struct Shim {
 
     // MARK: Starting
 
-    /// Leaves the agent's session and takes the orphans of runc, so that the container's first process becomes a child.
+    /// Leaves the agent's session and becomes a subreaper, so that the container's init becomes a child when runc
+    /// exits.
     private func detach() {
         setsid()
         _ = godwit_set_subreaper(1)
@@ -89,8 +90,8 @@ struct Shim {
         godwit_close_on_exec(Self.reportDescriptor)
     }
 
-    /// Starts runc with the pipes as output; runc's own log goes to a file, so only its last words meet the
-    /// container's.
+    /// Starts runc with the output pipes; runc logs to a file, so only its fatal errors appear in the container's
+    /// output.
     private mutating func startRuntime() -> pid_t {
         var writing: [Int32] = []
         for name in ["stdout", "stderr"] {
@@ -100,7 +101,7 @@ struct Shim {
                 fail("cannot make a pipe: error \(errno)")
             }
             _ = godwit_set_blocking(ends.0, 0)
-            // A program that is not the node's root opens them again as /dev/stdout.
+            // A program that is not the host's root must be able to reopen the pipe as /dev/stdout.
             _ = fchmod(ends.1, 0o666)
             streams.append(OutputStream(name: name, descriptor: ends.0))
             writing.append(ends.1)
@@ -123,17 +124,16 @@ struct Shim {
         return child
     }
 
-    /// Leaves word for an agent that starts while runc is still at work.
+    /// Records the shim's identity, for an agent that restarts while runc is still running.
     private func announceShim() {
         let record = "process \(getpid()) \(startTime(of: getpid()))\nboot \(bootID())\n"
         replaceFile("shim", from: "shim.new", with: Array(record.utf8), durably: false)
     }
 
-    /// Tells the agent who the first process is: at once through the pipe, and in a file for an agent that starts
-    /// later.
+    /// Reports the init process through the pipe, and in a file for a restarted agent.
     ///
-    /// No fsync: a process number means nothing after a crash of the machine, and page cache survives one of the agent.
-    /// The first process may have ended already, but is not reaped yet, so its start time is there to read.
+    /// There is no fsync, because a PID is meaningless after a reboot. The process is not reaped yet, so its start time
+    /// is readable even if it has exited.
     private func announce(_ first: pid_t) {
         let start = startTime(of: first)
         let record = "process \(first) \(start)\nat \(wallClockNanoseconds())\n"
@@ -143,7 +143,7 @@ struct Shim {
 
     private mutating func finishFailedStart(_ status: Int32) {
         if fetcher != nil {
-            // What has been made of the container may not outlive the fetcher.
+            // A partly restored container must not outlive the page daemon.
             while !killContainer() { usleep(5000) }
             fetcher?.end()
         }
@@ -153,16 +153,15 @@ struct Shim {
         _ = unsafe unlink("exit.reserved")
     }
 
-    /// Ends what runc has begun, and leaves word that the node had no right to it.
+    /// Kills everything that runc has started, and records that the lease had expired.
     ///
-    /// All of it are children of this process by then: it takes the orphans, be they runc's, CRIU's or the container's
-    /// own.
+    /// As a subreaper, the shim inherits all orphans of runc, CRIU and the container.
     private mutating func finishFencedStart() {
         var status: Int32 = 0
         while fetcher != nil, !killContainer() { usleep(5000) }
         while true {
             let ended = unsafe waitpid(-1, &status, WNOHANG)
-            // The fetcher, held in its exit: the container's processes were killed before.
+            // This is the page daemon, held at its exit; the container's processes were killed above.
             if ended > 0, status & 0xFF == 0x7F { godwit_trace_continue(ended, 0) }
             if ended > 0 || (ended < 0 && errno == EINTR) { continue }
             if ended < 0 { break }
@@ -185,11 +184,11 @@ struct Shim {
         var status: Int32?
         /// Whether it was the fence that killed it.
         var isFenced: Bool
-        /// Whether it was killed because memory of it could not be had.
+        /// Whether it was killed because a post-copy restore lost its page source.
         var isLost: Bool
     }
 
-    /// Copies output until the child has ended, which it is made to do when the fence closes.
+    /// Copies output until the child exits, and kills it if the fence closes or the page daemon fails.
     private mutating func wait(for child: pid_t) -> End {
         let watch = godwit_pidfd_open(child)
         defer { if watch >= 0 { close(watch) } }
@@ -201,15 +200,14 @@ struct Shim {
             fetcher?.look()
             let isLost = fetcher?.hasFailed == true
             if isClosing || isLost {
-                // The first process before all others: it must not see them die and end by itself. The kernel ends them
-                // with it, but only after a thaw if they are frozen by the first cgroup hierarchy, and they would run
-                // until then.
+                // Kill the init first, so that it cannot see the others die and exit normally. Then kill the others
+                // too: under the v1 freezer the kernel would kill them only after a thaw, and they could run briefly.
                 if watch < 0 || godwit_pidfd_send_signal(watch, SIGKILL) != 0 { kill(child, SIGKILL) }
                 _ = killContainer()
             }
-            // The child is not reaped yet, so its number is still its own.
+            // The child is not reaped yet, so its PID cannot have been reused.
             if let signal = alarm.ring() { kill(child, signal) }
-            // Without a descriptor that tells of the end (all are in use), it is asked for now and then.
+            // Without a pidfd (out of descriptors), poll for the exit.
             let hasEnded = copyOutput(
                 orUntil: watch,
                 orClosed: isKilled ? nil : fence,
@@ -218,11 +216,11 @@ struct Shim {
             if !hasEnded, watch >= 0 { continue }
             let name = readFile("/proc/\(child)/comm", limit: 32)
             let reaped = unsafe waitpid(child, &status, hasEnded ? 0 : WNOHANG)
-            // The fence may have closed, and even killed, since it was asked.
+            // The fence may have closed, and even killed the container, since the check above.
             let isFenced = isKilled || fence?.isClosed == true
             if reaped == child {
                 status = Self.programStatus(status, name: name ?? [])
-                // One that ended by itself in the last moment was not the fence's.
+                // A container that exited by itself at the last moment does not count as fenced.
                 let wasKilled = status & 0x7f == SIGKILL
                 let isByFence = isFenced && wasKilled || fence?.hasKilled == true
                 return End(status: status, isFenced: isByFence, isLost: isLost && wasKilled)
@@ -231,11 +229,12 @@ struct Shim {
         }
     }
 
-    /// Kills what the container has of processes now; true when there was none.
+    /// Sends SIGKILL to the container's processes; true if there were none.
     private func killContainer() -> Bool { specification.processes.map { killProcesses(listedIn: $0) } ?? true }
 
-    /// How the program below godwit-init ended, which can only exit itself: with 128 and the signal, having taken the
-    /// name `signal N`.
+    /// Recovers the wait status of the job's program from that of godwit-init.
+    ///
+    /// PID 1 cannot kill itself with a signal, so it exits with 128 + N after renaming itself to `signal N`.
     private static func programStatus(_ status: Int32, name: [UInt8]) -> Int32 {
         let signal = ((status >> 8) & 0xff) - 128
         return status & 0x7f == 0 && signal > 0 && name == Array("signal \(signal)\n".utf8) ? signal : status
@@ -299,9 +298,9 @@ struct Shim {
         log.finish()
     }
 
-    // MARK: Telling how it ended
+    // MARK: The exit record
 
-    /// Takes the space for the exit record while there is some: the disk may be full when it is needed.
+    /// Preallocates the exit record, because the disk may be full when the container exits.
     private func reserveExitRecord() {
         let file = unsafe godwit_open("exit.reserved", O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o644)
         guard file >= 0 else { return }
@@ -309,7 +308,7 @@ struct Shim {
         close(file)
     }
 
-    /// Writes the record where `exit.reserved` has space, and renames it: the name `exit` never stands for a part.
+    /// Writes the exit record into the preallocated file and renames it, so that `exit` is always complete.
     private func recordExit(_ end: End, at moment: Int64) {
         let ending =
             switch end.status {
@@ -324,7 +323,7 @@ struct Shim {
             lines-dropped \(log.droppedLineCount)
             \(end.isFenced ? "fenced yes\n" : "")\(end.isLost ? "pages lost\n" : "")\(shutdown.isRecent ? "shutdown yes\n" : "")
             """
-        // A minute of trying covers a disk that an administrator is clearing; the container is gone in any case.
+        // Retry for a minute, in case an administrator is freeing space.
         for _ in 0..<60 {
             if replaceFile("exit", from: "exit.reserved", with: Array(record.utf8), durably: true) { break }
             sleep(1)

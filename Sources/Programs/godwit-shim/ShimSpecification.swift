@@ -1,37 +1,35 @@
-/// What the agent asks of one shim: the lines `key value` of `shim.spec`, each value to the end of its line.
+/// The shim's settings, which the agent writes to `shim.spec` as `key value` lines.
 struct ShimSpecification {
     /// The program to run and its arguments, the program first.
     var command: [String] = []
     /// `PATH` for runc, which finds CRIU there.
     var searchPath = "/usr/sbin:/usr/bin:/sbin:/bin"
-    /// Where runc writes the process number of the container's first process; nil when the command itself stands
-    /// for that, as Apptainer does.
+    /// The file in which runc writes the init's PID; nil if the command stays in the foreground, as Apptainer does.
     var processFile: String?
     /// The most one log file may hold, in bytes.
     var logFileBytes = 16 << 20
     /// How many log files are kept.
     var logFileCount = 4
-    /// The most that ``StreamRecorder`` keeps; nil when the output goes only to the log.
+    /// The byte limit of the ``StreamRecorder``; nil if output goes only to the log.
     var streamBytes: Int?
     /// The cgroup file that counts `oom_kill`, if there is one.
     var memoryEvents: String?
-    /// The file that says how long the container may run; nil means that there is no limit.
+    /// The node's lease file; nil if the container is not fenced.
     var lease: String?
     /// The cgroup file that freezes the container when the lease expires (`cgroup.freeze` or `freezer.state`).
     var freezer: String?
     /// The file to create while the lease has the container frozen.
     var leaseMark: String?
-    /// The program that fetches memory after the container runs, and its arguments; empty when all of it is there from
-    /// the beginning.
+    /// The command of the page daemon; empty unless this is a post-copy restore.
     ///
-    /// It gets the stream to whoever has the pages as descriptor 4, and says on descriptor 5 that it is ready.
+    /// The daemon gets the page server socket as descriptor 4, and reports readiness on descriptor 5.
     var pagesCommand: [String] = []
     /// The file that lists the container's processes (cgroup.procs).
     var processes: String?
     /// Whether the container runs one task after another; see ``TaskRelay``.
     var relaysTasks = false
 
-    /// Reads the file's text; nil when a line is not understood, since guessing would start the wrong thing.
+    /// Parses the file; nil for an unknown line, because ignoring a setting could start the wrong thing.
     init?(parsing text: [UInt8]) {
         for line in text.split(separator: UInt8(ascii: "\n")) {
             guard let blank = line.firstIndex(of: UInt8(ascii: " ")) else { return nil }

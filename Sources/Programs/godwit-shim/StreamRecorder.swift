@@ -12,7 +12,7 @@ struct StreamRecorder {
     /// `byteLimit` holds for both files together.
     init(byteLimit: Int) {
         _ = unsafe mkfifo("streams/flush", 0o600)
-        // For writing too, or it would be readable for ever once the agent has closed it.
+        // Open for writing too; otherwise the FIFO would stay readable after the agent closes it.
         flushRequest = unsafe godwit_open("streams/flush", O_RDWR | O_NONBLOCK | O_CLOEXEC, 0)
         output = unsafe godwit_open("streams/stdout", O_WRONLY | O_APPEND | O_CLOEXEC, 0)
         errors = unsafe godwit_open("streams/stderr", O_WRONLY | O_APPEND | O_CLOEXEC, 0)
@@ -24,11 +24,11 @@ struct StreamRecorder {
         if bytesLeft < 0 || !writeAll(bytes, to: isErrors ? errors : output) { markIncomplete() }
     }
 
-    /// Comes before the exit record, which must not outlast the output in a crash of the machine.
+    /// Flushes the files; call it before writing the exit record, which must not survive a crash without the output.
     func finish() {
         for file in [output, errors] where lseek(file, 0, SEEK_END) > 0 && fsync(file) != 0 { markIncomplete() }
     }
 
-    /// By a deletion, which works on a full disk.
+    /// Deletes the `complete` marker, which works on a full disk.
     private func markIncomplete() { _ = unsafe unlink("streams/complete") }
 }

@@ -1,7 +1,7 @@
 internal import CLinux
 internal import CPOSIX
 
-/// Passes tasks from the agent to the init of a container that is reused, and their ends back.
+/// Relays tasks from the agent to the init of a reused container, and their exit statuses back.
 ///
 /// `TaskChannel` in `Containers` describes the two named pipes and the journal.
 struct TaskRelay {
@@ -24,7 +24,7 @@ struct TaskRelay {
         _ = godwit_set_blocking(socket, 0)
     }
 
-    /// Opened both ways, so that it keeps its content while no agent has it open.
+    /// Creates a FIFO and opens it for reading and writing, so that it keeps its content while no agent has it open.
     private static func makePipe(_ name: String) -> Int32 {
         _ = unsafe mkfifo(name, 0o600)
         return unsafe godwit_open(name, O_RDWR | O_NONBLOCK | O_CLOEXEC, 0)

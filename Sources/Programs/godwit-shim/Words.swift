@@ -1,2 +1,2 @@
-/// Whether bytes spell a word; to compare strings would need Unicode's tables, which Embedded Swift leaves out.
+/// Compares bytes with a word; comparing strings would need the Unicode tables that Embedded Swift omits.
 func ~= (word: String, bytes: ArraySlice<UInt8>) -> Bool { bytes.elementsEqual(word.utf8) }

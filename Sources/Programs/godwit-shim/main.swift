@@ -6,7 +6,7 @@
 internal import CLinux
 internal import CPOSIX
 
-// Nor has it `CommandLine`.
+// Embedded Swift has no `CommandLine`.
 let arguments = (readFile("/proc/self/cmdline", limit: 1 << 16) ?? []).split(separator: 0).dropFirst()
 guard arguments.count == 1, let argument = arguments.first, argument.first != UInt8(ascii: "-") else {
     let usage = """

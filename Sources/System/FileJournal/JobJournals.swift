@@ -4,7 +4,7 @@ internal import LinuxSystem
 
 /// The journals and set-aside files of a node's jobs.
 ///
-/// Those of a volume are beside the volume, so that they survive the node, which has a link to them.
+/// A volume's journals are stored beside the volume, so that they survive the node, which keeps only a link.
 package struct JournalStore: Sendable {
     private static let setAsideTime = Duration.seconds(7 * 24 * 3600)
 
@@ -56,15 +56,15 @@ package struct JobJournals: Sendable {
         }
     }
 
-    /// Puts what the destination of a migration cannot reach beside the images.
+    /// Exports the node-local journals beside a migration's images.
     package func exportForMigration(to images: String) throws {
         for key in keys where !isShared(key) { try journal(key).exportAll(to: "\(images)/\(exportPrefix(key))") }
     }
 
-    /// Whether there are any.
+    /// Whether the job has journals on this node.
     package var exists: Bool { FileSystem.exists(folder) }
 
-    /// Deletes them.
+    /// Deletes the job's journals.
     package func remove() throws {
         for key in keys { try JournalStore.remove(journal(key).path) }
         try FileSystem.removeAll(folder)
@@ -72,7 +72,8 @@ package struct JobJournals: Sendable {
 
     func journal(_ key: String) -> JournalFolder { JournalFolder(path: "\(folder)/\(key)") }
 
-    /// It names the job, so that an imported checkpoint does not undo the work of the job that it came from.
+    /// The prefix of exported files; it names the job, so that an imported checkpoint cannot undo the original job's
+    /// work.
     func exportPrefix(_ key: String) -> String { "godwit-journal.\(job).\(key)." }
 
     func create(_ key: String, in sharedFolder: String?) throws {

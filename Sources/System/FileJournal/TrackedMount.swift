@@ -8,7 +8,7 @@ package struct TrackedMount: Sendable {
     /// A file of this name exempts its folder and all folders below from tracking.
     package static let exemptionName = ".godwit-no-rollback"
 
-    /// Its path in the container.
+    /// The mount's path in the container.
     package let target: String
     /// Whether the folder's owner has turned tracking off.
     package let isExempt: Bool
@@ -49,7 +49,7 @@ package struct TrackedMount: Sendable {
     var key: String { String(stableHash(target.utf8), radix: 16) }
     var journal: JournalFolder { journals.journal(key) }
 
-    /// Makes the journal's folder, and takes in what the images of a checkpoint or migration hold of it.
+    /// Creates the journal's folder, and imports the segments from a checkpoint's or migration's images.
     package func prepare(images: String?) throws {
         try journals.create(key, in: sharedFolder)
         if let images { try journal.takeIn(from: images, prefix: journals.exportPrefix(key)) }
@@ -71,7 +71,7 @@ package struct TrackedMount: Sendable {
         path.split(separator: "/").filter { $0 != "." }.map { "/" + $0 }.joined()
     }
 
-    /// The mark counts only from the folder's owner or root, since anybody can make one in /tmp.
+    /// Whether a folder or an ancestor has an exemption file from its owner or root; anybody could create one in /tmp.
     private static func isExempt(_ path: String) -> Bool {
         sequence(first: path) { $0.count > 1 ? FileSystem.parent(of: $0) : nil }.contains { folder in
             guard let mark = FileSystem.status("\(folder)/\(exemptionName)") else { return false }

@@ -52,7 +52,7 @@ package struct AMDDevices: Sendable {
         )
     }
 
-    /// Compute processes, from the kfd driver: it numbers devices anew, and its topology tells the render node of each.
+    /// Lists compute processes from the kfd driver, whose topology maps its own device IDs to render nodes.
     private func processes(device: String) -> [DeviceSample.Process] {
         let kfd = root + "/class/kfd/kfd"
         guard let identity = deviceNumber(kfd: kfd, renderMinors: renderMinors(device: device)) else { return [] }

@@ -1,9 +1,10 @@
 package import ClusterModel
 package import ResourceSamples
 
-/// Decides from readings and errors which devices take jobs.
+/// Decides from samples and XID errors which GPUs accept jobs.
 ///
-/// It has no clock and does no I/O.
+/// A critical error quarantines a device for the recovery time, which doubles if it fails again within a day. The type
+/// has no clock and does no I/O.
 package struct GPUHealth: Sendable, Codable {
     /// The time after a critical error in which a device takes no jobs.
     private struct Quarantine: Codable {
@@ -34,7 +35,7 @@ package struct GPUHealth: Sendable, Codable {
             var quarantine = quarantines[device.uuid]
             if let error = errors.first(where: { $0.isCritical(for: device) }) {
                 let repeats = quarantine.map { $0.end <= now ? min($0.repeats + 1, 8) : $0.repeats } ?? 0
-                // A storm of errors must not become a storm of writes, so the first one stays.
+                // Keep the first error's text, so that a burst of errors does not cause a burst of state changes.
                 let text = quarantine.flatMap { now < $0.end ? $0.error : nil } ?? error.text
                 let factor: Int = 1 << repeats
                 quarantine = Quarantine(error: text, end: now + recoveryTime * factor, repeats: repeats)
@@ -47,7 +48,7 @@ package struct GPUHealth: Sendable, Codable {
         }
     }
 
-    /// Takes note that the driver as a whole has not answered.
+    /// Marks all devices as unavailable after the driver has failed to answer.
     package mutating func take(failure: String) {
         for index in devices.indices { devices[index].problem = failure }
     }

@@ -16,7 +16,7 @@ package final class GPUInventory: Sendable {
         var isAsking = false
         /// How many cards NVIDIA's driver had when it last answered, so that AMD's keep their numbers when it fails.
         var nvidiaCount = 0
-        /// Not taken yet; a set, so that a storm of errors does not grow it.
+        /// The errors not yet collected; a set, so that a burst of equal errors does not grow it.
         var errors: Set<XIDError> = []
         /// Calls that set a limit and have not returned.
         var limitCalls = 0
@@ -39,7 +39,7 @@ package final class GPUInventory: Sendable {
     private let timeout: Duration
     private let limitsCgroup: String?
 
-    /// Prepares to look; opens nothing yet.
+    /// Stores the settings; the driver is opened on first use.
     ///
     /// - Parameters:
     ///   - library: NVIDIA's management library, a name for dlopen(3) or a path.
@@ -144,7 +144,7 @@ package final class GPUInventory: Sendable {
         }
     }
 
-    // MARK: Asking with a limit
+    // MARK: Queries with a timeout
 
     private func join(_ id: UInt64, _ continuation: CheckedContinuation<[DeviceSample], any Error>) {
         let mustAsk = state.withLock { state in
@@ -152,8 +152,7 @@ package final class GPUInventory: Sendable {
             defer { state.isAsking = true }
             return !state.isAsking
         }
-        // While a question hangs, later ones join it and run into their own limit: no second thread is lost to the
-        // driver.
+        // Later callers join a running query, each with its own timeout, so a hung driver blocks only one thread.
         guard mustAsk else { return }
         do throws(SystemError) {
             try SystemThread.start(name: "godwit-gpu") { [self] in answer(ask()) }
@@ -215,19 +214,18 @@ package final class GPUInventory: Sendable {
     private func nvidiaDevices() throws -> [DeviceSample] {
         switch source() {
         case .library(let library):
-            // First, so that the devices are read with the driver's remedy for these errors.
+            // Read the errors first, so that the samples include the driver's recovery action for them.
             let errors = library.takeErrors()
             defer { state.withLock { $0.errors.formUnion(errors) } }
             return try library.devices(limitsCgroup: limitsCgroup)
         case .tool(let tool): return try tool.devices()
-        // No library at all means no NVIDIA driver; one that cannot start is a fault to tell.
+        // A missing library means no NVIDIA driver; a library that fails to initialize is reported.
         case .none(.library): return []
         case .none(let error): throw error
         }
     }
 
-    /// Opened at the first question and kept; looked for again as long as there is none, since a driver may be
-    /// installed later.
+    /// Returns the cached source, or searches again if there is none, because a driver may be installed later.
     private func source() -> Source {
         let settings = opening.withLock { $0 }
         switch settings.source {

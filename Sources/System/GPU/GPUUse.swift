@@ -1,12 +1,12 @@
 package import ClusterModel
 package import ResourceSamples
 
-/// What the processes of one job do on one device.
+/// One job's use of one GPU.
 package struct GPUUse: Sendable, Equatable {
     package var memory = ByteCount.zero
-    /// 0...1; nil when the driver does not tell.
+    /// The utilization from 0 to 1; nil if the driver does not report it.
     package var utilization: Double?
-    /// Those of its processes that are clients of MPS.
+    /// The job's processes that are MPS clients.
     package var mpsClients: [Int32]
 
     /// `isShared` says whether other jobs may cause the load of the device.

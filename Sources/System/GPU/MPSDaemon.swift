@@ -3,9 +3,9 @@ internal import LinuxSystem
 
 /// The control daemon of NVIDIA's Multi-Process Service for one device, which the administrator runs.
 package struct MPSDaemon: Sendable {
-    /// Its `CUDA_MPS_PIPE_DIRECTORY`.
+    /// The daemon's `CUDA_MPS_PIPE_DIRECTORY`.
     package let pipeFolder: String
-    /// What it has as `/dev/shm`; its clients need the same.
+    /// The daemon's `/dev/shm`, which its clients must share.
     package let sharedMemoryFolder: String
 
     package init(folder: String, device uuid: String) {
@@ -20,7 +20,7 @@ package struct MPSDaemon: Sendable {
         ]
     }
 
-    /// Whether it runs.
+    /// Whether the daemon is running.
     ///
     /// A client that finds no daemon would run without its limit.
     package func answers() async -> Bool {

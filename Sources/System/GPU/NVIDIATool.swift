@@ -12,11 +12,11 @@ package struct NVIDIATool: Sendable {
     /// Whether the program is there.
     package var isInstalled: Bool { ProcessRunner.find(program) != nil }
 
-    /// Asks the program; 5 s at most for each of its two calls.
+    /// Queries devices and processes, with a timeout of 5 s for each.
     package func devices() throws -> [DeviceSample] {
         let columns = "index,uuid,name,utilization.gpu,memory.total,memory.used,temperature.gpu,power.draw"
         var samples = try Self.parse(devices: ask("--query-gpu=\(columns)"))
-        // Older drivers refuse the question on some boards: processes are then not known, the devices still are.
+        // Older drivers reject this query on some boards; the devices are then reported without processes.
         guard let list = try? ask("--query-compute-apps=gpu_uuid,pid,used_memory") else { return samples }
         let processes = Self.parse(processes: list)
         for index in samples.indices { samples[index].processes = processes[samples[index].uuid] ?? [] }
@@ -70,7 +70,7 @@ package struct NVIDIATool: Sendable {
         return processes.mapValues { $0.sorted { $0.id < $1.id } }
     }
 
-    /// What is not known is spelled `[N/A]` or `[Not Supported]`, which no number is.
+    /// Parses an amount; nil for `[N/A]` and `[Not Supported]`.
     private static func mebibytes(_ text: String) -> ByteCount? {
         Int64(text).flatMap { $0 >= 0 && $0 < 1 << 40 ? .mebibytes($0) : nil }
     }

@@ -12,7 +12,7 @@ extension NVML {
         return code == GODWIT_NVML_SUCCESS || code == GODWIT_NVML_NOT_FOUND
     }
 
-    /// The amount is both guaranteed and the most that can be allocated, until the cgroup is removed.
+    /// Sets a cgroup's device memory as both guarantee and limit, until the cgroup is removed.
     func setMemoryLimit(_ limit: ByteCount, on uuid: String, cgroup: String) throws(GPUError) {
         let name = "nvmlDeviceSetMemoryLimits_v1"
         guard let open: godwit_nvml_device_by_uuid = unsafe symbol("nvmlDeviceGetHandleByUUID"),

@@ -3,7 +3,7 @@ internal import ClusterModel
 internal import LinuxSystem
 internal import ResourceSamples
 
-// What each process does on a device.
+// The memory and utilization of each process on a device.
 extension NVML {
     private static let utilizationWindow = Duration.seconds(5)
 
@@ -11,7 +11,7 @@ extension NVML {
         var found: [UInt32: DeviceSample.Process] = [:]
         // A process can be in several lists, each time with all of its memory.
         for kind in ["Graphics", "Compute", "MPSCompute"] {
-            // Not the third version first: with drivers 535.43 to 535.86 it writes longer entries.
+            // Prefer `_v2`, because `_v3` writes longer entries with drivers 535.43 to 535.86.
             let name = "nvmlDeviceGet\(kind)RunningProcesses"
             guard let call: godwit_nvml_device_processes = unsafe symbol(name + "_v2") ?? symbol(name + "_v3") else {
                 continue

@@ -6,7 +6,7 @@ internal import Synchronization
 
 /// Why GPUs could not be read.
 package enum GPUError: Error, Equatable, Sendable, CustomStringConvertible {
-    /// The driver's library is not there, or is no such library.
+    /// The library is missing, or is not NVML.
     case library(path: String, reason: String)
     /// A call to the library failed.
     case call(name: String, code: Int32, reason: String)
@@ -29,8 +29,8 @@ package enum GPUError: Error, Equatable, Sendable, CustomStringConvertible {
 
 /// NVIDIA's management library, opened at run time.
 ///
-/// Every call is looked up by name, and one that this driver does not have is a value that is not known, never a crash.
-/// The library is thread-safe; it is closed again only when the last user has gone.
+/// Every function is looked up by name, so one that this driver lacks yields an unknown value instead of a crash. The
+/// library is thread-safe, and is closed when this object is released.
 package final class NVML: Sendable {
     private let handle: LibraryHandle
     let events = Mutex(EventSet())
@@ -59,7 +59,7 @@ package final class NVML: Sendable {
             unsafe dlclose(pointer)
             throw .call(name: "nvmlInit_v2", code: code, reason: reason)
         }
-        // Last of all: a throw after this would run deinit, which closes the library too.
+        // Assign the handle last: a throw after this would run deinit, which closes the library again.
         unsafe handle = LibraryHandle(pointer: pointer)
     }
 
@@ -87,7 +87,7 @@ package final class NVML: Sendable {
         guard code == GODWIT_NVML_SUCCESS else {
             throw .call(name: "nvmlDeviceGetCount_v2", code: code, reason: reason(code))
         }
-        // No machine has more; an odd answer must not make the agent loop for ever.
+        // Bound the count, so that an invalid answer cannot cause a very long loop.
         return (0..<min(number, 256)).flatMap { devices(ofCard: $0, limitsCgroup: limitsCgroup) }
     }
 
@@ -115,7 +115,7 @@ package final class NVML: Sendable {
         return [sample]
     }
 
-    /// Reads what both cards and slices have.
+    /// Reads the properties that whole GPUs and MIG instances share.
     private func read(_ device: godwit_nvml_device, into sample: inout DeviceSample) {
         sample.uuid = unsafe text("nvmlDeviceGetUUID", device) ?? ""
         if let name = unsafe text("nvmlDeviceGetName", device) { sample.name = name }
@@ -124,7 +124,7 @@ package final class NVML: Sendable {
         sample.processes = unsafe processes(device)
     }
 
-    /// nil unless the card is in MIG mode.
+    /// The MIG instances of a card; nil unless it is in MIG mode.
     private func slices(_ device: godwit_nvml_device, of card: DeviceSample) -> [DeviceSample]? {
         var (mode, pending): (UInt32, UInt32) = (0, 0)
         guard let readMode: godwit_nvml_device_mig_mode = unsafe symbol("nvmlDeviceGetMigMode"),

@@ -35,7 +35,7 @@ package struct XIDError: Sendable, Hashable {
 
     var text: String { "XID \(number)" + (Self.critical[number].map { ", \($0)" } ?? "") }
 
-    /// Whether it takes this device out.
+    /// Whether the error makes this device unusable for jobs.
     ///
     /// The driver's recovery action decides for numbers in neither list.
     func isCritical(for device: DeviceSample) -> Bool {

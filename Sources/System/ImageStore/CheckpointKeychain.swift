@@ -3,16 +3,17 @@ internal import Synchronization
 
 /// The checkpoint keys that this node has at the moment.
 ///
-/// A store seals with the newest one for a job, and opens with the one that an image names.
+/// The store encrypts with a job's newest key, and decrypts with the key that a checkpoint names.
 package final class CheckpointKeychain: Sendable {
-    /// Bytes of a key.
+    /// The length of a key.
     package static let keyByteCount = 32
 
-    /// One key.
+    /// A numbered encryption key.
     package struct Key: Sendable {
         let number: UInt64
         let bytes: [UInt8]
-        /// Whether it is of one job alone: who keeps a copy lacks it then, so images get an outline.
+        /// Whether the key belongs to one job; nodes with copies then lack it, so checkpoints get an unencrypted
+        /// outline.
         let isPerJob: Bool
 
         /// Takes `keyByteCount` random bytes and a number other than 0.
@@ -33,16 +34,16 @@ package final class CheckpointKeychain: Sendable {
 
     private let state = Mutex(State())
 
-    /// Knows these keys for all jobs, by their numbers.
+    /// Creates a keychain with cluster-wide keys, by their numbers.
     package init(_ keys: [UInt64: [UInt8]] = [:]) { replace(with: keys) }
 
-    /// Knows these keys for all jobs from now on; `withheld` are those that the cluster has besides.
+    /// Replaces the cluster-wide keys; `withheld` are the numbers of existing keys that this node is not given.
     package func replace(with new: [UInt64: [UInt8]], withheld: Set<UInt64> = []) {
         let keys = new.map { Key(number: $0.key, bytes: $0.value, isPerJob: false) }
         state.withLock { ($0.common, $0.withheld) = (keys, withheld) }
     }
 
-    /// Knows a key for one job while the body runs; an image that was opened meanwhile stays readable.
+    /// Adds a key for one job while `body` runs; a checkpoint that was opened meanwhile stays readable.
     package func lending<Result>(_ key: Key, to job: JobID, _ body: () async throws -> Result) async rethrows -> Result
     {
         let loan = state.withLock { state in
@@ -54,7 +55,7 @@ package final class CheckpointKeychain: Sendable {
         return try await body()
     }
 
-    /// The key to seal with; nil while the cluster has none.
+    /// The key to encrypt with; nil while the cluster has none.
     func newest(for job: JobID) -> Key? { keys(for: job).max { $0.number < $1.number } }
 
     func bytes(_ number: UInt64, for job: JobID) -> [UInt8]? { keys(for: job).first { $0.number == number }?.bytes }

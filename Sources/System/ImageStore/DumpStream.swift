@@ -3,14 +3,14 @@ package import ClusterModel
 internal import Glibc
 internal import LinuxSystem
 
-/// A file of a dump that goes to another node as it is, without a store between.
+/// A file of a dump that is streamed directly to another node, bypassing the store.
 package struct DumpFile: Sendable, Equatable {
-    /// Relative, of the folder of images; the layer's archive has a name of its own.
+    /// The path relative to the images folder; the layer's archive has a reserved name.
     package var name: String
     package var kind: ImageFile.Kind
     /// Permission bits.
     package var mode: UInt16
-    /// Bytes.
+    /// The size in bytes.
     package var size: UInt64
 
     package init(name: String, kind: ImageFile.Kind, mode: UInt16, size: UInt64) {
@@ -21,12 +21,12 @@ package struct DumpFile: Sendable, Equatable {
     }
 }
 
-/// A region of a dump on its way: at most 256 KiB of one file, and something but zeros.
+/// One encoded region of a streamed dump: at most 256 KiB of one file, and not all zeros.
 package struct DumpPiece: Sendable, Equatable {
-    /// Index among the files.
+    /// The index of the region's file.
     package var file: Int
     package var region: ImageRegion
-    /// The pages that are present, as `region` says.
+    /// The nonzero pages, in the encoding that `region` names.
     package var stored: [UInt8]
 
     package init(file: Int, region: ImageRegion, stored: [UInt8]) {
@@ -57,21 +57,20 @@ package struct DumpPiece: Sendable, Equatable {
     }
 }
 
-/// Reads a dump that lies in memory, compressed piece by piece.
+/// Reads a dump as a sequence of compressed pieces.
 ///
-/// The files must not change from here on. The pieces have an order, so that who has the first so many can ask for the
-/// rest.
+/// The files must not change. The order is fixed, so an interrupted transfer can resume at a given piece.
 package final class DumpReader: Sendable {
-    /// In the order of their indexes.
+    /// The dump's files, which pieces refer to by index.
     package let files: [DumpFile]
-    /// Bytes of all files.
+    /// The total size of the files.
     package let bytes: ByteCount
     private let sources: [SourceFile]
     private let regions: [(file: Int, number: UInt64)]
 
-    /// Looks what is there; throws an `ImageStoreError`.
+    /// Scans the dump's files; throws an `ImageStoreError`.
     package init(imagesFolder: String, layerArchive: String?) throws {
-        // Whose it is does not matter here.
+        // The scan uses only the paths, so the other fields are placeholders.
         let source = ImageSource(
             job: JobID(rawValue: "dump"),
             incarnation: Incarnation(rawValue: 1),
@@ -136,7 +135,7 @@ package final class DumpWriter: Sendable {
     package let files: [DumpFile]
     private let paths: [String]
 
-    /// Makes the files, as long as they will be; throws an `ImageStoreError` when a name is none or there is no room.
+    /// Creates the files at their final size; throws an `ImageStoreError` for an invalid name or a lack of space.
     package init(_ files: [DumpFile], imagesFolder: String, layerArchive: String) throws {
         self.files = files
         guard files.count <= 100_000, Set(files.map(\.name)).count == files.count else {
@@ -171,7 +170,7 @@ package final class DumpWriter: Sendable {
         }
     }
 
-    /// Checks pieces and writes them to where they belong; throws an `ImageStoreError`.
+    /// Verifies pieces and writes them at their offsets; throws an `ImageStoreError`.
     package func write(_ pieces: [DumpPiece]) async throws {
         let files = files
         let paths = paths

@@ -54,7 +54,7 @@ final class ExtractionTarget: Sendable {
         )
     }
 
-    /// Writes what the reader has, but for what is deferred; on any error what was written is removed again.
+    /// Extracts all regions that are not deferred; on an error, the written files are removed.
     func fill(
         from reader: ImageReader,
         configuration: ImageStoreConfiguration,
@@ -97,7 +97,7 @@ final class ExtractionTarget: Sendable {
         }
     }
 
-    /// The file, open for writing; nil when it is not wanted.
+    /// Opens a file for writing; nil for a folder, or a layer that is not extracted.
     func open(_ number: Int) throws(SystemError) -> PositionedFile? {
         guard let path = path(of: index.files[number]), index.files[number].kind != .folder else { return nil }
         return try PositionedFile(path, O_WRONLY)

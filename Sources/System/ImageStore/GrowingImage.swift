@@ -2,30 +2,29 @@ package import ClusterModel
 internal import Synchronization
 
 extension ImageStore {
-    /// The data of a checkpoint that is being written now; nil when none is, or when it is not sealed and so stays on
-    /// its node.
+    /// The data of a checkpoint that is being written; nil if there is none, or it is unencrypted and so stays on its
+    /// node.
     package func growing(_ job: JobID, _ generation: CheckpointGeneration) -> GrowingImage? {
         guard let place = try? place(job, generation) else { return nil }
         return growing.withLock { $0[place] }
     }
 
-    /// Lets those who read the data know whether it became a checkpoint.
+    /// Tells the readers of a growing checkpoint whether it was completed.
     func endGrowing(_ place: CheckpointPlace, isWhole: Bool) {
         growing.withLock { $0.removeValue(forKey: place) }?.end(isWhole: isWhole)
     }
 }
 
-/// The data file of a checkpoint that is being written, for another node that takes it in meanwhile.
+/// The data file of a checkpoint that is being written, which another node can copy at the same time.
 ///
-/// The threads that write it leave gaps behind, which others fill; what has no gap before it can be read. It is sealed
-/// like everything that leaves the node.
+/// Writer threads finish out of order, so only the prefix without gaps is readable. The data is encrypted.
 package final class GrowingImage: Sendable {
     private struct State {
-        /// Everything before is written.
+        /// The length of the prefix without gaps.
         var written: UInt64 = 0
-        /// What was written beyond a gap: where it ends, by where it begins.
+        /// The ranges written after a gap, as a map from start to end.
         var beyond: [UInt64: UInt64] = [:]
-        /// Whether it became a checkpoint; nil while that is open.
+        /// Whether the checkpoint was completed; nil while it is being written.
         var isWhole: Bool?
         var waiting: [UInt64: AsyncStream<Void>.Continuation] = [:]
         var lastWaiter: UInt64 = 0
@@ -36,7 +35,7 @@ package final class GrowingImage: Sendable {
 
     init(_ file: PositionedFile) { self.file = file }
 
-    /// Takes note of what has been written.
+    /// Records a written range, and wakes the readers if the prefix has grown.
     func wrote(_ range: Range<UInt64>) {
         let waiting = state.withLock { state -> [AsyncStream<Void>.Continuation] in
             state.beyond[range.lowerBound] = range.upperBound
@@ -60,9 +59,9 @@ package final class GrowingImage: Sendable {
         return Array(state.waiting.values)
     }
 
-    /// Up to `limit` bytes from `offset` on; waits until there are some.
+    /// Waits for data at `offset`, and returns up to `limit` bytes.
     ///
-    /// None when it is a checkpoint by now: then the rest is to be had as the copy of one.
+    /// The result is empty once the checkpoint is complete; the rest must then be read as an ordinary copy.
     ///
     /// - Throws: `ImageStoreError` with code `notFound` when no checkpoint comes of it; `CancellationError`.
     package func read(from offset: UInt64, limit: Int) async throws -> [UInt8] {

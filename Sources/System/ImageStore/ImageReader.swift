@@ -4,7 +4,7 @@ internal import Glibc
 internal import LinuxSystem
 internal import Synchronization
 
-/// A generation that is open for reading; index, header and lengths are in order.
+/// A stored checkpoint that is open for reading, with its index, headers and lengths verified.
 final class ImageReader: Sendable {
     /// Regions of one file that a thread decodes in one go.
     private struct Chunk: Sendable {
@@ -12,10 +12,10 @@ final class ImageReader: Sendable {
         var regions: Range<Int>
     }
 
-    /// What one thread needs to read regions: room for one, stored, as it was, and put together of parts.
+    /// One thread's codec, ciphers and buffers for reading regions.
     @safe final class Tool {
         fileprivate let codec: RegionCodec
-        /// Of the image's own data, then of each source.
+        /// The cipher of the checkpoint's own data, followed by those of the generations that it shares data with.
         fileprivate let ciphers: [ImageCipher?]
         fileprivate let stored: UnsafeMutableRawBufferPointer
         fileprivate let composed: UnsafeMutableRawBufferPointer
@@ -27,7 +27,7 @@ final class ImageReader: Sendable {
             unsafe composed = .allocate(byteCount: ImageIndex.regionBytes, alignment: 4096)
         }
 
-        /// What is packed in the stored bytes, its seal opened; nil when they are not what was written.
+        /// Verifies and decrypts stored bytes in place; nil if they are corrupt.
         fileprivate func packed(
             _ stored: UnsafeMutableRawBufferPointer,
             of extent: StoredExtent
@@ -45,19 +45,19 @@ final class ImageReader: Sendable {
     }
 
     let index: ImageIndex
-    /// How the files are sealed; nil when they are not.
+    /// The key number and index digest; nil for an unencrypted checkpoint.
     let seal: ImageSeal?
-    /// Of the image's own data; nil when it is not sealed, or only its outline is known.
+    /// The encryption of the checkpoint's own data; nil if it is unencrypted, or only its outline is readable.
     let sealing: ImageSealing?
     let place: CheckpointPlace
     /// The image's own data, then that of each source.
     private let data: [PositionedFile]
     private let sealings: [ImageSealing?]
 
-    /// More than any index that we write needs: 2 GiB of index would describe terabytes of images.
+    /// The largest accepted index; 2 GiB would describe terabytes of images.
     private static let indexByteLimit = 1 << 31
 
-    /// With `orOutline` an image whose key is not here is opened too, and can only be checked.
+    /// Opens a checkpoint; with `orOutline`, one whose key is missing can be opened for verification only.
     init(_ place: CheckpointPlace, keychain: CheckpointKeychain, orOutline: Bool = false) throws {
         self.place = place
         var bytes: [UInt8]
@@ -98,7 +98,7 @@ final class ImageReader: Sendable {
             throw Self.unreadable(place, error)
         }
         for source in index.sources {
-            // Not from the keychain again: a key that was lent for something else may be gone by now.
+            // Reuse the index's key if possible, because a lent key may have left the keychain by now.
             let isAlike = sealing == nil || source.key == sealing?.key
             seals.append(try isAlike ? sealing?.sealing(of: source) : Self.sealing(of: source, place, keychain))
         }
@@ -119,7 +119,7 @@ final class ImageReader: Sendable {
         return ImageStoreError.damaged(place, "\(error)")
     }
 
-    /// How the data of an earlier generation is sealed; nil when it is not.
+    /// The encryption of an earlier generation's data; nil if it is unencrypted.
     private static func sealing(
         of source: DataSource,
         _ place: CheckpointPlace,
@@ -160,8 +160,7 @@ final class ImageReader: Sendable {
         }
     }
 
-    /// Decodes all regions on the store's threads, into a target or only to check them; but not those that are
-    /// deferred.
+    /// Decodes all regions that are not deferred on worker threads; without a target it only verifies them.
     func decodeAll(
         into target: ExtractionTarget?,
         configuration: ImageStoreConfiguration,
@@ -177,7 +176,7 @@ final class ImageReader: Sendable {
         ) { tool, chunk in try self.decode(chunk, with: tool, into: target) }
     }
 
-    /// Reads all regions and gathers those that are not what was written.
+    /// Reads all regions and lists the corrupt ones.
     func examine(
         configuration: ImageStoreConfiguration,
         cancellation: CancellationFlag,
@@ -255,7 +254,7 @@ final class ImageReader: Sendable {
         )
     }
 
-    /// Opens and decodes a region; without the key, holds its stored bytes against their checksums.
+    /// Verifies a region by decoding it or, without the key, by its checksums.
     private func check(_ number: Int, in file: ImageFile, with tool: Tool) throws {
         if seal != nil, sealing == nil {
             for extent in file.regions[number].extents { _ = try unsafe packed(extent, of: (number, file), with: tool) }
@@ -264,12 +263,11 @@ final class ImageReader: Sendable {
         }
     }
 
-    /// Makes what one thread needs to read regions of this image.
     func makeTool() throws -> Tool { try Tool(sealings) }
 
-    /// Reads one region that is not all zeros: its present pages one after the other, every byte checked.
+    /// Reads and verifies a nonzero region, and returns its nonzero pages back to back.
     ///
-    /// The bytes are good until the tool's next use.
+    /// The result is valid until the next use of `buffers`.
     ///
     /// - Throws: `ImageStoreError` with code `damaged` when they are not what was written.
     func content(of number: Int, in file: ImageFile, with tool: Tool) throws -> UnsafeRawBufferPointer {
@@ -293,9 +291,9 @@ final class ImageReader: Sendable {
         return unsafe UnsafeRawBufferPointer(rebasing: tool.composed[..<length])
     }
 
-    /// Reads stored bytes, every one of them checked, and gives the pages in them until the tool's next use.
+    /// Reads, verifies and decompresses one extent; the result is valid until the next use of `buffers`.
     ///
-    /// `region` is one that they belong to, for an error.
+    /// `region` is used only in error messages.
     func content(
         of extent: StoredExtent,
         in region: (number: Int, file: ImageFile),
@@ -306,7 +304,7 @@ final class ImageReader: Sendable {
         return unsafe present
     }
 
-    /// The same as it was compressed, its seal opened.
+    /// Reads, verifies and decrypts one extent, without decompressing it.
     func packed(
         _ extent: StoredExtent,
         of region: (number: Int, file: ImageFile),
@@ -347,7 +345,7 @@ final class ImageReader: Sendable {
         }
     }
 
-    /// A disk that cannot give back what it was given is damage; other refusals of the system are not.
+    /// Runs a read, and reports EIO as damage to the checkpoint; other errors pass through.
     private func readDamage(_ what: String, _ body: () throws(SystemError) -> Int) throws -> Int {
         do throws(SystemError) { return try body() } catch {
             guard error.code == EIO else { throw error }

@@ -1,18 +1,18 @@
 internal import COpenSSL
 internal import Checkpointing
 
-/// What seals one image: a key that no other image has.
+/// The authenticated encryption (sealing) of one checkpoint, under a key that no other checkpoint has.
 ///
-/// It is derived from a cluster's key and a salt that was drawn for this image alone (HKDF-Expand with SHA-256, RFC
-/// 5869 section 2.3). So the place of a region in the data file can be its nonce: it is there once, and a region that
-/// was moved, or taken from another image, does not open. The index is one sealed message of the same key; it holds the
-/// job, the generation and each region's place.
+/// The key is derived from a cluster key and a random salt (HKDF-Expand with SHA-256, RFC 5869 section 2.3). A region's
+/// offset in the data file can therefore be its nonce: it is unique, and a region that was moved or taken from another
+/// checkpoint fails to decrypt. The index is one message under the same key, and holds the job, the generation and each
+/// region's offset.
 struct ImageSealing: Sendable {
     /// The number of the cluster's key.
     let key: UInt64
     let salt: [UInt8]
     private let imageKey: [UInt8]
-    /// What the image's key is derived from; data that it shares is sealed under the same.
+    /// The cluster key, from which the keys of shared data are derived too.
     private let parent: [UInt8]
     private var hasOutline = false
 
@@ -21,10 +21,10 @@ struct ImageSealing: Sendable {
     private static let saltByteCount = 32
     static let magic = Array("GODWITSX".utf8)
     private static let forms: (bare: UInt8, outlined: UInt8) = (1, 2)
-    /// No region lies there.
+    /// The index's nonce, which no offset can produce.
     private static let indexNonce = [UInt8](repeating: 0xFF, count: ImageCipher.nonceByteCount)
 
-    /// For a new image.
+    /// Derives the key of a new checkpoint from a random salt.
     init(_ key: CheckpointKeychain.Key) throws {
         var salt = [UInt8](repeating: 0, count: Self.saltByteCount)
         guard unsafe RAND_bytes(&salt, Int32(Self.saltByteCount)) == 1 else {
@@ -34,7 +34,7 @@ struct ImageSealing: Sendable {
         hasOutline = key.isPerJob
     }
 
-    /// For the data of an image that was sealed before.
+    /// Derives the key of an existing checkpoint.
     init(key: UInt64, salt: [UInt8], _ bytes: [UInt8]) throws {
         self.key = key
         self.salt = salt
@@ -62,7 +62,7 @@ struct ImageSealing: Sendable {
         imageKey = derived
     }
 
-    /// How the data of an earlier generation is sealed that this image shares.
+    /// The encryption of an earlier generation whose data this checkpoint shares.
     func sealing(of source: DataSource) throws -> ImageSealing {
         try ImageSealing(key: key, salt: source.salt, parent)
     }
@@ -113,7 +113,8 @@ struct ImageSealing: Sendable {
     /// Whether a file begins as a sealed index does.
     static func isSealed(_ file: [UInt8]) -> Bool { file.starts(with: magic) }
 
-    /// Opens an index file; `orOutline`: without its key the outline will do, and then there is no sealing.
+    /// Decrypts an index file; with `orOutline` and a missing key, returns the unencrypted outline instead.
+    ///
     /// - Throws: `ImageStoreError` with code `damaged` when it is not one that this cluster sealed.
     static func open(
         index file: [UInt8],
@@ -209,7 +210,7 @@ struct ImageSealing: Sendable {
     }
 
     deinit {
-        // Both cleanse the key that they hold.
+        // Freeing a context also erases its key.
         unsafe EVP_CIPHER_CTX_free(sealing)
         unsafe EVP_CIPHER_CTX_free(opening)
     }
@@ -236,9 +237,9 @@ struct ImageSealing: Sendable {
         guard isDone else { throw ImageStoreError(.system, "libcrypto could not encrypt a checkpoint.") }
     }
 
-    /// Decrypts all but the last `tagByteCount` bytes and says whether exactly this was sealed so.
+    /// Decrypts all but the last `tagByteCount` bytes, and returns whether the tag is valid.
     ///
-    /// When not, the bytes are worth nothing.
+    /// If it is not, the bytes must be discarded.
     func open(_ bytes: UnsafeMutableRawBufferPointer, nonce: [UInt8], additional: [UInt8] = []) -> Bool {
         let count = bytes.count - Self.tagByteCount
         guard count >= 0, nonce.count == Self.nonceByteCount else { return false }
@@ -263,7 +264,8 @@ struct ImageSealing: Sendable {
 }
 
 extension ImageIndex {
-    /// What it takes to check the stored bytes: all but the hashes of the content, which would confirm a guess at it.
+    /// The index without content hashes, which could confirm a guess of the content; it suffices to verify stored
+    /// bytes.
     fileprivate var outline: ImageIndex {
         var outline = self
         for file in files.indices {

@@ -3,18 +3,18 @@ package import ClusterModel
 internal import Glibc
 internal import LinuxSystem
 
-/// What is to be stored: where CRIU's images lie, and what is known about them.
+/// The location and metadata of a dump to store.
 package struct ImageSource: Sendable, Equatable {
     package var job: JobID
     package var incarnation: Incarnation
     package var generation: CheckpointGeneration
-    /// When the container stood still.
+    /// When the container was frozen.
     package var taken: Timestamp
     /// CPU time that the job had consumed at that moment, over all its incarnations.
     package var ledger: Duration
-    /// How long the container stood still.
+    /// How long the container was frozen.
     package var frozen: Duration
-    /// From the request until `store` is called; the store adds its own time.
+    /// The time from the request to the call of `store`, which adds its own time.
     package var elapsed: Duration
     /// The folder with CRIU's images; regular files and folders only.
     package var imagesFolder: String
@@ -54,7 +54,7 @@ struct SourceFile: Sendable {
     var kind: ImageFile.Kind
     var mode: UInt16
     var size: UInt64
-    /// Numbers of regions outside of holes, in runs.
+    /// The ranges of region numbers that are not holes.
     var regions: [Range<UInt64>] = []
 
     var dataBytes: UInt64 {
@@ -83,7 +83,7 @@ struct SourceFile: Sendable {
         return found
     }
 
-    /// Which memory a dump has and where; nil when that is not written as this release knows it.
+    /// Parses a dump's page maps; nil if their format is unknown.
     static func memory(of files: [SourceFile]) -> DumpedMemory? {
         var (contents, sizes): ([String: [UInt8]], [String: UInt64]) = ([:], [:])
         for file in files where file.kind == .image {

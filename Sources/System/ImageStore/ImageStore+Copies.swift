@@ -4,10 +4,10 @@ internal import Glibc
 internal import LinuxSystem
 internal import Synchronization
 
-// Copies of a checkpoint travel as the bytes of its two files, which are sealed: who keeps one checks it by its
-// outline, and only who has the job's key can read it.
+// A checkpoint is copied between nodes as the raw bytes of its encrypted files. The receiver verifies them with the
+// unencrypted outline of the index, and can read them only with the job's key.
 extension ImageStore {
-    /// Opens a checkpoint for sending it to another node; it stays as it is until the result is let go.
+    /// Opens a checkpoint for sending to another node; it cannot be removed until the result is released.
     ///
     /// Data that it shares with earlier generations is sent too, unless the receiver holds it already.
     ///
@@ -27,11 +27,10 @@ extension ImageStore {
         }
     }
 
-    /// Begins to take in a copy of a checkpoint that another node has, or is writing.
+    /// Starts receiving a copy of a checkpoint that another node has stored, or is still writing.
     ///
-    /// With `sharing`, data of earlier generations that is here need not come again. `room` is what all copies that are
-    /// coming may take together for more to be taken in of one whose index is not here yet; nil: what is free on the
-    /// disk.
+    /// With `sharing`, local data of earlier generations is reused. Data that arrives before its index is accepted only
+    /// while all incoming copies together fit in `spaceLimit`; nil allows the free space.
     package func incoming(
         _ job: JobID,
         _ generation: CheckpointGeneration,
@@ -49,13 +48,13 @@ extension ImageStore {
     }
 }
 
-/// A checkpoint that another node reads, byte by byte as it lies on the disk.
+/// A checkpoint that is being sent to another node in its stored form.
 package final class OutgoingImage: Sendable {
-    /// How it is sealed.
+    /// The key number and the digest of the index.
     package let seal: ImageSeal
     /// The index file.
     package let index: [UInt8]
-    /// Bytes of the data files that are sent, one behind the other.
+    /// The total length of the data files, which are sent concatenated.
     package let dataLength: UInt64
     private let store: ImageStore
     private let place: CheckpointPlace
@@ -104,23 +103,20 @@ package final class OutgoingImage: Sendable {
     }
 }
 
-/// A copy that arrives: nothing of it is a checkpoint before `finish` has looked at every byte.
+/// A copy that is being received; it becomes a checkpoint only after `finish` has verified every byte.
 ///
-/// Its own data may come before its index, from the first byte on: that is how a checkpoint is taken in that is still
-/// being written elsewhere.
+/// Its own data may arrive before its index, in order, which allows copying a checkpoint that is still being written.
 package final class IncomingImage: Sendable {
     private struct State {
         var index: [UInt8]?
-        /// The files that come, one behind the other.
+        /// The data files to receive, with their ranges in the concatenated stream.
         var parts: [(file: PositionedFile, range: Range<UInt64>)] = []
         var dataLength: UInt64 { parts.last?.range.upperBound ?? 0 }
-        /// Bytes of data that belongs to it and was here before.
         var spared: UInt64 = 0
-        /// Bytes of its own data that came before the index.
+        /// The bytes of the checkpoint's own data that arrived before the index.
         var early: UInt64 = 0
-        /// How many of them are the first that are to come.
         var kept: UInt64 = 0
-        /// Bytes of it in `ImageStore.arriving`.
+        /// This copy's share of `ImageStore.arriving`.
         var counted: UInt64 = 0
         var isOver = false
     }
@@ -129,11 +125,11 @@ package final class IncomingImage: Sendable {
     private let room: ByteCount?
     private let data: PositionedFile
     private let state = Mutex(State())
-    /// Bytes of data that belongs to it and need not come; known once it has begun.
+    /// The bytes of shared data that were already on this node; valid after `begin`.
     package var spared: UInt64 { state.withLock { $0.spared } }
-    /// Bytes that came before the index and need not come again; known once it has begun.
+    /// The bytes that arrived before the index and need not be sent again; valid after `begin`.
     package var kept: UInt64 { state.withLock { $0.kept } }
-    /// Generations whose data is here and need not come.
+    /// The generations whose data is already on this node.
     package let held: [CheckpointGeneration]
 
     fileprivate init(_ store: ImageStore, _ place: CheckpointPlace, sharing: Bool, room: ByteCount?) throws {
@@ -165,8 +161,7 @@ package final class IncomingImage: Sendable {
         "The copy of checkpoint \(place.generation) of job \(place.job) was not stored"
     }
 
-    /// Takes the index, looks whether it is the one that the catalog knows and whether there is room, and gives the
-    /// bytes of data that belong to it.
+    /// Verifies the index against the catalog's digest, checks the free space, and returns the length of the data.
     ///
     /// - Throws: `ImageStoreError`: `damaged` when whoever sent it has another one, `noSpace` when the disk is too
     ///   full.
@@ -197,7 +192,7 @@ package final class IncomingImage: Sendable {
             let missing = index.sources.filter { !held.contains($0.generation) }
             try checkSpace(for: missing.reduce(index.dataLength) { $0 + $1.dataLength })
             for source in missing {
-                // Whatever came of it from another holder is the same bytes.
+                // An existing part is kept, because every node sends identical bytes.
                 let file = try PositionedFile(place.partial.dataPath(of: source.generation), O_RDWR | O_CREAT)
                 try file.setMode(0o600)
                 parts.append((file, end..<end + source.dataLength))
@@ -207,7 +202,8 @@ package final class IncomingImage: Sendable {
             let spared = index.sources.reduce(UInt64(0)) { held.contains($1.generation) ? $0 + $1.dataLength : $0 }
             state.withLock { state in
                 (state.index, state.parts, state.spared) = (bytes, parts, spared)
-                // Data of earlier generations comes first, where it is not here.
+                // Missing data of earlier generations is sent first, so the early bytes are a prefix only if there is
+                // none.
                 state.kept = missing.isEmpty ? state.early : 0
                 store.arriving.withLock { $0 = $0 - state.counted + end + index.dataLength }
                 state.counted = end + index.dataLength
@@ -227,9 +223,9 @@ package final class IncomingImage: Sendable {
         )
     }
 
-    /// Writes bytes of the data file; those beyond what the index says are refused.
+    /// Writes received data, and rejects bytes beyond the length in the index.
     ///
-    /// Before the index they are its own data, without a gap.
+    /// Before the index has arrived, the bytes must be the checkpoint's own data, in order.
     package func write(_ bytes: [UInt8], at offset: UInt64) async throws {
         try await WorkerThreads.run { [self] _ in
             let (hasBegun, parts, length) = state.withLock { ($0.index != nil, $0.parts, $0.dataLength) }
@@ -255,7 +251,7 @@ package final class IncomingImage: Sendable {
         }
     }
 
-    /// Counts early bytes among those that are coming, unless there is no room for them.
+    /// Charges bytes that arrive before the index against the space limit.
     private func count(_ byteCount: Int) throws {
         let fits = store.arriving.withLock { arriving in
             if let room, arriving + UInt64(byteCount) > UInt64(clamping: room.rawValue) { return false }
@@ -276,7 +272,7 @@ package final class IncomingImage: Sendable {
         guard state.withLock({ $0.early }) == offset else {
             throw ImageStoreError.damaged(place, "data came out of order before its index")
         }
-        // How much will come is not known.
+        // The total length is unknown, so check the space for each write.
         try checkSpace(for: UInt64(bytes.count))
         try count(bytes.count)
         do { try unsafe bytes.withUnsafeBytes { try unsafe data.write($0, at: offset) } } catch let error as SystemError
@@ -286,7 +282,7 @@ package final class IncomingImage: Sendable {
         state.withLock { $0.early += UInt64(bytes.count) }
     }
 
-    /// Checks every region, makes the copy durable and gives it its name.
+    /// Verifies every region, flushes the copy, and publishes it.
     ///
     /// - Throws: `ImageStoreError` with code `damaged` when some byte is not as it was sealed; then the bytes are of no
     ///   use.
@@ -316,7 +312,7 @@ package final class IncomingImage: Sendable {
         }
     }
 
-    /// Lets the checkpoint go; what did not become one is deleted.
+    /// Unlocks the generation, and deletes the copy unless it was published.
     private func end() {
         let wasOpen = state.withLock { state in
             defer { (state.isOver, state.counted) = (true, 0) }

@@ -4,9 +4,9 @@ internal import Digests
 internal import Synchronization
 
 extension ImageStore {
-    /// Opens a checkpoint to be written as a tar that stands alone; it stays as it is until the result is let go.
+    /// Opens a checkpoint for export as a self-contained tar; it cannot be removed until the result is released.
     ///
-    /// `description` says what it is and `document` is the job's, both JSON.
+    /// `description` describes the checkpoint and `document` is the job's specification, both as JSON.
     ///
     /// - Throws: `ImageStoreError` when there is no such checkpoint, or its index is damaged.
     package func export(
@@ -28,28 +28,28 @@ extension ImageStore {
     }
 }
 
-/// A checkpoint as a tar, piece by piece: every region checked and its seal opened, nothing decompressed.
+/// Streams a checkpoint as a tar, with every region verified and decrypted but still compressed.
 package final class ExportedImage: Sendable {
     private struct State {
         var pending: [UInt8] = []
         var stage = 0
         var pieces: ArraySlice<Piece>
         var index: ImageIndex
-        /// Where each extent lies in the tar's data; its checksum is right once it has been read.
+        /// Maps each stored extent to its location in the tar's data file; the checksum is set when it is read.
         var places: [StoredExtent: StoredExtent]
         var hasBegunData = false
         var digest: RunningDigest
         var sums = ""
         let tool: ImageReader.Tool
     }
-    /// What is stored together, and a region that needs it.
+    /// An extent to export, and one region that uses it.
     private struct Piece {
         var extent: StoredExtent
         var file: Int
         var region: Int
     }
 
-    /// Bytes of the tar.
+    /// The total size of the tar.
     package let byteCount: UInt64
     private let description: [UInt8]
     private let document: [UInt8]
@@ -171,7 +171,7 @@ package final class ExportedImage: Sendable {
         state.places[next.extent]?.checksum = XXHash64.hash(packed.span)
     }
 
-    /// The index of an image whose data, all of it, is its own.
+    /// Rewrites an index so that it refers only to the tar's own data file.
     private static func alone(_ index: ImageIndex, _ places: [StoredExtent: StoredExtent]) -> ImageIndex {
         var index = index
         for file in index.files.indices {

@@ -3,10 +3,9 @@ package import ClusterModel
 internal import LinuxSystem
 
 extension ImageStore {
-    /// Reads every stored byte of a checkpoint and decodes it; throws with file and region at the first thing that is
-    /// wrong.
+    /// Decodes a whole checkpoint, and throws at the first damaged region.
     ///
-    /// With a rate above 0, one thread reads, no faster than that.
+    /// A positive `bytesPerSecond` limits it to one thread at that rate.
     @discardableResult
     package func verify(
         _ job: JobID,
@@ -30,8 +29,7 @@ extension ImageStore {
         }
     }
 
-    /// Reads every stored byte of a checkpoint as `verify` does, and goes on where something is wrong, so that all
-    /// damage is named.
+    /// Like `verify`, but continues after a damaged region, so that all damage is reported.
     ///
     /// - Throws: `ImageStoreError` when there is no such checkpoint, or it cannot be read now; damage is in the result.
     package func examine(
@@ -60,8 +58,7 @@ extension ImageStore {
         }
     }
 
-    /// Writes a checkpoint's files back as they were and returns what it holds; success means that every byte was
-    /// checked.
+    /// Extracts a checkpoint's files, verifying every byte, and returns its index.
     ///
     /// `imagesFolder` must be empty or absent; it gets mode 0700. The archive of the writable layer goes to
     /// `layerArchive`, where nothing may be; without that path it is only checked. On any error the files written are

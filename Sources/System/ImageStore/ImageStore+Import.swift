@@ -6,22 +6,22 @@ internal import LinuxSystem
 internal import Synchronization
 
 extension ImageStore {
-    /// Where tars are kept that come in; cleared when the store opens.
+    /// The spool folder for archives that are being imported; cleared when the store opens.
     var arrivals: String { "\(folder)/.arrivals" }
 
-    /// Begins to take in a tar that `export` wrote, here or in another cluster.
+    /// Starts receiving a tar that `export` wrote, in this or another cluster.
     package func receiveArchive() async throws -> ArchivedImage {
         try await WorkerThreads.run { _ in try ArchivedImage(self) }
     }
 }
 
-/// A tar of a checkpoint that arrives: nothing of it is believed before `finish` has looked at every byte.
+/// An exported checkpoint that is being received; it is untrusted until `finish` has verified its checksums.
 package final class ArchivedImage: Sendable {
     private struct State {
-        /// The block of a header, or the content of a small file, as far as it came.
+        /// The partial header block, or the partial content of a small file.
         var gathered: [UInt8] = []
         var entry: ArchiveEntry?
-        /// Bytes of the present file that are still to come.
+        /// The remaining bytes of the current file.
         var rest: UInt64 = 0
         var padding = 0
         var size: UInt64 = 0
@@ -59,7 +59,7 @@ package final class ArchivedImage: Sendable {
         ImageStoreError(.damaged, "This is not a checkpoint that can be imported: \(what).")
     }
 
-    // MARK: Taking it in
+    // MARK: Receiving
 
     /// Takes the next bytes.
     ///
@@ -156,15 +156,15 @@ package final class ArchivedImage: Sendable {
         state.padding = TarHeader.padding(after: state.size)
     }
 
-    // MARK: Believing it
+    // MARK: Verifying and storing
 
-    /// What a tar says that came in full.
+    /// The metadata of a complete archive.
     package struct Content: Sendable, Equatable {
         /// The description, JSON.
         package var description: [UInt8]
         /// The job's document, JSON.
         package var document: [UInt8]
-        /// The job that it was taken of, and so on.
+        /// The catalog record of the original checkpoint.
         package var record: CheckpointRecord
 
         package init(description: [UInt8], document: [UInt8], record: CheckpointRecord) {
@@ -174,7 +174,7 @@ package final class ArchivedImage: Sendable {
         }
     }
 
-    /// Looks whether all of it is there and fits together; the regions themselves are looked at by `adopt`.
+    /// Checks that the archive is complete and consistent; `adopt` verifies the individual regions.
     ///
     /// - Throws: `ImageStoreError` with code `damaged`, which says what is wrong.
     package func finish() async throws -> Content {
@@ -214,7 +214,7 @@ package final class ArchivedImage: Sendable {
         }
     }
 
-    /// Makes it a checkpoint of a job here: every region looked at, sealed with this cluster's key, durable.
+    /// Stores the archive durably as a local job's checkpoint, verified and encrypted with this cluster's key.
     package func adopt(
         as job: JobID,
         _ generation: CheckpointGeneration,
@@ -281,7 +281,7 @@ package final class ArchivedImage: Sendable {
                     try cancellation.check()
                     var bytes: [UInt8]
                     do {
-                        // What it was compressed from is looked at too: what a restore would stumble over is found now.
+                        // Decompress too, so that corruption is found now instead of during a restore.
                         _ = unsafe try reader.content(of: extent, in: (region, old.files[number]), with: tool)
                         bytes = unsafe Array(try reader.packed(extent, of: (region, old.files[number]), with: tool))
                     } catch let error as ImageStoreError where error.code == .damaged {

@@ -7,14 +7,13 @@ internal import Synchronization
 extension ImageStore {
     /// Compresses images and archive into a new generation; when the call returns, it survives a crash of the machine.
     ///
-    /// The images themselves stay where they are. On any error nothing of the generation is left, and earlier
-    /// generations are as they were.
+    /// The source files are left in place. On an error the new generation is removed, and earlier ones are unchanged.
     ///
-    /// With `sharing`, regions that the job's newest good generation has too are not stored again: the new one keeps
-    /// its data files under names of its own, so that either can be removed without the other.
+    /// With `sharing`, regions that the job's newest good generation also has are not stored again. The new generation
+    /// hard-links the older data files, so either generation can be removed independently.
     ///
-    /// `onGrowing` is called, on a thread of the store's, when ``growing(_:_:)`` begins to give the data; never for an
-    /// image that is not sealed.
+    /// `onGrowing` is called on a worker thread once ``growing(_:_:)`` can serve the data, and only for an encrypted
+    /// checkpoint.
     package func store(
         _ source: ImageSource,
         sharing: Bool = false,
@@ -68,7 +67,7 @@ extension ImageStore {
             return record
         } catch {
             endGrowing(place, isWhole: false)
-            // The error that led here says more than one of the clean-up.
+            // A cleanup error must not hide the original one.
             try? FileSystem.removeAll(place.path)
             giveUp(place)
             guard let error = error as? SystemError else { throw error }
@@ -88,8 +87,8 @@ extension ImageStore {
         try observer?(.published)
     }
 
-    /// Refuses early what would most likely not fit: as much as the job's last checkpoint shrank to, or half of the
-    /// data for a first one.
+    /// Throws if the checkpoint is unlikely to fit, assuming the job's last compression ratio, or 50 % for the first
+    /// one.
     private func checkSpace(for files: [SourceFile], job: JobID) throws {
         let data = Double(files.reduce(0) { $0 + $1.dataBytes })
         let last = try recordsNow(of: job).last { $0.state == .complete && $0.rawBytes > .zero }
@@ -109,14 +108,14 @@ extension ImageStore {
 
 /// Writes data and index of one generation into its partial folder.
 private final class ImageWriter: Sendable {
-    /// A stretch of regions of one file, small enough to share the work evenly, large enough for few system calls.
+    /// Consecutive regions of one file: few enough to balance the threads, and many enough to save system calls.
     private struct Chunk: Sendable {
         var file: Int
         var first: UInt64
         var count: Int
     }
 
-    /// What one thread needs: room for the regions of a chunk before and after.
+    /// One thread's codec, cipher, and input and output buffers.
     @safe private final class Tool {
         let codec: RegionCodec
         let cipher: ImageCipher?
@@ -152,9 +151,9 @@ private final class ImageWriter: Sendable {
     private let data: PositionedFile
     /// Nil while the cluster has no checkpoint key.
     private let sealing: ImageSealing?
-    /// For those who read it meanwhile; nil when it is not sealed.
+    /// The view for concurrent readers; nil for an unencrypted checkpoint.
     let growing: GrowingImage?
-    /// What earlier generations have.
+    /// The earlier generation to deduplicate against.
     private let base: SharedBase?
     private let end = Atomic(UInt64(DataFileHeader.length))
     private let regions: Mutex<[[ImageRegion]]>
@@ -280,7 +279,7 @@ private final class ImageWriter: Sendable {
             let placed = try made[index].relocated { extent throws -> StoredExtent? in
                 guard extent.source == 0 else { return extent }
                 var extent = extent
-                // The place of an extent is its nonce, so it is sealed when that is known.
+                // An extent's offset is its nonce, so it can be encrypted only now.
                 if let cipher = tool.cipher {
                     let first = Int(extent.offset)
                     let count = Int(extent.length)
@@ -299,7 +298,7 @@ private final class ImageWriter: Sendable {
         try store.observer?(.dataWritten(end: start + UInt64(length)))
     }
 
-    /// The index, and with it the names of the data files that it refers to; others are taken away again.
+    /// Builds the index, and removes the links to earlier data files that it does not refer to.
     private func makeIndex(total: Duration) throws -> ImageIndex {
         var stored = regions.withLock { $0 }
         var sources: [DataSource] = []

@@ -6,14 +6,14 @@ internal import Synchronization
 
 /// The checkpoints that a node keeps on its disk.
 ///
-/// Each generation of a job is a folder `JOB/GENERATION` with a `data` file, an `index`, and, when something was found
-/// wrong, a file `damaged`. It gets its name by one rename after all of it is durable, so a crash at any moment leaves
-/// a generation in full or not at all. The calls here block on threads of the store's own and never on Swift's.
+/// Each generation of a job is a folder `JOB/GENERATION` with the files `data`, `index` and, if damage was found,
+/// `damaged`. The folder is renamed into place after it has been flushed, so a crash leaves a generation either
+/// complete or absent. All I/O runs on worker threads, outside Swift's cooperative pool.
 package final class ImageStore: Sendable {
     /// The folder; mode 0700, since images hold whatever the job had in memory.
     package let folder: String
     package let configuration: ImageStoreConfiguration
-    /// What images are sealed and opened with; without a key they are stored unsealed.
+    /// The encryption keys; without a key, checkpoints are stored unencrypted.
     package let keychain: CheckpointKeychain
     let observer: StoreObserver?
     private let lock: PositionedFile
@@ -21,9 +21,9 @@ package final class ImageStore: Sendable {
     private let uses = Mutex<[CheckpointPlace: Int]>([:])
     /// Checkpoints that are being written and can be read meanwhile.
     let growing = Mutex<[CheckpointPlace: GrowingImage]>([:])
-    /// Bytes of copies that are coming: what came of those whose length is not known yet, and all of the others.
+    /// The size of all incoming copies: the full length where it is known, and otherwise the bytes received so far.
     let arriving = Mutex(UInt64(0))
-    /// Held while a job's folder comes or goes, so that none goes in which something is about to be made.
+    /// Serializes the creation and removal of job folders, so that none is removed just before it is used.
     private let folders = Mutex(())
 
     /// Opens a store, makes its folder if there is none, and clears away what a crash left half done.
@@ -71,7 +71,7 @@ package final class ImageStore: Sendable {
         try await WorkerThreads.run { _ in try self.jobsNow().flatMap { try self.recordsNow(of: $0) } }
     }
 
-    /// What a checkpoint holds, without reading its data: index, header and lengths must be in order.
+    /// Reads a checkpoint's index, and verifies headers and lengths but not the data.
     package func inspect(_ job: JobID, _ generation: CheckpointGeneration) async throws -> ImageIndex {
         let place = try place(job, generation)
         return try await WorkerThreads.run { _ in
@@ -85,7 +85,7 @@ package final class ImageStore: Sendable {
         return (try? await WorkerThreads.run { _ in FileSystem.exists(place.path) }) ?? false
     }
 
-    /// Whether more is free on the disk than twice what is held back.
+    /// Whether the free space exceeds twice the reserve.
     package var hasRoom: Bool {
         guard let space = try? FileSystem.space(at: folder) else { return false }
         return space.available > configuration.reserve + configuration.reserve
@@ -113,7 +113,7 @@ package final class ImageStore: Sendable {
         }
     }
 
-    /// Removes what a policy does not keep of one job, or of all, and tells what it removed.
+    /// Removes and returns the checkpoints that the policy does not retain, for one job or for all.
     ///
     /// Those in use stay until the next call.
     @discardableResult
@@ -176,7 +176,7 @@ extension ImageStore {
         return .bytes(sum)
     }
 
-    /// What is in a job's folder; nothing when the last of it has just gone.
+    /// Lists a job's folder; empty if the folder has just been removed.
     private func names(in folder: String) throws -> [String] {
         do throws(SystemError) { return try FileSystem.list(folder) } catch {
             guard error.isAbsent else { throw error }
@@ -196,7 +196,7 @@ extension ImageStore {
         }
     }
 
-    /// Removes what was written of a generation that does not come to be, and the job's folder with the last in it.
+    /// Removes an unfinished generation, and the job's folder if that is then empty.
     ///
     /// What cannot be deleted now is cleared at the next opening.
     func giveUp(_ place: CheckpointPlace) {
@@ -276,7 +276,7 @@ extension ImageStore {
                     }
                 }
             }
-            // Of a job whose checkpoints are all gone; a folder with anything in it stays.
+            // This succeeds only if the job has no checkpoints left.
             _ = unsafe rmdir(parent)
         }
     }
@@ -353,7 +353,8 @@ extension ImageStore {
         return "\(folder)/\(job)"
     }
 
-    /// Letters, digits, `-` and `_`, 1 to 88 of them: what cannot leave the folder nor look like something else in it.
+    /// Whether a name has 1 to 88 letters, digits, `-` or `_`, so that it cannot leave the folder or match a special
+    /// file.
     private static func isJobName(_ name: String) -> Bool {
         (1...DataFileHeader.jobByteLimit).contains(name.utf8.count)
             && name.utf8.allSatisfy {
@@ -366,7 +367,7 @@ extension ImageStore {
             }
     }
 
-    /// The generation that a folder's name says, in the one spelling that the store writes.
+    /// Parses a generation's folder name, accepting only the canonical decimal form.
     static func generation(named name: String) -> CheckpointGeneration? {
         guard let number = UInt32(name), String(number) == name else { return nil }
         return CheckpointGeneration(rawValue: number)
@@ -374,7 +375,7 @@ extension ImageStore {
 }
 
 extension CheckpointRecord {
-    /// What an index says, without `storedBytes` of the index itself.
+    /// Creates a record from an index; `storedBytes` excludes the index file itself.
     init(_ index: ImageIndex) {
         self.init(
             job: index.job,

@@ -1,7 +1,7 @@
 package import ClusterModel
 internal import Glibc
 
-/// How an image store works.
+/// The compression, threading and disk settings of an image store.
 package struct ImageStoreConfiguration: Sendable, Equatable {
     /// Threads that compress or decompress one checkpoint; 1...64, default one per core.
     package var workerThreads: Int
@@ -9,9 +9,9 @@ package struct ImageStoreConfiguration: Sendable, Equatable {
     package var acceleration: Int
     /// Whether each region gets a SHA-256 of its content; default false.
     ///
-    /// They make equal regions of checkpoints findable, and cost about as much CPU time as the compression.
+    /// The hashes enable deduplication, and cost about as much CPU time as the compression.
     package var contentHashes: Bool
-    /// What is left free on the disk; default 256 MiB.
+    /// The disk space to keep free; default 256 MiB.
     ///
     /// A checkpoint that would take it is refused before it is written.
     package var reserve: ByteCount
@@ -35,10 +35,9 @@ package struct ImageStoreConfiguration: Sendable, Equatable {
     }
 }
 
-/// What the file system has been asked for so far while the store changes; tests look at the folder at each of these
-/// moments.
+/// A completed step of a change to the store; crash tests examine the folder after each one.
 package enum StoreStep: Sendable, Equatable {
-    /// The folder that is not yet a generation exists.
+    /// The temporary folder exists.
     case partialCreated
     case dataCreated
     /// Some regions were written; their end is in bytes of the data file.
@@ -48,18 +47,18 @@ package enum StoreStep: Sendable, Equatable {
     case indexSynchronized
     /// The names in the partial folder are durable.
     case partialSynchronized
-    /// It has its name.
+    /// The folder has been renamed to its final name.
     case renamed
-    /// Its name is durable: the checkpoint exists.
+    /// The rename is durable, so the checkpoint exists.
     case published
-    /// A generation lost its name.
+    /// A generation has been renamed for removal.
     case removalRenamed
-    /// That is durable: the checkpoint is gone.
+    /// That rename is durable, so the checkpoint is gone.
     case removalSynchronized
     case removalCleared
     /// The mark of a damaged generation is durable.
     case marked
 }
 
-/// Called after each step; what it throws ends the change as a failing file system would.
+/// A test hook that is called after each step; an error that it throws acts like a file system failure.
 package typealias StoreObserver = @Sendable (StoreStep) throws -> Void

@@ -3,26 +3,26 @@ internal import ClusterModel
 internal import Glibc
 package import LinuxSystem
 
-/// Why the image store could not do what it was asked: what is wrong, where, and what to do next.
+/// A failure of the image store, with a message that names the cause and the remedy.
 package struct ImageStoreError: Error, Sendable, CustomStringConvertible {
     /// What kind of failure it is; decides what the agent does next.
     package enum Code: Sendable, Equatable {
         /// There is no such checkpoint.
         case notFound
-        /// There is one already; generations are never written twice.
+        /// The generation already exists, and is never overwritten.
         case alreadyExists
         /// The stored bytes are not those that were written, or belong to something else.
         case damaged
-        /// A later release wrote it.
+        /// A later release wrote the checkpoint.
         case futureVersion
-        /// Disk or memory has no room.
+        /// The disk or tmpfs is full.
         case noSpace
-        /// The images to store, or the folder to extract to, are not as they must be.
+        /// The source images or the target folder are invalid.
         case unsuitable
         /// Another operation works on the same checkpoint, or another agent on the same folder.
         case busy
         case cancelled
-        /// The system refused something else; see `cause`.
+        /// Another system call failed; see `cause`.
         case system
     }
 
@@ -39,11 +39,11 @@ package struct ImageStoreError: Error, Sendable, CustomStringConvertible {
 
     package var description: String { cause.map { "\(message) \($0)" } ?? message }
 
-    /// What a restore should make of it: a fault of the images, or a passing lack.
+    /// Classifies the error for a restore: a damaged checkpoint, or a temporary obstacle.
     package var restoreProblem: RestoreProblem {
         switch code {
         case .damaged, .notFound: .damaged(reason: description)
-        // An agent of that release reads it.
+        // A future version is not damage, because a newer agent can read it.
         case .futureVersion, .alreadyExists, .noSpace, .unsuitable, .busy, .cancelled, .system:
             .unavailable(reason: description)
         }
@@ -51,7 +51,7 @@ package struct ImageStoreError: Error, Sendable, CustomStringConvertible {
 }
 
 extension ImageStoreError {
-    /// What is wrong, for whoever names the checkpoint before it.
+    /// Builds the error for a damaged checkpoint; callers put the checkpoint's name before the message.
     static func damaged(_ place: CheckpointPlace, _ what: String) -> ImageStoreError {
         ImageStoreError(
             .damaged,
@@ -76,13 +76,13 @@ extension ImageStoreError {
     }
 }
 
-/// Which checkpoint, and where it lies; for messages and as a key.
+/// The identity and paths of a stored checkpoint.
 struct CheckpointPlace: Sendable, Hashable {
     var job: JobID
     var generation: CheckpointGeneration
     var path: String
     var dataPath: String { "\(path)/data" }
-    /// A name of an earlier generation's data file, here as long as this generation refers to it.
+    /// The hard link to an earlier generation's data file.
     func dataPath(of source: CheckpointGeneration) -> String { "\(path)/data.\(source)" }
     var indexPath: String { "\(path)/index" }
     var damagePath: String { "\(path)/damaged" }

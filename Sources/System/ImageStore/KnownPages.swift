@@ -2,10 +2,10 @@ internal import Checkpointing
 internal import ClusterModel
 internal import Glibc
 
-/// Finds the pages of a region that an earlier generation has; one per thread.
+/// Deduplicates the pages of a region against an earlier generation; each thread has its own instance.
 ///
-/// Pages are compared byte by byte: those of a process's memory with what the earlier generation has of the same
-/// address, all others with what is at the same place of its file of the same name.
+/// Pages are compared byte by byte. Process memory is compared with the earlier page at the same virtual address, and
+/// other data with the same offset in the file of the same name.
 @safe final class KnownPages {
     private let base: SharedBase
     private let tool: ImageReader.Tool
@@ -17,7 +17,7 @@ internal import Glibc
     private struct Overlap {
         var file: Int
         var region: Int
-        /// By its place in the earlier region the page of the new one; 64 for none.
+        /// Maps each page index of the earlier region to its index in the new one; 64 means none.
         var pages = [UInt8](repeating: 64, count: 64)
     }
 
@@ -29,11 +29,10 @@ internal import Glibc
 
     deinit { unsafe bytes.deallocate() }
 
-    /// Where pages of a region lie that are stored already, few enough parts for one more; none when storing all of it
-    /// anew is better.
+    /// Returns references to the region's pages that are already stored; empty if storing all of it again is better.
     ///
-    /// `present` says which pages hold anything but zeros, `offset` where the region begins in its file. What cannot be
-    /// read of the earlier generation is stored anew.
+    /// `present` is the bitmap of nonzero pages, and `offset` is the region's offset in its file. The result leaves a
+    /// slot for a part with the new pages. Unreadable earlier data is stored again.
     func parts(
         of raw: UnsafeRawBufferPointer,
         _ present: UInt64,
@@ -45,7 +44,8 @@ internal import Glibc
         for overlap in overlaps(of: name, offset..<offset + UInt64(raw.count)) {
             let earlier = base.reader.index.files[overlap.file].regions[overlap.region]
             guard read(overlap.region, of: overlap.file) else { continue }
-            // Bits of the earlier region; the pages are in the same order in both, as a part must have them.
+            // `same` is a bitmap of the earlier region. A part requires its pages to be in the same order in both
+            // regions.
             var same: UInt64 = 0
             var previous: UInt8?
             for page in 0..<Int(earlier.rawLength) / ImageIndex.pageBytes where overlap.pages[page] < 64 {
@@ -74,12 +74,11 @@ internal import Glibc
         return RegionPart(extent: extent, taken: part.taken, pages: pages)
     }
 
-    /// The parts that a region is composed of: the largest, and so few that the next generations can add theirs; none
-    /// when they are less than half of it.
+    /// Keeps the largest parts within the part limit; returns none if they cover less than half of the nonzero pages.
     static func worthTaking(_ parts: [RegionPart], of present: UInt64) -> [RegionPart] {
         var parts = parts
         if parts.count >= RegionPart.limit {
-            // Several at once, so that not every generation stores some again.
+            // Drop to half of the limit, so that the next generations need not drop parts again.
             parts.sort { $0.pages.nonzeroBitCount > $1.pages.nonzeroBitCount }
             parts.removeLast(parts.count - RegionPart.limit / 2)
         }
@@ -87,8 +86,7 @@ internal import Glibc
         return count * 2 >= present.nonzeroBitCount ? parts : []
     }
 
-    /// The regions of the earlier generation that may have pages of this stretch of a file, in the order of the
-    /// stretch.
+    /// The earlier generation's regions that may contain pages of this byte range, in the range's order.
     private func overlaps(of name: String, _ range: Range<UInt64>) -> [Overlap] {
         let runs =
             base.alignment?.runs(of: name, in: range)
@@ -125,7 +123,7 @@ internal import Glibc
         return overlaps
     }
 
-    /// The stored region that begins there, if it is one of whole pages.
+    /// The index of the nonzero region at `offset`, if it consists of whole pages.
     private func region(of file: Int, at offset: UInt64) -> Int? {
         let regions = base.reader.index.files[file].regions
         let place = regions.firstSortedIndex { $0.rawOffset >= offset }
@@ -135,7 +133,7 @@ internal import Glibc
         return place
     }
 
-    /// Reads a region of the earlier generation into `bytes`; only its present pages count.
+    /// Decodes an earlier region into `bytes`, in which only its nonzero pages are then valid.
     private func read(_ region: Int, of file: Int) -> Bool {
         if let last, last == (file, region) { return true }
         last = nil
@@ -148,7 +146,7 @@ internal import Glibc
 }
 
 extension ImageRegion {
-    /// Where these of its present pages lie, in parts that are not empty.
+    /// Returns references to the stored locations of the pages in the bitmap `wanted`.
     func parts(for wanted: UInt64) -> [RegionPart] {
         let whole = extent.map { [RegionPart(extent: $0, taken: $0.allPages, pages: pages)] } ?? parts
         return whole.compactMap { part in

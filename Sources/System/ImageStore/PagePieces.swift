@@ -1,10 +1,8 @@
 internal import Checkpointing
 
-/// Pages on their way from node to node: compressed region by region and checked, as the files of a dump are.
+/// Encodes memory pages for a post-copy migration, with the same compression and checksums as a dump's files.
 package enum PagePieces {
-    /// Reads pages on a thread that may be held up, and compresses them; regions of zeros give no piece.
-    ///
-    /// What `read` throws is thrown.
+    /// Calls the blocking `read` on a worker thread and compresses its result; all-zero regions are omitted.
     package static func encode(_ read: @escaping @Sendable () throws -> [UInt8]) async throws -> [DumpPiece] {
         try await WorkerThreads.run { _ in
             let bytes = try read()
@@ -23,7 +21,7 @@ package enum PagePieces {
         }
     }
 
-    /// The pages again, `byteCount` bytes in all; throws an `ImageStoreError` when the pieces are not what was sent.
+    /// Decodes pieces into `byteCount` bytes; throws an `ImageStoreError` if they are corrupt.
     package static func decode(_ pieces: [DumpPiece], byteCount: Int) async throws -> [UInt8] {
         try await WorkerThreads.run { _ in
             let codec = try RegionCodec()
@@ -52,8 +50,7 @@ package enum PagePieces {
 }
 
 extension ImageRegion {
-    /// Whether a file of that length can have it: no longer than a region may be, within the file, and naming no page
-    /// that it has not.
+    /// Whether the region's length, offset and page bitmap are valid for a file of this length.
     func isPossible(inFileOf length: UInt64) -> Bool {
         guard rawLength <= UInt64(ImageIndex.regionBytes), rawOffset <= length, rawLength <= length - rawOffset else {
             return false

@@ -1,7 +1,7 @@
 internal import Glibc
 internal import LinuxSystem
 
-/// An open file that threads read and write at given places, without a common position.
+/// An open file that several threads can use at once through pread(2) and pwrite(2).
 final class PositionedFile: Sendable {
     let path: String
     private let descriptor: OwnedDescriptor
@@ -72,7 +72,7 @@ final class PositionedFile: Sendable {
     ///
     /// File systems that know no holes answer with the whole file.
     func data(from offset: UInt64) throws(SystemError) -> Range<UInt64>? {
-        // lseek(2): SEEK_DATA is 3 and SEEK_HOLE 4 on Linux; the C library's header hides them from us.
+        // Swift's Glibc module lacks `SEEK_DATA` and `SEEK_HOLE`.
         let begin = lseek(descriptor.rawValue, off_t(clamping: offset), 3)
         if begin < 0 {
             if errno == ENXIO { return nil }
@@ -90,9 +90,9 @@ final class PositionedFile: Sendable {
         throw SystemError.last("lock", path)
     }
 
-    /// Gives the lock back.
+    /// Releases the lock.
     ///
-    /// Closing alone would leave it to a child that another thread is just starting, until that has executed its
+    /// Closing is not enough, because a child that is being spawned shares the descriptor until it executes its
     /// program.
     func unlock() { flock(descriptor.rawValue, LOCK_UN) }
 }

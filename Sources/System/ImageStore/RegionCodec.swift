@@ -4,19 +4,19 @@ package import Checkpointing
 internal import Glibc
 internal import LinuxSystem
 
-/// Turns one region into stored bytes and back; one per thread.
+/// Compresses and decompresses regions; each thread has its own instance.
 ///
-/// Pages that hold only zeros are left out, the others are packed and compressed as one LZ4 block; where that saves
-/// less than a 32nd, the packed pages are kept as they are, which costs nothing to read.
+/// All-zero pages are omitted. The other, "present" pages are packed into one LZ4 block, or stored uncompressed if LZ4
+/// saves less than 1/32.
 @safe package final class RegionCodec {
-    /// What became of one region; its place in the data file is the caller's business.
+    /// The result of encoding one region.
     package struct Encoded: Sendable, Equatable {
         package var encoding: ImageRegion.Encoding
-        /// Bit n: page n holds something but zeros.
+        /// The bitmap of nonzero pages.
         package var pages: UInt64
-        /// Bit n: page n is among the stored bytes; the others are stored already.
+        /// The bitmap of the pages in the output; the other nonzero pages are already stored.
         package var storedPages: UInt64
-        /// Bytes written into the output; 0 when the region holds only zeros, never more than it was long.
+        /// The length of the output, which never exceeds the input's; 0 for an all-zero region.
         package var storedLength: Int
         /// XXH64 of the stored bytes; 0 when none are.
         package var checksum: UInt64
@@ -44,10 +44,10 @@ internal import LinuxSystem
         unsafe zeroPage.deallocate()
     }
 
-    /// Encodes 1 to 262,144 bytes into `output`, which must have room for as many.
+    /// Encodes 1 to 262,144 bytes into `output`, which must be at least as large.
     ///
-    /// With content hashes, nothing is written for what `isKnown` says is stored already, nor for those of the present
-    /// pages that `knownPages` gives.
+    /// It skips the whole region if `isKnown` recognizes its content hash, and otherwise the pages in the bitmap from
+    /// `knownPages`.
     package func encode(
         _ raw: UnsafeRawBufferPointer,
         into output: UnsafeMutableRawBufferPointer,
@@ -112,7 +112,7 @@ internal import LinuxSystem
         )
     }
 
-    /// Decodes the stored bytes of a region that is not all zeros; nil when they are not what was written.
+    /// Verifies and decodes the stored bytes of a nonzero region; nil if they are corrupt.
     ///
     /// The result is the present pages, one after the other, valid until the next call.
     package func decode(_ stored: UnsafeRawBufferPointer, of region: ImageRegion) -> UnsafeRawBufferPointer? {
@@ -122,13 +122,13 @@ internal import LinuxSystem
         return unsafe unpack(stored, of: region)
     }
 
-    /// Decodes content whose stored form was checked already: what was in a sealed region.
+    /// Decompresses a region whose stored bytes have already been verified.
     func unpack(_ content: UnsafeRawBufferPointer, of region: ImageRegion) -> UnsafeRawBufferPointer? {
         guard let extent = region.extent else { return nil }
         return unsafe unpack(content, of: extent)
     }
 
-    /// The same of stored bytes that are not all of a region.
+    /// Decompresses an extent whose stored bytes have already been verified.
     func unpack(_ content: UnsafeRawBufferPointer, of extent: StoredExtent) -> UnsafeRawBufferPointer? {
         let present = Int(extent.contentLength)
         guard unsafe present <= packed.count else { return nil }
@@ -191,8 +191,7 @@ extension ImageRegion {
         }
     }
 
-    /// Puts present pages, which lie one after the other, to their places in the region's bytes; what lies between them
-    /// stays as it is.
+    /// Copies packed pages to their offsets in a region-sized buffer, leaving the gaps unchanged.
     func spread(_ present: UnsafeRawBufferPointer, over bytes: UnsafeMutableRawBufferPointer) {
         var at = 0
         Self.forEachRun(of: pages, rawLength: Int(rawLength)) { offset, count in
@@ -202,8 +201,7 @@ extension ImageRegion {
         }
     }
 
-    /// Writes present pages, which lie one after the other, to their places in the file; what lies between them stays a
-    /// hole.
+    /// Writes packed pages at their offsets in a file, leaving the gaps as holes.
     func spread(_ present: UnsafeRawBufferPointer, over file: PositionedFile) throws(SystemError) {
         var at = 0
         try Self.forEachRun(of: pages, rawLength: Int(rawLength)) { (offset, count) throws(SystemError) in
@@ -227,7 +225,7 @@ extension ImageRegion {
 
     deinit { unsafe EVP_MD_CTX_free(context) }
 
-    /// The hash over the pages' word, the length as 32 bits (both little-endian) and the present pages.
+    /// Hashes the page bitmap, the 32-bit length (both little-endian) and the nonzero pages.
     func hash(pages: UInt64, rawLength: Int, present: UnsafeRawBufferPointer) -> ContentHash? {
         var word = pages.littleEndian
         var length = UInt32(rawLength).littleEndian

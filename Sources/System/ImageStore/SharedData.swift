@@ -3,18 +3,17 @@ internal import ClusterModel
 internal import Glibc
 internal import LinuxSystem
 
-/// What a new generation of a job need not store again, because an earlier one has it.
+/// The earlier generation against which a new checkpoint is deduplicated.
 final class SharedBase: Sendable {
-    /// Whose data may be referred to, by rising generation; each has a name in the new generation's folder.
+    /// The data files that may be referenced, oldest first; each is hard-linked into the new generation's folder.
     let sources: [DataSource]
-    /// The stored regions by their content; `source` counts in `sources`, from 1.
+    /// The stored regions by content hash; an extent's `source` is a 1-based index into `sources`.
     let regions: [ContentHash: ImageRegion]
-    /// The earlier generation; what it reads stays readable when the generation is removed.
+    /// The reader of the earlier generation, whose open files stay readable if it is removed.
     let reader: ImageReader
-    /// Where it has the memory that is to be stored; nil when page maps of either are not as this release knows them.
+    /// Maps new pages to the earlier ones at the same address; nil if either page map has an unknown format.
     let alignment: PageAlignment?
-    /// The number in `sources` of each data file of the earlier generation, its own first; 0 for what is not referred
-    /// to.
+    /// The new source number of each of the earlier generation's data files, its own first; 0 for a dropped file.
     private let numbers: [UInt16]
     /// The earlier generation's files by name.
     private let files: [String: Int]
@@ -43,7 +42,7 @@ final class SharedBase: Sendable {
         self.regions = regions
     }
 
-    /// The extent as the new generation names it; nil when its data is not referred to further.
+    /// Renumbers an extent's source for the new generation; nil if that data file is dropped.
     func place(_ extent: StoredExtent) -> StoredExtent? { Self.place(extent, numbers) }
 
     private static func place(_ extent: StoredExtent, _ numbers: [UInt16]) -> StoredExtent? {
@@ -56,11 +55,10 @@ final class SharedBase: Sendable {
     func file(named name: String) -> Int? { files[name] }
 }
 
-// Data files are shared by names: a generation that refers to the data of an earlier one has a hard link to it. The
-// file system counts the names, so removing a generation is what it always was, whoever goes first, and a crash leaves
-// no count wrong.
+// Generations share data files through hard links. The file system does the reference counting, so generations can be
+// removed in any order, and a crash cannot leave a wrong count.
 extension ImageStore {
-    /// The regions of the job's newest good generation, with names for their data files in the folder of the new one.
+    /// Opens the job's newest good generation, and hard-links its data files into the new generation's folder.
     func sharedBase(
         of source: ImageSource,
         _ files: [SourceFile],
@@ -96,7 +94,7 @@ extension ImageStore {
             key: reader.sealing?.key ?? 0,
             salt: reader.sealing?.salt ?? [UInt8](repeating: 0, count: DataSource.saltByteCount)
         )
-        // As regions number them: its own data first.
+        // Source 0 is the generation's own data file.
         let all = [own] + index.sources
         let live = Self.liveBytes(of: index)
         let kept = Self.worthKeeping(all.indices.map { (live: live[$0], length: all[$0].dataLength) })
@@ -107,7 +105,7 @@ extension ImageStore {
             numbers[source] = UInt16(number + 1)
             let path = source == 0 ? reader.place.dataPath : reader.place.dataPath(of: all[source].generation)
             let name = place.partial.dataPath(of: all[source].generation)
-            // A file system that cannot give a second name, or no more of them: nothing is shared.
+            // If a hard link fails, share nothing.
             guard unsafe Glibc.link(path, name) == 0 else {
                 for source in all { try FileSystem.removeAll(place.partial.dataPath(of: source.generation)) }
                 return nil
@@ -116,8 +114,7 @@ extension ImageStore {
         return SharedBase(reader, sources: kept.map { all[$0] }, numbers: numbers, alignment: alignment)
     }
 
-    /// How many stored bytes of each data file an image refers to, its own first; of an extent as large a part as its
-    /// pages that are taken.
+    /// The referenced bytes of each data file, its own first; a partly used extent counts in proportion to its pages.
     static func liveBytes(of index: ImageIndex) -> [UInt64] {
         var taken: [StoredExtent: UInt64] = [:]
         for region in index.files.lazy.flatMap(\.regions) {
@@ -132,7 +129,7 @@ extension ImageStore {
         return live
     }
 
-    /// Gives a copy that arrives names of all data of the job that is here, and says whose it is.
+    /// Hard-links the job's earlier data files into an incoming copy, and returns their generations.
     func linkKnownData(to place: CheckpointPlace) throws -> [CheckpointGeneration] {
         let parent = try jobFolder(place.job)
         var known: Set<CheckpointGeneration> = []
@@ -142,7 +139,7 @@ extension ImageStore {
             for file in (try? FileSystem.list(here.path)) ?? [] {
                 let source = file == "data" ? generation : Self.source(named: file)
                 guard let source, source < place.generation, !known.contains(source) else { continue }
-                // It may be removed at this moment.
+                // The link fails if the generation is being removed.
                 let isThere = unsafe Glibc.link("\(here.path)/\(file)", place.partial.dataPath(of: source)) == 0
                 if isThere { known.insert(source) }
             }
@@ -154,15 +151,14 @@ extension ImageStore {
         file.hasPrefix("data.") ? generation(named: String(file.dropFirst(5))) : nil
     }
 
-    /// Which data files are referred to further, given what is referred to of each now.
+    /// Chooses the data files that the new generation may reference; live data in the others is stored again.
     ///
-    /// At most as many as an index can name and one less, for the new generation's own data will be the next; the ones
-    /// with least in use go, and are stored anew as far as they are used. So do the worst as long as more than half of
-    /// all the bytes would be kept for nothing.
+    /// It keeps two bounds. The number of files stays below the index's source limit, by dropping those with the least
+    /// live data. Dead bytes stay at most half of the total, by dropping the files with the highest share of them.
     static func worthKeeping(_ files: [(live: UInt64, length: UInt64)]) -> [Int] {
         var kept = files.indices.filter { files[$0].live > 0 }
         kept.sort { files[$0].live > files[$1].live }
-        // Several at once, so that not every generation stores some again.
+        // Drop to half of the limit, so that the next generations need not drop files again.
         if kept.count > ImageIndex.sourceLimit - 1 { kept.removeLast(kept.count - ImageIndex.sourceLimit / 2) }
         func waste() -> (live: UInt64, dead: UInt64) {
             kept.reduce((0, 0)) { ($0.live + files[$1].live, $0.dead + files[$1].length - files[$1].live) }

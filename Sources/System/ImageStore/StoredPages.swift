@@ -5,12 +5,12 @@ internal import Synchronization
 
 /// Regions of files that an extraction leaves out, since they are read later.
 struct DeferredRegions: Sendable {
-    /// For each file the stretches that may be left out.
+    /// The byte ranges that may be omitted, by file name.
     private let ranges: [String: [Range<UInt64>]]
 
     init(_ ranges: [String: [Range<UInt64>]] = [:]) { self.ranges = ranges }
 
-    /// The regions of a file that are not left out, in runs.
+    /// The ranges of a file's regions that must be extracted now.
     func rest(of file: ImageFile) -> [Range<Int>] {
         guard let ranges = ranges[file.name], file.kind == .image else {
             return file.regions.isEmpty ? [] : [file.regions.indices]
@@ -32,11 +32,11 @@ struct DeferredRegions: Sendable {
 }
 
 extension ImageStore {
-    /// As ``extract(_:_:to:layerArchive:)``, but leaves out the memory that CRIU can take later, when that is at least
+    /// Like ``extract(_:_:to:layerArchive:)``, but omits the memory that CRIU can fetch lazily, if it is at least
     /// `minimum`.
     ///
-    /// What is left out are holes in the files. Where nothing is, because there is too little of it or the images are
-    /// not such that it could be found, the result has no pages, and everything was extracted and checked.
+    /// Omitted pages are holes in the files. If there are too few or the page maps are unknown, everything is extracted
+    /// and verified, and `pages` is nil.
     package func extractWithoutMemory(
         _ job: JobID,
         _ generation: CheckpointGeneration,
@@ -76,19 +76,19 @@ extension ImageStore {
 ///
 /// The checkpoint cannot be removed until it is closed.
 package final class StoredPages: Sendable {
-    /// Which pages there are.
+    /// The checkpoint's page maps.
     package let memory: DumpedMemory
     /// The memory that was left out of the extraction.
     package let byteCount: ByteCount
     private let reader: ImageReader
-    /// Numbers of the files of pages in the index.
+    /// The position of each image file in the index, by name.
     private let files: [String: Int]
     private let onClose: @Sendable () -> Void
     private let state: Mutex<State>
 
     @safe private struct State {
         var tool: ImageReader.Tool?
-        /// Decoded regions, the one used last at the end.
+        /// Decoded regions, least recently used first.
         var cache: [CachedRegion] = []
         var isOpen = false
     }
@@ -99,10 +99,10 @@ package final class StoredPages: Sendable {
         var bytes: [UInt8]
     }
 
-    /// Decoded regions that are kept: 8 MiB, so that faults here and there do not decode the same again and again.
+    /// The number of cached regions (8 MiB), so that scattered page faults do not decode a region repeatedly.
     private static let cacheLimit = 32
 
-    /// nil when the images hold no memory that could be found; a damaged page map is an error.
+    /// Reads the page maps; nil if no memory can be deferred, and throws if a map is damaged.
     fileprivate init?(_ reader: ImageReader, onClose: @escaping @Sendable () -> Void) throws {
         guard let memory = try reader.memory(with: reader.makeTool()), memory.deferrableBytes > 0 else { return nil }
         self.memory = memory
@@ -120,7 +120,7 @@ package final class StoredPages: Sendable {
 
     deinit { close() }
 
-    /// Lets go of the checkpoint; later reads are refused.
+    /// Releases the checkpoint; later reads throw.
     package func close() {
         let wasOpen = state.withLock { state in
             defer { state = State() }
@@ -129,7 +129,7 @@ package final class StoredPages: Sendable {
         if wasOpen { onClose() }
     }
 
-    /// Appends pages of a process from an address on, at least one and at most as many as asked for, and says how many.
+    /// Appends 1 to `pageCount` pages of a process, starting at `address`, and returns their number.
     ///
     /// Blocks on the disk, and on another thread that reads. Throws `ImageStoreError` with code `damaged` when the
     /// stored bytes are not what was written, and `unsuitable` when no such page was left out.
@@ -167,7 +167,7 @@ package final class StoredPages: Sendable {
         return Int(found.pageCount)
     }
 
-    /// Decodes the region in which a page is, so that the next read finds it; what is wrong there the next read tells.
+    /// Decodes a page's region into the cache; the next read reports any error.
     package func prefetch(process: UInt64, address: UInt64) {
         guard let map = memory.processes[process], let number = files[map.pagesFile],
             let found = map.place(of: address, pageCount: 1)
@@ -200,8 +200,7 @@ package final class StoredPages: Sendable {
 }
 
 extension ImageReader {
-    /// Which memory the image has and where; nil when that is not written as this release knows it, which is CRIU's to
-    /// judge.
+    /// Parses the checkpoint's page maps; nil for an unknown format, which is left for CRIU to handle.
     func memory(with tool: Tool) throws -> DumpedMemory? {
         var (contents, sizes): ([String: [UInt8]], [String: UInt64]) = ([:], [:])
         for file in index.files where file.kind == .image {
@@ -212,7 +211,7 @@ extension ImageReader {
         return try? DumpedMemory(files: contents, sizes: sizes, pageBytes: Machine.pageBytes)
     }
 
-    /// A region with its zeros, checked.
+    /// Reads and verifies a region, including its zero pages.
     func read(_ number: Int, of file: ImageFile, with tool: Tool) throws -> [UInt8] {
         let region = file.regions[number]
         var bytes = [UInt8](repeating: 0, count: Int(region.rawLength))
@@ -222,7 +221,7 @@ extension ImageReader {
         return bytes
     }
 
-    /// A whole file, checked; only for small ones.
+    /// Reads and verifies a whole small file.
     func read(_ file: ImageFile, with tool: Tool) throws -> [UInt8] {
         var bytes: [UInt8] = []
         bytes.reserveCapacity(Int(file.size))

@@ -2,10 +2,9 @@ internal import Glibc
 internal import LinuxSystem
 internal import Synchronization
 
-/// Threads for work that blocks or computes for long.
+/// Dedicated threads for blocking or CPU-heavy work.
 ///
-/// Swift's own threads are as many as cores and serve every task of the agent; a second of compression on each would
-/// hold up its resizes.
+/// Swift's cooperative pool has one thread per core for the whole agent, so compression there would delay resizes.
 enum WorkerThreads {
     private final class Work: Sendable {
         let niceness: Int
@@ -16,11 +15,10 @@ enum WorkerThreads {
         }
     }
 
-    /// Runs `body` on a thread of its own and waits without holding a thread of Swift's.
+    /// Runs `body` on a dedicated thread, and suspends until it returns.
     ///
-    /// `body` learns of a cancellation of the calling task through the flag it is given. What it holds and what it
-    /// returns is released by its thread before the caller goes on: whoever lets go of a store after its last call has
-    /// closed it.
+    /// The flag tells `body` if the task is cancelled. The thread releases its references to `body` and the result
+    /// before the caller resumes, so dropping a store after its last call closes it immediately.
     @concurrent
     static func run<Result: Sendable>(
         _ body: @escaping @Sendable (CancellationFlag) throws -> Result
@@ -45,7 +43,7 @@ enum WorkerThreads {
         return try once.take()
     }
 
-    /// A body that is let go as soon as it has run, and its result until it is taken.
+    /// Holds a closure until it has run, and its result until it is taken.
     private final class Once<Output: Sendable>: Sendable {
         private let body: Mutex<(@Sendable (CancellationFlag) throws -> Output)?>
         private let result = Mutex<Result<Output, any Error>?>(nil)
@@ -62,7 +60,7 @@ enum WorkerThreads {
             result.withLock { $0 = outcome }
         }
 
-        /// Not through the continuation, whose thread would hold the result for as long as it is not scheduled again.
+        /// Returns the result; passing it through the continuation would let the worker thread retain it.
         func take() throws -> Output {
             let outcome = result.withLock { result in
                 defer { result = nil }
@@ -73,7 +71,7 @@ enum WorkerThreads {
         }
     }
 
-    /// Runs `body` on `count` threads at once and returns when all have returned; where threads are short, on fewer.
+    /// Runs `body` on up to `count` threads, as many as can be started, and waits for all of them.
     static func parallel(count: Int, niceness: Int, _ body: @escaping @Sendable () -> Void) {
         guard count > 1 else {
             body()
@@ -93,7 +91,7 @@ enum WorkerThreads {
             { argument in
                 guard let argument = unsafe argument else { return nil }
                 let work = unsafe Unmanaged<Work>.fromOpaque(argument).takeRetainedValue()
-                // Linux keeps a nice value per thread; a machine that forbids it only loses the courtesy.
+                // Linux has a nice value per thread. A failure only leaves the priority unchanged.
                 if work.niceness > 0 {
                     _ = setpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0, Int32(work.niceness))
                 }
@@ -121,7 +119,7 @@ final class CancellationFlag: Sendable {
     }
 }
 
-/// Work that several threads take from, and the first error that one of them met.
+/// A work queue for several threads, which stops at the first error.
 final class SharedWork<Item: Sendable>: Sendable {
     private let items: [Item]
     private let next = Atomic(0)
@@ -136,7 +134,7 @@ final class SharedWork<Item: Sendable>: Sendable {
     /// Runs `body` for each item on up to `threads` threads; throws the first error, after which no further item is
     /// begun.
     ///
-    /// `make` gives each thread what it needs for itself.
+    /// `make` creates each thread's private state.
     func forEach<Tool>(
         threads: Int,
         niceness: Int,

@@ -1,5 +1,5 @@
 extension Array where Element: Sendable {
-    /// What `body` makes of each element, in their order, with at most `limit` under way at once.
+    /// Maps the elements with at most `limit` concurrent calls of `body`, and returns the results in order.
     @discardableResult
     package func concurrentMap<Answer: Sendable>(
         limit: Int = 32,

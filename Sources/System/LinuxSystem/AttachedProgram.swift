@@ -2,16 +2,15 @@ internal import CLinux
 internal import Glibc
 internal import Synchronization
 
-/// A descriptor whose reads and writes may wait for long, each on a thread of its own.
+/// A descriptor whose blocking reads and writes each run on a separate thread.
 ///
-/// Cancelling a task does not end them; the end of the other side does.
+/// They ignore task cancellation, and end when the other side closes.
 package final class BlockingStream: Sendable {
     fileprivate let descriptor: OwnedDescriptor
 
-    /// Takes the descriptor over.
     package init(_ descriptor: consuming OwnedDescriptor) { self.descriptor = descriptor }
 
-    /// What has come, at most 64 KiB; nil at the end, of which a terminal tells with an error.
+    /// Reads up to 64 KiB; nil at end of file, which a terminal reports as an error.
     package func read() async -> [UInt8]? {
         await onThread {
             while true {
@@ -26,7 +25,7 @@ package final class BlockingStream: Sendable {
         }
     }
 
-    /// Writes all; false when nobody reads any more.
+    /// Writes all bytes; false if the reader has closed.
     package func write(_ bytes: [UInt8]) async -> Bool {
         await onThread {
             var rest = bytes[...]
@@ -52,32 +51,31 @@ package final class BlockingStream: Sendable {
 
 /// The window of a terminal, in characters.
 package struct TerminalSize: Sendable, Equatable {
-    /// Its height.
+    /// The height in lines.
     package var rows: UInt16
-    /// Its width.
+    /// The width in characters.
     package var columns: UInt16
 
-    /// Takes the values as they are.
     package init(rows: UInt16, columns: UInt16) {
         self.rows = rows
         self.columns = columns
     }
 }
 
-/// A child whose input and output this process has, through pipes or a terminal.
+/// A child process whose input and output are connected to this process through pipes or a pseudoterminal.
 package final class AttachedProgram: Sendable {
     /// TIOCSPTLCK and TIOCGPTPEER of ioctl_tty(2), which Swift does not import.
     private static let requests: (unlock: UInt, openPeer: UInt) = (0x4004_5431, 0x5441)
 
-    /// Its standard output; on a terminal all that it writes.
+    /// The child's standard output; on a terminal it includes standard error.
     package let output: BlockingStream
-    /// Its standard error; nil on a terminal.
+    /// The child's standard error; nil on a terminal.
     package let errors: BlockingStream?
     private let input: Mutex<BlockingStream?>
     private let process: Pidfd
     private let ending: Task<ProcessExit?, Never>
 
-    /// Starts it; a raw terminal passes every key on as it is, for a program that makes a terminal of its own.
+    /// Starts the child; `isRaw` passes every key through, for a program that creates its own terminal.
     package init(_ command: ProgramCommand, terminal size: TerminalSize? = nil, isRaw: Bool = true) throws(SystemError)
     {
         let pid: Int32
@@ -107,24 +105,24 @@ package final class AttachedProgram: Sendable {
         ending = Task(name: "program.exit") { await onThread { try? ProcessControl.waitForChild(pid) } }
     }
 
-    /// Writes to its standard input; false when it does not read any more.
+    /// Writes to the child's standard input; false if the child has closed it.
     package func write(_ bytes: [UInt8]) async -> Bool { await input.withLock { $0 }?.write(bytes) ?? false }
 
-    /// Lets it see the end of its input; a terminal has none.
+    /// Closes the child's standard input; a terminal does not see end of file.
     package func closeInput() { input.withLock { $0 = nil } }
 
-    /// Tells it of another window.
+    /// Resizes the child's terminal.
     package func resize(to size: TerminalSize) {
         guard errors == nil else { return }
         Self.set(size, of: output)
-        // The kernel tells only those whose controlling terminal it is.
+        // The kernel signals only processes for which this is the controlling terminal.
         try? process.signal(SIGWINCH)
     }
 
-    /// Ends it at once, unless it has ended.
+    /// Sends SIGKILL, unless the child has exited.
     package func kill() { try? process.signal(SIGKILL) }
 
-    /// Waits for its end; as a shell counts, 128 and the number for a signal.
+    /// Waits for the exit status; as in a shell, a signal gives 128 plus its number.
     package func status() async -> Int32 {
         switch await ending.value {
         case .exited(let code): code

@@ -1,4 +1,4 @@
-/// Where the programs and files are that Godwit's package or archive brings.
+/// Locates the programs and files that ship in Godwit's package or archive.
 package enum BundledPrograms {
     /// The folder of the relocatable archive that this program was started from; nil for any other installation.
     package static let archive: String? = FileSystem.linkTarget("/proc/self/exe")
@@ -8,9 +8,9 @@ package enum BundledPrograms {
     /// Where the package has them, and where `install-criu` and `install-wireguard` put them for a build from source.
     private static let installed = ["/usr/lib/godwit", "/opt/godwit"]
 
-    /// The places of CRIU, best first.
+    /// The candidate paths of CRIU, in order of preference.
     package static let criu: [String] = (archive.map { [$0] } ?? installed).map { $0 + "/criu/bin/criu" } + ["criu"]
-    /// The places of wireguard-go, best first.
+    /// The candidate paths of wireguard-go, in order of preference.
     static let wireGuard: [String] =
         (archive == nil ? installed : []).map { $0 + "/wireguard/bin/wireguard-go" } + ["wireguard-go"]
 

@@ -4,26 +4,25 @@ internal import Glibc
 internal import ResourceSamples
 
 extension Cgroup {
-    /// Asks the kernel to stop all its processes, and waits for nothing.
+    /// Asks the kernel to freeze the cgroup, without waiting.
     package func beginFreeze() throws(SystemError) {
         let (file, isUnified) = try file("freezer", v1: "freezer.state", v2: "cgroup.freeze")
         try FileSystem.writeValue(isUnified ? "1" : "FROZEN", to: file)
     }
 
-    /// The file that freezes and thaws it; nil without a freezer.
+    /// The freezer's control file; nil without a freezer.
     package var freezerFile: String? { try? file("freezer", v1: "freezer.state", v2: "cgroup.freeze").path }
 
-    /// Lets all its processes run again; returns when they do.
+    /// Thaws the cgroup.
     package func thaw() throws {
         let (file, isUnified) = try file("freezer", v1: "freezer.state", v2: "cgroup.freeze")
         try FileSystem.writeValue(isUnified ? "0" : "THAWED", to: file)
     }
 
-    /// Whether nobody can trace a process that has been stopped (SIGSTOP) while the cgroup is frozen: so with the
-    /// freezer of the first version, which holds up whoever tries until the thaw.
+    /// Whether tracing a stopped (SIGSTOP) process blocks until the thaw, as it does with the v1 freezer.
     package var freezerHoldsTracers: Bool { hierarchy.controller("freezer")?.isUnified == false }
 
-    /// Whether all its processes stand still.
+    /// Whether the freeze has completed.
     package func isFrozen() throws -> Bool {
         let (file, isUnified) = try file("freezer", v1: "freezer.state", v2: "cgroup.events")
         let bytes = try FileSystem.read(file)
@@ -31,9 +30,9 @@ extension Cgroup {
         return try FreezerState(parsing: bytes.span) == .frozen
     }
 
-    /// Sends SIGKILL to all its processes; they have not necessarily ended when it returns.
+    /// Sends SIGKILL to all processes, without waiting for them to exit.
     ///
-    /// Frozen ones are thawed, since on v1 they could not die otherwise.
+    /// The cgroup is also thawed, because frozen processes cannot die on v1.
     package func killAll() throws {
         // One write that no fork can escape (Linux 5.14).
         if hierarchy.mode == .v2, let folder = folder("freezer"), FileSystem.exists(folder + "/cgroup.kill") {
@@ -50,7 +49,7 @@ extension Cgroup {
         }
     }
 
-    /// Removes it, and cgroups below it, from every hierarchy; it must have no processes.
+    /// Removes the empty cgroup and its descendants from every hierarchy.
     ///
     /// The kernel may need a moment after the last process has gone, so EBUSY is tried again for up to `timeout`.
     @concurrent
@@ -75,7 +74,7 @@ extension Cgroup {
 
     /// Works with rmdir(2) from the leaves up: the files in a cgroup cannot be removed and need not be.
     private static func failureOfRemovingTree(_ folder: String) -> SystemError? {
-        // Most have none below them, and some dozen files to look through.
+        // Try rmdir first: most cgroups have no children, and listing one examines dozens of files.
         guard unsafe rmdir(folder) != 0, FileSystem.exists(folder) else { return nil }
         let names: [String]
         do throws(SystemError) { names = try FileSystem.list(folder) } catch { return error.isAbsent ? nil : error }

@@ -1,11 +1,12 @@
 internal import Glibc
 internal import ResourceSamples
 
-// Whether processes are where they should be, and putting them there.
+// Checking and changing which cgroup a process is in.
 extension Cgroup {
-    /// The path of another cgroup that a process is in, for any controller that limits or counts it.
+    /// The cgroup that a process is in instead of this one, for any controller that Godwit uses.
     ///
-    /// Nil when it is in this one or below it, or is ending: the kernel shows an ending process in the root.
+    /// Nil if the process is in this cgroup or a descendant, or is exiting: the kernel shows an exiting process in the
+    /// root.
     package func otherPlace(of process: ProcessIdentity) -> String? {
         guard let bytes = try? FileSystem.read("/proc/\(process.pid)/cgroup"),
             let memberships = try? CgroupMembership.parse(bytes.span)
@@ -21,7 +22,7 @@ extension Cgroup {
         return other.path
     }
 
-    /// PF_EXITING in field 9 of /proc/PID/stat (proc(5)).
+    /// Whether the flags in field 9 of /proc/PID/stat include PF_EXITING (proc(5)).
     private static func isEnding(_ pid: Int32) -> Bool {
         guard let line = try? FileSystem.readText("/proc/\(pid)/stat"), let bracket = line.lastIndex(of: ")") else {
             return true

@@ -3,22 +3,21 @@ package import ClusterModel
 internal import Glibc
 package import ResourceSamples
 
-/// The cgroup of one container in all hierarchies: what it may use, and whether it runs.
+/// One container's cgroup across all hierarchies, on cgroup v1 or v2.
 ///
-/// A value that only names it; nothing is kept open. Every change is one write(2) to one file where the kernel allows
-/// that.
+/// The value holds only the path, and no open file. Each change is a single write(2) where the kernel allows that.
 package struct Cgroup: Sendable, Equatable {
     package let hierarchy: CgroupHierarchy
-    /// From the root of each hierarchy; what an OCI configuration has as `linux.cgroupsPath`.
+    /// The path from the root of each hierarchy, as in the OCI field `linux.cgroupsPath`.
     package let path: String
 
     /// The last component of the path.
     package var name: String { String(path.split(separator: "/").last ?? "") }
 
-    /// Whether at least one hierarchy has it.
+    /// Whether the cgroup exists in at least one hierarchy.
     package var exists: Bool { hierarchy.places.contains { FileSystem.exists($0.mountPoint + path) } }
 
-    /// Its folder in the hierarchy of one controller; nil when the machine has no such controller.
+    /// The cgroup's folder for one controller; nil if the machine lacks that controller.
     ///
     /// On v2 `freezer` and `cpuacct` need no controller, so they are found in the unified hierarchy.
     package func folder(_ controller: String) -> String? {
@@ -27,7 +26,7 @@ package struct Cgroup: Sendable, Equatable {
         return hierarchy.unifiedMountPoint.map { $0 + path }
     }
 
-    /// A file of one controller, and which version's rules hold for it.
+    /// Returns the path of a controller's file, and whether it is in the v2 hierarchy.
     func file(_ controller: String, v1: String, v2: String) throws(SystemError) -> (path: String, isUnified: Bool) {
         guard let folder = folder(controller) else {
             throw SystemError(
@@ -65,7 +64,7 @@ package struct Cgroup: Sendable, Equatable {
         return String(Int(min(10_000, max(1, (amount * perVCPU).rounded()))))
     }
 
-    /// Sets the most CPU time it may use in each period, or lifts that; at least 1 ms a period, as the kernel wants.
+    /// Sets or removes the CPU quota; the kernel's minimum is 1 ms per period.
     package func setCPUQuota(_ quota: VCPUCount?, period: Duration = .milliseconds(100)) throws(SystemError) {
         let microseconds = max(1000, min(1_000_000, period.nanoseconds / 1000))
         let amount = quota.map { max(1000, Int64(min(1e12, max(0, $0.rawValue) * Double(microseconds)).rounded())) }
@@ -100,9 +99,9 @@ package struct Cgroup: Sendable, Equatable {
 
     // MARK: Memory and processes
 
-    /// Sets the most memory it may use, swap included, or lifts the limit; never kills for it.
+    /// Sets or removes the memory limit, including swap, without triggering the OOM killer.
     ///
-    /// When more is in use than the new limit and cannot be given back, it fails with EBUSY and the old limit stays.
+    /// If usage cannot be reclaimed below the new limit, it fails with EBUSY and keeps the old limit.
     package func setMemoryLimit(_ limit: ByteCount?) throws {
         let (file, isUnified) = try file("memory", v1: "memory.limit_in_bytes", v2: "memory.max")
         let folder = FileSystem.parent(of: file)
@@ -111,14 +110,14 @@ package struct Cgroup: Sendable, Equatable {
         let swapFile = folder + "/memory.memsw.limit_in_bytes"
         let value = limit.map { String($0.rawValue) } ?? "-1"
         guard FileSystem.exists(swapFile) else { return try writeMemoryLimit(value, to: file) }
-        // Memory may never exceed memory and swap together, so what rises must do so from the outside in.
+        // The memory limit may never exceed the memory+swap limit, so raise that one first and lower it last.
         let bytes = try FileSystem.read(file)
         let old = try CgroupValue.limit(parsing: bytes.span, file: "memory.limit_in_bytes")
         let rises = limit.map { limit in old.map { UInt64(clamping: limit.rawValue) >= $0 } ?? false } ?? true
         guard !rises else { return try [swapFile, file].forEach { try writeMemoryLimit(value, to: $0) } }
         try writeMemoryLimit(value, to: file)
         do { try writeMemoryLimit(value, to: swapFile) } catch {
-            // Half a limit is none: what is in swap does not fit below it.
+            // Swap usage does not fit under the new limit, so undo the first write.
             try? FileSystem.writeValue(old.map(String.init) ?? "-1", to: file)
             throw error
         }
@@ -126,8 +125,7 @@ package struct Cgroup: Sendable, Equatable {
 
     private func setUnifiedMemoryLimit(_ limit: ByteCount?, folder: String) throws {
         if let limit {
-            // memory.max below the present use would have the kernel kill; the high mark first makes it reclaim, as v1
-            // does.
+            // Setting memory.max below the usage would trigger the OOM killer; memory.high only reclaims, as v1 does.
             if try memoryUse(folder) > UInt64(clamping: limit.rawValue) {
                 try FileSystem.writeValue(String(limit.rawValue), to: folder + "/memory.high")
                 defer { try? FileSystem.writeValue("max", to: folder + "/memory.high") }
@@ -135,7 +133,7 @@ package struct Cgroup: Sendable, Equatable {
                 guard use <= UInt64(clamping: limit.rawValue) else {
                     throw Self.memoryInUse(folder + "/memory.max", limit, use)
                 }
-                // While the high mark still holds.
+                // Set the limit while memory.high still keeps the usage down.
                 try FileSystem.writeValue(String(limit.rawValue), to: folder + "/memory.max")
             }
         }
@@ -178,14 +176,14 @@ package struct Cgroup: Sendable, Equatable {
         return try CgroupValue.limit(parsing: bytes.span, file: file).map { .bytes(Int64(clamping: $0)) }
     }
 
-    /// What the memory that is charged to it consists of.
+    /// The breakdown of the cgroup's memory, from `memory.stat`.
     package func memoryStatistics() throws -> CgroupMemoryStatistics {
         let (file, _) = try file("memory", v1: "memory.stat", v2: "memory.stat")
         let bytes = try FileSystem.read(file)
         return try CgroupMemoryStatistics(parsing: bytes.span)
     }
 
-    /// Sets the most processes and threads it may have, or lifts the limit.
+    /// Sets or removes the limit on processes and threads.
     package func setProcessLimit(_ limit: Int?) throws(SystemError) {
         let (file, _) = try file("pids", v1: "pids.max", v2: "pids.max")
         try FileSystem.writeValue(limit.map { String(max(1, $0)) } ?? "max", to: file)
@@ -202,7 +200,7 @@ package struct Cgroup: Sendable, Equatable {
         }
     }
 
-    /// Its processes and those of cgroups below it, sorted; empty when it is gone.
+    /// The sorted PIDs in the cgroup and its descendants; empty if the cgroup is gone.
     package func processes() throws -> [Int32] {
         let folder = ["freezer", "pids", "memory", "cpu"].lazy.compactMap { self.folder($0) }.first ?? ""
         var found: Set<Int32> = []
@@ -210,7 +208,7 @@ package struct Cgroup: Sendable, Equatable {
         return found.sorted()
     }
 
-    /// The file that lists its processes, without those of cgroups below it.
+    /// The path of `cgroup.procs`, which does not include descendants.
     package var processList: String? {
         ["freezer", "pids", "memory", "cpu"].lazy.compactMap { self.folder($0) }.first.map { "\($0)/cgroup.procs" }
     }

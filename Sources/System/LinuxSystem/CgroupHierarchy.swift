@@ -16,7 +16,7 @@ package struct CgroupHierarchy: Sendable, Equatable {
 
     /// A controller and the hierarchy it is to be used in.
     package struct Controller: Sendable, Equatable {
-        /// As the kernel spells it: `cpu`, `memory`.
+        /// The kernel's name for the controller, such as `cpu` or `memory`.
         package var name: String
         /// Where its hierarchy is mounted, an absolute path.
         package var mountPoint: String
@@ -30,9 +30,9 @@ package struct CgroupHierarchy: Sendable, Equatable {
     /// Where version 2 is mounted, with or without useful controllers.
     package let unifiedMountPoint: String?
 
-    /// Every hierarchy below the root, those with no controller of ours and named ones too.
+    /// The mount points of all hierarchies, including named ones and those that Godwit does not use.
     ///
-    /// A container runtime makes its groups in all of them, so what it left must be removed from all of them.
+    /// runc creates cgroups in all of them, so cleanup must cover all of them.
     package let mountPoints: [String]
 
     /// The controllers that containers of Godwit need or profit from; others are left to the container runtime.
@@ -83,14 +83,13 @@ package struct CgroupHierarchy: Sendable, Equatable {
     /// The controller with this name, or nil where this machine has none.
     package func controller(_ name: String) -> Controller? { controllers.first { $0.name == name } }
 
-    /// Whether a use of this kind is possible; on v2 freezing and CPU time need no controller.
+    /// Whether a controller's function is available; on v2, freezing and CPU accounting are built in.
     package func has(_ name: String) -> Bool {
         if controller(name) != nil { return true }
         return mode == .v2 && (name == "freezer" || name == "cpuacct")
     }
 
-    /// The distinct places at which a cgroup has a folder, each with the controllers used there; the unified one comes
-    /// last.
+    /// The distinct hierarchies in which Godwit creates a cgroup; the unified one comes last.
     package var places: [(mountPoint: String, isUnified: Bool)] {
         var mountPoints: [String] = []
         for controller in controllers
@@ -102,7 +101,7 @@ package struct CgroupHierarchy: Sendable, Equatable {
         return mountPoints.map { ($0, false) } + (unifiedMountPoint.map { [($0, true)] } ?? [])
     }
 
-    /// Options of a version 1 mount that are not controllers.
+    /// Whether an option of a v1 mount names a controller.
     private static func isControllerName(_ option: String) -> Bool {
         let others: Set = [
             "rw", "ro", "noprefix", "clone_children", "xattr", "cpuset_v2_mode", "all", "none", "favordynmods",

@@ -4,7 +4,7 @@ package import ResourceSamples
 internal import Synchronization
 
 extension Cgroup {
-    /// Opens the files that tell what it consumes; make a new one for every incarnation of a container.
+    /// Opens the cgroup's usage counters; each incarnation of a container needs a new sampler.
     package func makeSampler() throws -> CgroupSampler { try CgroupSampler(self) }
 }
 
@@ -19,8 +19,7 @@ package final class CgroupSampler: Sendable {
     private let memory: KeptFile?
     private let memoryPeak: KeptFile?
     private let memoryEvents: KeptFile?
-    /// v1: the most that was used and the limit, of memory and of memory with swap; on v2 `memory.events` says whether
-    /// a limit was in the way.
+    /// On v1, the peak and limit of memory and of memory+swap, which show whether a limit caused an OOM kill.
     ///
     /// Linux 6.13 and later no longer count in `memory.failcnt`.
     private let memoryLimits: [(peak: KeptFile, limit: KeptFile)]
@@ -29,9 +28,9 @@ package final class CgroupSampler: Sendable {
     /// Hybrid only: whether the unified hierarchy, which has the pressure, holds the processes too.
     private let events: KeptFile?
     private let buffer = Mutex<[UInt8]>([UInt8](repeating: 0, count: 4096))
-    /// The last reading of all counters, and how often it has been given again.
+    /// The last full sample, and how often it has been reused.
     private let last = Mutex<(sample: CgroupSample, repeats: Int)?>(nil)
-    /// The kernel may take memory from a cgroup that sleeps; that is seen after so many readings.
+    /// How often a sample may be reused; the kernel can reclaim memory even from an idle cgroup.
     private static let repeatLimit = 4
 
     fileprivate init(_ cgroup: Cgroup) throws {
@@ -70,7 +69,7 @@ package final class CgroupSampler: Sendable {
         }
     }
 
-    /// Reads all counters once; of a cgroup that has not run since the last time, mostly the CPU time only.
+    /// Reads the counters; for a cgroup that has been idle since the last sample, usually only the CPU time.
     ///
     /// - Returns: the sample, timed by the wall clock just before the reading of the CPU time.
     /// - Throws: ``SystemError`` whose `isAbsent` is true when the cgroup has been removed; ``SampleError`` for an
@@ -115,7 +114,7 @@ package final class CgroupSampler: Sendable {
         }
     }
 
-    /// The last reading again, if nothing has run since: nothing was allocated, begun or ended then.
+    /// Reuses the last sample if the CPU time is unchanged, because an idle cgroup neither allocates nor forks.
     private func repeated(for fresh: CgroupSample, _ buffer: inout [UInt8]) throws -> CgroupSample? {
         let known = last.withLock { last -> (CgroupSample, repeats: Int)? in
             guard let (sample, repeats) = last, repeats < Self.repeatLimit else { return nil }
@@ -124,7 +123,7 @@ package final class CgroupSampler: Sendable {
         }
         guard case (var sample, let repeats)? = known else { return nil }
         sample.time = fresh.time
-        // Who gets no processor at all does not run either; the kernel renews these averages every two seconds.
+        // A starved cgroup also looks idle, so refresh the pressure, which the kernel updates every 2 s.
         if sample.cpuPressure != nil, repeats.isMultiple(of: 2) {
             sample.cpuPressure = try readPressure(&buffer)
             last.withLock { [sample] in $0?.sample = sample }
@@ -138,7 +137,7 @@ package final class CgroupSampler: Sendable {
         return try CgroupEvents(parsing: buffer.span.extracting(first: length)).isPopulated
     }
 
-    /// nil where the kernel does not tell; zero would say that nothing waits.
+    /// Reads the CPU pressure; nil, not zero, if the kernel does not report it.
     private func readPressure(_ buffer: inout [UInt8]) throws -> PressureSample? {
         guard let pressure, let length = try pressure.readIfOn(into: &buffer) else { return nil }
         return try PressureSample(parsing: buffer.span.extracting(first: length))

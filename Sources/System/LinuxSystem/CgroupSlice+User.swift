@@ -2,15 +2,15 @@ internal import Glibc
 internal import ResourceSamples
 
 extension CgroupSlice {
-    /// Sets up a slice in the part of cgroup v2 that is delegated to this process's user; nil if there is none.
+    /// Sets up a slice in the cgroup v2 subtree that is delegated to the current user; nil if there is none.
     ///
-    /// It is at the top of that part, so it stays when the agent's own unit is stopped.
+    /// The slice is at the top of that subtree, so it survives when the agent's unit stops.
     package static func ofUser(named parent: String) -> CgroupSlice? {
         guard let hierarchy = try? CgroupHierarchy.detect(), hierarchy.mode == .v2,
             let mountPoint = hierarchy.unifiedMountPoint, let bytes = try? FileSystem.read("/proc/self/cgroup"),
             let own = (try? CgroupMembership.parse(bytes.span))?.first(where: \.isUnified)?.path
         else { return nil }
-        // A process can move another only within a part whose top it may write.
+        // Moving a process needs write access to the common ancestor, so find the highest writable cgroup.
         var (top, level): (String?, String) = (nil, own)
         while level.count > 1 {
             if unsafe access("\(mountPoint)\(level)/cgroup.procs", W_OK) == 0 { top = level }

@@ -3,7 +3,7 @@ package import ClusterModel
 internal import Glibc
 package import ResourceSamples
 
-/// The cgroup below which the containers' cgroups are, one to a container.
+/// The parent cgroup of all containers' cgroups.
 ///
 /// The default is a group of its own at the root (`/godwit`), as container engines with the cgroupfs driver have it: it
 /// stays when the agent's service is restarted, and the kernel's "no internal processes" rule cannot get in the way of
@@ -11,10 +11,10 @@ package import ResourceSamples
 /// puts containers beside the agent.
 package struct CgroupSlice: Sendable, Equatable {
     package let hierarchy: CgroupHierarchy
-    /// The same in every hierarchy, from its root, beginning with `/`.
+    /// The absolute path of the slice, which is the same in every hierarchy.
     package let path: String
 
-    /// Names a slice; makes nothing yet.
+    /// Validates the path, without creating the slice.
     ///
     /// `path` begins with `/` and holds no `..`.
     package init(in hierarchy: CgroupHierarchy, path: String = "/godwit") throws(SystemError) {
@@ -90,11 +90,11 @@ package struct CgroupSlice: Sendable, Equatable {
         )
     }
 
-    /// Makes the slice in every hierarchy and, on v2, hands the controllers down to it and to what will be below it.
+    /// Creates the slice in every hierarchy and, on v2, enables the controllers for it and its children.
     package func setUp() throws {
         for place in hierarchy.places {
             let folder = place.mountPoint + path
-            // In a hybrid layout the unified part gives only pressure: worth having, not worth failing for.
+            // In a hybrid layout the unified hierarchy only adds pressure readings, so it is optional.
             if place.isUnified && hierarchy.mode != .v2 {
                 try? FileSystem.createFolder(folder)
             } else {
@@ -110,7 +110,7 @@ package struct CgroupSlice: Sendable, Equatable {
         }
     }
 
-    /// Lets everybody pass through each level, whatever the agent's umask was.
+    /// Makes each level of the path traversable for all users, regardless of the agent's umask.
     ///
     /// A container with a user namespace could otherwise not mount its own cgroup.
     private static func openLevels(of path: String, below mountPoint: String) {
@@ -164,7 +164,7 @@ package struct CgroupSlice: Sendable, Equatable {
         }
     }
 
-    /// A process that has ended meanwhile need not be moved.
+    /// Moves a process into a cgroup, ignoring one that has exited.
     static func move(_ pid: Int32, to folder: String) throws(SystemError) {
         do throws(SystemError) {
             try FileSystem.writeValue("\(pid)\n", to: "\(folder)/cgroup.procs")
@@ -178,8 +178,7 @@ package struct CgroupSlice: Sendable, Equatable {
         return CgroupValue.words(parsing: bytes.span)
     }
 
-    /// Gives the slice as a whole a weight against the rest of the machine: that of all vCPUs that containers may be
-    /// promised.
+    /// Sets the slice's CPU weight against the rest of the machine to that of the node's allocatable vCPUs.
     package func setCPUWeight(capacity: VCPUCount) throws(SystemError) {
         try Cgroup(hierarchy: hierarchy, path: path).setCPUWeight(capacity)
     }

@@ -8,7 +8,7 @@ package enum WallClock {
     package static func now() -> Timestamp { Timestamp(rawValue: readNanoseconds(CLOCK_REALTIME)) }
 }
 
-/// The clock that only goes forward, from boot on; stands still while the machine is suspended.
+/// `CLOCK_MONOTONIC`, which never steps back and pauses while the machine is suspended.
 package enum MonotonicClock {
     /// Nanoseconds since some moment at boot.
     package static func nanoseconds() -> Int64 { readNanoseconds(CLOCK_MONOTONIC) }
@@ -29,7 +29,7 @@ package enum MonotonicClock {
     }
 }
 
-/// The clock that goes on while the machine is suspended, from boot on: for what others count on as well, as a lease.
+/// `CLOCK_BOOTTIME`, which keeps running while the machine is suspended, as the clock of a lease must.
 package enum BootClock {
     /// Nanoseconds since the boot.
     package static func nanoseconds() -> Int64 { readNanoseconds(CLOCK_BOOTTIME) }

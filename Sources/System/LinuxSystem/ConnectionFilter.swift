@@ -1,7 +1,7 @@
 internal import CLinux
 internal import Glibc
 
-/// Decides on each IP connection of the programs that a thread starts, after names and redirects are resolved.
+/// A seccomp filter that allows or denies each connect(2) of child programs, after DNS lookups and redirects.
 ///
 /// It is for trusted programs that follow untrusted input: a hostile one could change the address after the check.
 /// An HTTP proxy would not do, because Go's programs bypass it for loopback addresses.
@@ -11,7 +11,7 @@ package final class ConnectionFilter: Sendable {
     let listener: OwnedDescriptor
     private let allows: @Sendable (String, UInt16) -> Bool
 
-    /// Filters the calling thread for good, so that must end with the program; nil where the kernel cannot.
+    /// Installs the filter permanently on the calling thread, which must then be discarded; nil without kernel support.
     init?(allows: @escaping @Sendable (_ address: String, _ port: UInt16) -> Bool) {
         let descriptor = godwit_intercept_connects()
         guard descriptor >= 0 else { return nil }

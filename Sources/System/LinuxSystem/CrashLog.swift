@@ -8,7 +8,7 @@ internal import Synchronization
 package struct CrashLog: Sendable {
     private static let descriptor = Atomic<Int32>(-1)
     private static let signals = [SIGILL, SIGTRAP, SIGSEGV, SIGBUS, SIGFPE, SIGABRT]
-    /// Those of the Swift runtime print a backtrace.
+    /// The Swift runtime's signal handlers, which print a backtrace.
     private static let previousActions = signals.map { number in
         var action = sigaction()
         unsafe sigaction(number, nil, &action)
@@ -16,7 +16,7 @@ package struct CrashLog: Sendable {
     }
 
     private let path: String
-    /// Empty for a crash outside any job.
+    /// One job ID per crash; a line is empty for a crash outside any job.
     private let lines: [Substring]
 
     /// Reads the file, unless the last crash was more than a day ago.
@@ -48,7 +48,7 @@ package struct CrashLog: Sendable {
             mode: 0o600
         )
         Self.descriptor.store(file.release(), ordering: .relaxed)
-        // The handler must not be the first to use them, because that allocates.
+        // Initialize these statics now, because initialization allocates, which a signal handler must not do.
         _ = (CurrentJob.id, Self.previousActions)
         var action = sigaction()
         action.sa_flags = SA_ONSTACK

@@ -4,7 +4,7 @@ package import ClusterModel
 package struct DiskUse: Sendable, Equatable {
     /// The space for which ext4 has one inode by default; it converts reserves of space into inodes.
     package static let bytesPerFile: Int64 = 16 << 10
-    /// Nothing.
+    /// No space and no inodes.
     package static let zero = DiskUse(bytes: 0, files: 0)
 
     /// Allocated space.
@@ -12,13 +12,12 @@ package struct DiskUse: Sendable, Equatable {
     /// Inodes.
     package var files: Int64
 
-    /// Takes the values as they are.
     package init(bytes: Int64, files: Int64) {
         self.bytes = bytes
         self.files = files
     }
 
-    /// What some paths take together, links not followed; nil if counting takes longer than `timeout`.
+    /// Measures the paths together, without following links; nil if that takes longer than `timeout`.
     package static func of(_ paths: [String], timeout: Duration = .seconds(60)) async -> DiskUse? {
         guard let bytes = await count("--block-size=1", in: paths, timeout),
             let files = await count("--inodes", in: paths, timeout)
@@ -26,7 +25,7 @@ package struct DiskUse: Sendable, Equatable {
         return DiskUse(bytes: bytes, files: files)
     }
 
-    /// Only their space.
+    /// Measures only the space of the paths.
     package static func bytes(of paths: [String]) async -> Int64? { await count("--block-size=1", in: paths) }
 
     // du(1) counts hard links once, and knows no limit on the length of paths. It goes on when files vanish.
@@ -45,17 +44,14 @@ package struct DiskUse: Sendable, Equatable {
     /// Whether it is at least another amount, in both space and inodes.
     package func covers(_ other: DiskUse) -> Bool { bytes >= other.bytes && files >= other.files }
 
-    /// Adds space and inodes.
     package static func + (left: Self, right: Self) -> Self {
         Self(bytes: left.bytes + right.bytes, files: left.files + right.files)
     }
 
-    /// Subtracts them; the result may be negative.
     package static func - (left: Self, right: Self) -> Self {
         Self(bytes: left.bytes - right.bytes, files: left.files - right.files)
     }
 
-    /// Divides both.
     package static func / (left: Self, divisor: Int64) -> Self {
         Self(bytes: left.bytes / divisor, files: left.files / divisor)
     }
@@ -77,7 +73,7 @@ extension FileSystem.Space {
 
 /// Runs `body`, and cancels it when `check` throws, which is called ten times a second.
 ///
-/// For programs that unpack: a small archive can hold more than any disk.
+/// Use it around programs that unpack, because a small archive can expand to fill any disk.
 package func withSpaceCheck<Value: Sendable>(
     _ check: (@Sendable () async throws -> Void)?,
     during body: @escaping @Sendable () async throws -> Value

@@ -1,9 +1,9 @@
 internal import Synchronization
 
 extension SystemThread {
-    /// Runs a call that confines its thread or moves it into a namespace, and blocks until it has returned.
+    /// Runs `body` on a throwaway thread, which it may sandbox or move into a namespace, and blocks until it returns.
     ///
-    /// Such a thread must not resume a task: that can start another thread, which would inherit the change.
+    /// That thread must not resume a task, which could start another thread that inherits the change.
     static func runOnDisposable<Value: Sendable>(
         name: String,
         _ body: @escaping @Sendable () throws -> Value

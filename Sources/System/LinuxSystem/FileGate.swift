@@ -1,15 +1,15 @@
 internal import CLinux
 internal import Glibc
 
-/// Holds up another program at the moment at which it opens a file, by a lease (fcntl(2)).
+/// A write lease (fcntl(2)) that blocks another process when it opens a file.
 ///
-/// It opens by itself when this process ends, and some time after somebody has come: see ``hasHeld``.
+/// The kernel breaks the lease when this process exits, or `lease-break-time` after the blocked open; see ``hasHeld``.
 package final class FileGate: Sendable {
     private let file: OwnedDescriptor
-    /// Before this the kernel lets nobody through.
+    /// The earliest time at which the kernel can break the lease.
     private let end: ContinuousClock.Instant
 
-    /// Nil where the file system has no leases, or somebody has the file open.
+    /// Takes the lease; nil if the file system has no leases, or the file is already open.
     package init?(_ path: String) {
         let setting = try? FileSystem.readLine("/proc/sys/fs/lease-break-time")
         guard let seconds = setting.flatMap({ Int($0) }), seconds >= 10 else { return nil }
@@ -18,10 +18,10 @@ package final class FileGate: Sendable {
         guard godwit_close_gate(file.rawValue) == 0 else { return nil }
     }
 
-    /// Whether nobody can have passed yet, unless ``open()`` was called.
+    /// Whether the kernel cannot have broken the lease yet.
     package var hasHeld: Bool { ContinuousClock.now < end }
 
-    /// Blocks the calling thread until somebody waits at the gate; false when the time is over first.
+    /// Blocks until another process tries to open the file; false on a timeout.
     @discardableResult
     package func waitForSomebody(within limit: Duration) -> Bool {
         let deadline = ContinuousClock.now + limit
@@ -32,10 +32,10 @@ package final class FileGate: Sendable {
         return true
     }
 
-    /// Lets everybody through from now on.
+    /// Releases the lease.
     package func open() { godwit_open_gate(file.rawValue) }
 
-    /// The same, with this text alone in the file, if that can be written.
+    /// Replaces the file's content with `text` if possible, and releases the lease.
     package func open(showing text: String) {
         _ = ftruncate(file.rawValue, 0)
         try? file.write(Array(text.utf8), path: "")

@@ -1,7 +1,7 @@
 internal import CLinux
 
 extension FileSystem {
-    /// By `f_type` of statfs(2).
+    /// The names of network file systems, by `f_type` of statfs(2).
     private static let networkTypes: [UInt32: String] = [
         0x6969: "NFS", 0x0BD0_0BD0: "Lustre", 0x4750_4653: "GPFS", 0x1983_0326: "BeeGFS", 0x00C3_6400: "CephFS",
         0xFF53_4D42: "SMB", 0xFE53_4D42: "SMB", 0x5346_414F: "AFS", 0x6B41_4653: "AFS", 0xAAD7_AAEA: "PanFS",

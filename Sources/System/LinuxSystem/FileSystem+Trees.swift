@@ -1,18 +1,18 @@
 internal import CLinux
 internal import Glibc
 
-// Folders with all that is in them, for who must not follow what others have linked there.
+// Operations on whole trees that never follow symbolic links.
 extension FileSystem {
-    /// Something at or below a path.
+    /// One entry of a tree.
     package struct TreeEntry: Sendable {
-        /// Empty for the path itself, else from a slash on.
+        /// The path below the root, with a leading slash; empty for the root itself.
         package let path: String
         package let status: Status
     }
 
     /// A path and all below it, each folder before its content; links are listed and not followed.
     ///
-    /// Throws beyond a million, and for what cannot be looked at: nothing is left out in silence.
+    /// Throws for more than a million entries or an unreadable one, so that nothing is silently omitted.
     package static func tree(at root: String) throws(SystemError) -> [TreeEntry] {
         var found = [TreeEntry]()
         var open = [""]
@@ -115,17 +115,17 @@ extension FileSystem {
         try move(aside, to: folder, durably: false)
     }
 
-    /// Gives a file a second name; false where that cannot be, as across file systems.
+    /// Creates a hard link; false if that fails, as across file systems.
     package static func hardLink(_ path: String, to existing: String) -> Bool { unsafe Glibc.link(existing, path) == 0 }
 }
 
 extension OwnedDescriptor {
-    /// Writes what is left of this file to another one; it blocks its thread.
+    /// Copies the rest of this file to another one, blocking the calling thread.
     package borrowing func copy(to other: borrowing OwnedDescriptor, path: String) throws(SystemError) {
         while case let bytes = try read(upTo: 1 << 20), !bytes.isEmpty { try other.write(bytes, path: path) }
     }
 
-    /// Goes on at so many bytes from the beginning.
+    /// Sets the file position.
     package borrowing func seek(to offset: Int64) throws(SystemError) {
         guard lseek(rawValue, off_t(offset), SEEK_SET) >= 0 else { throw SystemError.last("seek in", "a file") }
     }

@@ -4,7 +4,7 @@ internal import Glibc
 
 /// Files and folders, without Foundation.
 package enum FileSystem {
-    /// What stat(2) tells about a file that the callers here need.
+    /// A subset of the result of stat(2).
     package struct Status: Equatable, Sendable {
         /// The kind of a file.
         package enum Kind: Equatable, Sendable { case file, folder, symbolicLink, other }
@@ -12,13 +12,13 @@ package enum FileSystem {
         package var size: ByteCount
         /// Permission bits with setuid, setgid and sticky: `mode & 0o7777`.
         package var mode: UInt32
-        /// Number of its owner.
+        /// The owner's UID.
         package var user: UInt32
-        /// Number of its owning group.
+        /// The owning group's GID.
         package var group: UInt32
-        /// The file system that it lies on; `device` and `inode` together name a file as long as it exists.
+        /// The file system's device number; `device` and `inode` identify a file while it exists.
         package var device: UInt64
-        /// See `device`; used again for another file once this one is gone.
+        /// The inode number, which can be reused after the file is deleted.
         package var inode: UInt64
         /// When the content last changed.
         package var modified: Timestamp
@@ -29,9 +29,9 @@ package enum FileSystem {
         package var total: ByteCount
         /// What an ordinary user may still write; root may be able to write more.
         package var available: ByteCount
-        /// Its inodes; very many on a file system without a limit.
+        /// The number of inodes; very large on a file system without a limit.
         package var totalFiles: Int64
-        /// Those that are unused.
+        /// The number of free inodes.
         package var freeFiles: Int64
         /// Whether it lives in memory (tmpfs or ramfs).
         package var isMemory: Bool
@@ -60,7 +60,7 @@ package enum FileSystem {
         }
     }
 
-    /// Reads a whole file as UTF-8; bytes that are none become U+FFFD.
+    /// Reads a whole file as UTF-8; invalid bytes become U+FFFD.
     package static func readText(_ path: String, limit: Int = 1 << 20) throws(SystemError) -> String {
         String(decoding: try read(path, limit: limit), as: UTF8.self)
     }
@@ -96,7 +96,7 @@ package enum FileSystem {
             let file = try OwnedDescriptor(opening: temporary, O_WRONLY | O_CREAT | O_EXCL, mode: mode)
             try file.write(bytes, path: temporary)
             let number = file.rawValue
-            // open(2) applies the umask; the caller's mode is meant as it is.
+            // open(2) applied the umask, so set the exact mode.
             _ = try retrying("change the mode of", temporary) { fchmod(number, mode) }
             try file.synchronize(path: temporary)
             if mode & 0o111 != 0 { try closeEverywhere(file, path: temporary) }
@@ -129,10 +129,10 @@ package enum FileSystem {
         try writeAtomically(Array(text.utf8), to: path, mode: mode)
     }
 
-    /// Replaces a small file at once without forcing it to disk; it needs no more space than the file has already.
+    /// Replaces a small file atomically, without fsync and without needing free space.
     ///
-    /// For what is written again and again and means nothing after a crash of the machine. The text before is kept as
-    /// `PATH.new`, so that a file system that others have filled still takes the next one. Only one writer at a time.
+    /// The old file is kept as `PATH.new` and overwritten by the next call, which therefore works on a full disk. Use
+    /// it for frequently updated data that need not survive a reboot, with one writer at a time.
     package static func replace(_ path: String, with text: String, mode: UInt32 = 0o600) throws(SystemError) {
         let spare = "\(path).new"
         do {
@@ -140,7 +140,7 @@ package enum FileSystem {
             let file = try OwnedDescriptor(opening: spare, O_WRONLY | O_CREAT, mode: mode)
             let number = file.rawValue
             _ = try retrying("change the mode of", spare) { fchmod(number, mode) }
-            // Written over before it is cut: cutting first would give the space away.
+            // Overwrite before truncating, because truncating first would free the blocks.
             try file.write(bytes, path: spare)
             _ = try retrying("truncate", spare) { ftruncate(number, off_t(bytes.count)) }
         }
@@ -157,7 +157,7 @@ package enum FileSystem {
         return file
     }
 
-    /// Has the folder that holds `path` remember its entries over a power failure.
+    /// Flushes the parent folder of `path`, so that its entries survive a power failure.
     package static func synchronizeFolder(of path: String) throws(SystemError) {
         let folder = parent(of: path)
         try OwnedDescriptor(opening: folder, O_RDONLY | O_DIRECTORY).synchronize(path: folder)
@@ -180,7 +180,7 @@ package enum FileSystem {
         }
     }
 
-    /// The names in a folder, sorted, without `.` and `..`; of more than `limit`, any so many.
+    /// Returns at most `limit` names in a folder, sorted, without `.` and `..`; which ones are omitted is arbitrary.
     package static func list(_ folder: String, limit: Int = .max) throws(SystemError) -> [String] {
         guard let stream = unsafe opendir(folder) else { throw SystemError.last("list", folder) }
         defer { unsafe closedir(stream) }
@@ -194,11 +194,11 @@ package enum FileSystem {
         return names.sorted()
     }
 
-    /// Removes a file, or a folder with all that is in it, never following a link; nothing there is no error.
+    /// Removes a file or a whole tree, without following links; a missing path is not an error.
     package static func removeAll(_ path: String) throws(SystemError) {
         guard let status = status(path) else { return }
         if status.kind == .folder {
-            // Half of a container's folders are empty.
+            // Try rmdir first, because half of a container's folders are empty.
             if unsafe rmdir(path) == 0 { return }
             try removeContent(of: path)
             if unsafe rmdir(path) != 0, errno != ENOENT { throw SystemError.last("remove folder", path) }
@@ -213,9 +213,9 @@ package enum FileSystem {
         if durably { try synchronizeFolder(of: target) }
     }
 
-    // MARK: Asking
+    // MARK: Queries
 
-    /// What is at a path; nil when nothing is, or it cannot be looked at.
+    /// Returns a path's metadata; nil if it is missing or inaccessible.
     package static func status(_ path: String, followingLinks: Bool = false) -> Status? {
         var raw = stat()
         let failed = unsafe followingLinks ? stat(path, &raw) : lstat(path, &raw)
@@ -341,7 +341,7 @@ extension String {
 }
 
 extension FileSystem.Status {
-    /// Not an initializer: every user of the type would then see `stat` as a type of CLinux.
+    /// Converts a `stat`; an initializer would expose CLinux's `stat` to every user of this type.
     static func converting(_ raw: stat) -> Self {
         let kind: Kind =
             switch raw.st_mode & S_IFMT {
@@ -364,7 +364,7 @@ extension FileSystem.Status {
 }
 
 extension Timestamp {
-    /// Users can give their files times that nanoseconds cannot hold.
+    /// Converts a file time with clamping, because users can set times that overflow 64-bit nanoseconds.
     init(fileSeconds: Int, nanoseconds: Int) {
         let seconds = min(max(Int64(fileSeconds), -9_000_000_000), 9_000_000_000)
         self.init(rawValue: seconds * 1_000_000_000 + Int64(nanoseconds))

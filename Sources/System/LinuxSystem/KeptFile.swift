@@ -1,20 +1,20 @@
 internal import Glibc
 
-/// A small kernel file that is read again and again: it stays open, and a reading is one pread(2).
+/// A small kernel file that stays open, so that each reading is one pread(2).
 ///
-/// Shared freely: readings at the same time do not disturb each other, since none moves a position.
+/// Concurrent reads are safe, because none changes the file position.
 package final class KeptFile: Sendable {
     private let descriptor: OwnedDescriptor
-    /// Where it was opened.
+    /// The path at which the file was opened.
     package let path: String
 
-    /// Opens it for reading.
+    /// Opens the file for reading.
     package init(_ path: String) throws(SystemError) {
         descriptor = try OwnedDescriptor(opening: path, O_RDONLY)
         self.path = path
     }
 
-    /// Opens it, or gives nil when this kernel has no such file or has it switched off.
+    /// Opens the file; nil if this kernel lacks it or has disabled it.
     package static func ifPresent(_ path: String?) throws(SystemError) -> KeptFile? {
         guard let path else { return nil }
         do throws(SystemError) { return try KeptFile(path) } catch  where error.isAbsent || error.code == EOPNOTSUPP {

@@ -1,9 +1,9 @@
 internal import CLinux
 internal import Glibc
 
-/// A TAP device: what is sent to it can be read here, and it is gone when this is closed, however that happens.
+/// A TAP device whose frames this process reads; the kernel deletes it when the descriptor is closed.
 package struct TapDevice: ~Copyable, Sendable {
-    /// Frames with the header of their link, each at most this long: segments that the kernel joined come one by one.
+    /// The largest frame, including its header; offloaded segments are split before they arrive.
     package static let frameLimit = 65_552
 
     private let device: OwnedDescriptor
@@ -33,7 +33,7 @@ package struct TapDevice: ~Copyable, Sendable {
     }
 }
 
-/// Sends frames as they are through one interface.
+/// A packet socket that sends raw Ethernet frames through one interface.
 package struct FrameSocket: ~Copyable, Sendable {
     private let socket: OwnedDescriptor
     private let interface: String
@@ -46,7 +46,7 @@ package struct FrameSocket: ~Copyable, Sendable {
         self.interface = interface
     }
 
-    /// Sends one frame, header and all; waits while the interface takes none.
+    /// Sends one frame, including its header; blocks while the interface's queue is full.
     package borrowing func send(_ frame: [UInt8]) throws(SystemError) {
         let number = socket.rawValue
         _ = try retrying("send a frame through", interface) {

@@ -15,7 +15,7 @@ extension Machine {
             guard flags & Int32(IFF_UP) != 0, flags & Int32(IFF_LOOPBACK) == 0,
                 let address = unsafe entry.pointee.ifa_addr
             else { continue }
-            // Those of the cluster's own network: links between agents must not depend on what they carry.
+            // Skip the cluster network's interfaces, because connections between agents must not depend on the overlay.
             let interface = unsafe String(cString: entry.pointee.ifa_name)
             guard !["godwit", "gwt", "gwg"].contains(where: { interface.hasPrefix($0) }) else { continue }
             let family = unsafe Int32(address.pointee.sa_family)
@@ -42,7 +42,7 @@ extension Machine {
         let descriptor = unsafe socket(target.ai_family, Int32(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
         guard descriptor >= 0 else { return nil }
         defer { close(descriptor) }
-        // The local address has the family of the target, so it fits into its place.
+        // The local address has the target's family, so it fits into the target's buffer.
         var length = unsafe target.ai_addrlen
         guard unsafe connect(descriptor, target.ai_addr, length) == 0,
             unsafe getsockname(descriptor, target.ai_addr, &length) == 0,

@@ -12,7 +12,6 @@ package struct VersionNumber: Comparable, Hashable, Sendable, CustomStringConver
     /// The third number; 0 where a release names only two.
     package var patch: Int
 
-    /// Puts a version together.
     package init(_ major: Int, _ minor: Int, _ patch: Int = 0) {
         self.major = major
         self.minor = minor
@@ -69,7 +68,7 @@ package enum Machine {
     /// The length of a page of memory under this kernel: 4 KiB on amd64, 4, 16 or 64 KiB on arm64.
     package static let pageBytes = max(4096, Int(sysconf(Int32(_SC_PAGESIZE))))
 
-    /// The processor in the words of Go, which image indexes use; `unknown` where Godwit has none for it.
+    /// The CPU architecture in Go's spelling, as image indexes use it; `unknown` if unsupported.
     package static var architecture: String {
         #if arch(x86_64)
         "amd64"

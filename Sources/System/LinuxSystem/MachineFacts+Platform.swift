@@ -2,7 +2,7 @@ internal import CLinux
 package import ClusterModel
 
 extension MachineFacts {
-    /// What processes that run here may depend on.
+    /// The CPU, kernel and CRIU properties that decide where this node's checkpoints can be restored.
     package var platform: NodePlatform {
         NodePlatform(
             architecture: Machine.architecture,
@@ -16,8 +16,7 @@ extension MachineFacts {
 }
 
 extension Machine {
-    /// What programs find when they ask the processor: on amd64 that is CPUID, since an older kernel names less of a
-    /// newer processor in its flags.
+    /// The CPU features that programs detect; on amd64 they come from CPUID, because old kernels omit new flags.
     static func processorFeatures(flags: [String]) -> ProcessorFeatures {
         guard architecture == "amd64" else { return ProcessorFeatures(flags, architecture: architecture) }
         return ProcessorFeatures(
@@ -30,7 +29,7 @@ extension Machine {
     static var processorStateSize: Int { CPUIDBit.registers(0xD, 0).map { Int($0.1) } ?? 0 }
 }
 
-/// Where CPUID tells one feature (Intel SDM, volume 2A, CPUID; AMD APM, volume 3, appendix E).
+/// The location of one feature bit in CPUID (Intel SDM, volume 2A; AMD APM, volume 3, appendix E).
 struct CPUIDBit: Sendable {
     enum Register: Sendable { case eax, ebx, ecx, edx }
 
@@ -39,7 +38,7 @@ struct CPUIDBit: Sendable {
     let register: Register
     let bit: UInt32
 
-    /// Whether the processor says so.
+    /// Whether this CPU has the feature.
     var isSet: Bool {
         guard let registers = Self.registers(leaf, subleaf) else { return false }
         let word =
@@ -52,10 +51,9 @@ struct CPUIDBit: Sendable {
         return word >> bit & 1 == 1
     }
 
-    /// nil where the processor does not know the leaf.
+    /// Returns EAX, EBX, ECX and EDX of a leaf; nil if the CPU lacks it.
     static func registers(_ leaf: UInt32, _ subleaf: UInt32) -> (UInt32, UInt32, UInt32, UInt32)? {
-        // A processor answers a subleaf that it does not know with what it likes: leaf 7 says in EAX how many there
-        // are.
+        // An unknown subleaf returns arbitrary data; EAX of leaf 7 has the highest valid subleaf.
         if leaf == 7, subleaf > 0 { guard let first = registers(7, 0), first.0 >= subleaf else { return nil } }
         let words: [UInt32]? = unsafe withUnsafeTemporaryAllocation(of: UInt32.self, capacity: 4) { words in
             unsafe words.initialize(repeating: 0)
@@ -65,7 +63,7 @@ struct CPUIDBit: Sendable {
         return words.map { ($0[0], $0[1], $0[2], $0[3]) }
     }
 
-    /// By the names of `ProcessorFeatures`.
+    /// All known bits, by their names in `ProcessorFeatures`.
     static let all: [String: CPUIDBit] = {
         var all: [String: CPUIDBit] = [:]
         func add(_ leaf: UInt32, _ subleaf: UInt32, _ register: Register, _ bits: KeyValuePairs<String, UInt32>) {

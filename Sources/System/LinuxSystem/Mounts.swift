@@ -10,8 +10,8 @@ package enum Mounts {
     /// The kernel takes the options of mount(2) in one page.
     private static let optionLimit = 4095
 
-    /// Mounts layers over each other: the first of `lower` is the uppermost; `upper` and `work` must be empty folders
-    /// of one file system.
+    /// Mounts an overlay; `lower` starts with the top layer, and `upper` and `work` must be empty folders on one file
+    /// system.
     ///
     /// - Parameters:
     ///   - target: an existing folder.
@@ -51,13 +51,13 @@ package enum Mounts {
         _ = try retrying("mount tmpfs on", target) { unsafe godwit_mount("tmpfs", target, "tmpfs", flags, options) }
     }
 
-    /// Shows a file or folder at a second place, with all mounts below it if `isRecursive`.
+    /// Creates a bind mount, which includes submounts if `isRecursive`.
     package static func bind(_ source: String, to target: String, isRecursive: Bool = true) throws(SystemError) {
         let flags = GODWIT_MS_BIND | (isRecursive ? GODWIT_MS_REC : 0)
         _ = try retrying("bind \(source) to", target) { unsafe godwit_mount(source, target, nil, flags, nil) }
     }
 
-    /// Shows a folder at a second place, with the owners of its files shifted (an ID-mapped mount).
+    /// Creates an ID-mapped bind mount.
     package static func bind(_ source: String, to target: String, mappedBy map: IDMap) throws(SystemError) {
         _ = try retrying("shift the owners of", source) {
             unsafe godwit_bind_mapped(source, target, map.namespace.rawValue)
@@ -89,9 +89,9 @@ package enum Mounts {
         _ = try retrying("make private", target) { unsafe godwit_mount(nil, target, nil, flags, nil) }
     }
 
-    /// Takes the topmost mount off; a place where nothing is mounted (EINVAL) or that is gone (ENOENT) is no error.
+    /// Unmounts the topmost mount; a missing mount (EINVAL) or path (ENOENT) is not an error.
     ///
-    /// Lazily, it disappears at once and is freed when its last user has gone.
+    /// A lazy unmount detaches it immediately, and frees it when its last user is gone.
     package static func unmount(_ target: String, isLazy: Bool = false) throws(SystemError) {
         let flags = GODWIT_UMOUNT_NOFOLLOW | (isLazy ? GODWIT_MNT_DETACH : 0)
         do throws(SystemError) {
@@ -101,11 +101,10 @@ package enum Mounts {
         }
     }
 
-    /// Takes everything off that is mounted on a folder or below it, lazily and the newest first; nothing there is no
-    /// error.
+    /// Lazily unmounts everything at or below a folder, newest first.
     ///
-    /// For folders in which a program that was killed may have left mounts: what is removed below one of them would be
-    /// removed from whatever is mounted.
+    /// Call it before deleting a folder in which a killed program may have left mounts, or the deletion would reach
+    /// their files.
     package static func unmountAll(within folder: String) throws(SystemError) {
         let mounts: [MountEntry]
         do { mounts = try Machine.mounts() } catch {
@@ -116,11 +115,11 @@ package enum Mounts {
         }
     }
 
-    /// Takes off what is mounted directly in a folder and removes that, deleting nothing but empty mount points.
+    /// Unmounts a folder's direct entries and removes the folder, deleting only empty mount points.
     package static func removeMountPoints(in folder: String) {
         for name in (try? FileSystem.list(folder)) ?? [] {
             let target = "\(folder)/\(name)"
-            // Unmounting a shared one would take the node's own mounts below its source along.
+            // Make the mount private first, or the unmount would propagate to the node's mounts below its source.
             if (try? makePrivate(target)) != nil { try? unmount(target, isLazy: true) }
             _ = unsafe remove(target)
         }

@@ -3,16 +3,15 @@ internal import Glibc
 
 /// Network namespaces that have a name, as ip-netns(8) keeps them.
 package enum NetworkNamespace {
-    /// Where their names are.
+    /// The folder of named namespaces.
     package static let folder = "/run/netns"
 
-    /// What refers to the namespace of a name.
+    /// The path of a named namespace.
     package static func path(_ name: String) -> String { "\(folder)/\(name)" }
 
-    /// Runs a call in a namespace: what it opens stays there, wherever it is used afterwards.
+    /// Runs `body` in a named namespace, or in the current one for nil; sockets that it opens stay in that namespace.
     ///
-    /// A thread of its own enters it and ends with the call, so that no other code ever finds itself there. nil means
-    /// the namespace of this process.
+    /// It runs on a throwaway thread, so no other code is affected.
     package static func run<Result: Sendable>(
         in name: String?,
         _ body: @escaping @Sendable () throws(SystemError) -> Result
@@ -21,7 +20,7 @@ package enum NetworkNamespace {
         return try await run(at: path(name), body)
     }
 
-    /// The same in the namespace that a file refers to, such as `/proc/PID/ns/net`.
+    /// Runs `body` in the namespace that a file refers to, such as `/proc/PID/ns/net`.
     package static func run<Result: Sendable>(
         at path: String,
         _ body: @escaping @Sendable () throws(SystemError) -> Result

@@ -5,7 +5,7 @@ internal import ResourceSamples
 
 extension NodeProbe {
     func kernel(_ facts: MachineFacts) -> CapabilityReport {
-        // Volatile layers of overlayfs are the newest of what no container can do without.
+        // Volatile overlay mounts are the newest kernel feature that every container needs.
         facts.kernel >= VersionNumber(5, 10)
             ? .present("kernel", facts.kernelRelease, isRequired: true)
             : .absent(
@@ -223,7 +223,7 @@ extension NodeProbe {
 
     // MARK: Storage and devices
 
-    /// Where overlayfs is; nil when the kernel has none, not even as a module, which the first mount would load.
+    /// Describes how overlayfs is available; nil if it is neither built in nor a loadable module.
     func overlayfs() async -> String? {
         let fileSystems = (try? FileSystem.readText(configuration.fileSystemList)) ?? ""
         if fileSystems.split(separator: "\n").contains(where: { $0.hasSuffix("\toverlay") }) { return "in the kernel" }
@@ -257,7 +257,7 @@ extension NodeProbe {
             )
         }
         let text = "\(space.available) free of \(space.total) at \(folder)"
-        // A container's memory must fit in beside what runs; an eighth of the machine is where that becomes doubtful.
+        // The tmpfs must hold a container's memory, which is unlikely below an eighth of the machine's.
         guard space.available.rawValue >= memory.rawValue / 8 else {
             return .absent(
                 "tmpfs",
@@ -299,7 +299,7 @@ extension NodeProbe {
         return folder
     }
 
-    /// Whether the kernel gives this process a descriptor through which it fills the memory of others.
+    /// Whether this process can create a userfaultfd.
     package static var hasUserfaultfd: Bool {
         let descriptor = godwit_userfaultfd()
         if descriptor >= 0 { close(descriptor) }

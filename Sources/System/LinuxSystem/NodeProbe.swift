@@ -3,31 +3,31 @@ package import ClusterModel
 internal import Glibc
 internal import ResourceSamples
 
-/// A program of another project that the agent runs.
+/// The path and version of an external program.
 package struct ToolFacts: Sendable, Equatable {
-    /// What is run: as configured when that has a slash, else where `PATH` has it.
+    /// The configured path, or the result of searching `PATH`.
     package var path: String
     package var version: VersionNumber?
-    /// The first line of what it says about itself.
+    /// The first line of the program's `--version` output.
     package var banner: String
-    /// Whether it gave no answer in time, which says nothing against the program.
+    /// Whether the probe timed out, which does not mean that the program is broken.
     package var hasTimedOut = false
 }
 
 /// What CRIU can do on this kernel.
 package struct CRIUFacts: Sendable, Equatable {
     package var tool: ToolFacts
-    /// Whether `criu check` is content and the version is new enough for this kernel.
+    /// Whether `criu check` passes and the version is new enough for this kernel.
     package var works: Bool
-    /// Whether the kernel lets it restore before all pages have arrived.
+    /// Whether the kernel supports lazy (post-copy) restores.
     package var hasLazyPages: Bool
-    /// What `criu check` complained about; empty when it works.
+    /// The error of `criu check`; empty if CRIU works.
     package var complaint: String
 
-    /// The oldest whose page server has the messages that are spoken here: before, they were 24 bytes long.
+    /// The oldest CRIU with the page server protocol that Godwit speaks; earlier messages were 24 bytes long.
     static let oldestWithPageServer = VersionNumber(4, 2)
 
-    /// Why it cannot let a container run before its memory has arrived, whatever the kernel can; nil when it can.
+    /// Why this CRIU cannot do post-copy restores, regardless of the kernel; nil if it can.
     package var pageServerObstacle: String? {
         if !works { return "no CRIU works on this node" }
         if let version = tool.version, version >= Self.oldestWithPageServer { return nil }
@@ -36,8 +36,7 @@ package struct CRIUFacts: Sendable, Equatable {
     }
 }
 
-/// What this machine is and what was found on it, for programs; ``NodeProbe/Result/capabilities`` is the same for
-/// people.
+/// The machine-readable results of a probe; ``NodeProbe/Result/capabilities`` has the human-readable ones.
 package struct MachineFacts: Sendable, Equatable {
     package var kernel: VersionNumber
     /// As `uname -r` prints it; `unknown` when /proc does not show it.
@@ -55,21 +54,21 @@ package struct MachineFacts: Sendable, Equatable {
     package var memory: ByteCount
 }
 
-/// Finds out what this machine can do, what each missing thing costs, and what to do about it.
+/// Probes the machine's features, and reports the impact and remedy of each missing one.
 ///
-/// Looks only; the few programs it starts (`--version`, `criu check`) change nothing and have a time limit.
+/// The probe changes nothing, and each program that it runs (`--version`, `criu check`) has a timeout.
 package struct NodeProbe: Sendable {
     /// Where to look; the defaults are those of a machine set up by the packaging.
     package struct Configuration: Sendable {
-        /// A path, or a name that is looked for in `PATH`; runs the containers.
+        /// The path of runc, or its name in `PATH`.
         package var runc = "runc"
-        /// Tried in this order; the first that works is taken, otherwise the first that exists.
+        /// The candidates for CRIU; the first that works is used, or else the first that exists.
         package var criu = BundledPrograms.criu
-        /// As `runc`; fetches images from registries and archives.
+        /// The path or name of skopeo, which fetches images.
         package var skopeo = "skopeo"
-        /// As `runc`; unpacks images.
+        /// The path or name of umoci, which unpacks images.
         package var umoci = "umoci"
-        /// As `runc`; captures writable layers, and must be GNU tar for their extended attributes.
+        /// The path or name of tar, which must be GNU tar to archive extended attributes.
         package var tar = "tar"
         /// Where cgroups are mounted.
         package var cgroupRoot = "/sys/fs/cgroup"
@@ -79,28 +78,26 @@ package struct NodeProbe: Sendable {
         package var stateFolder = "/var/lib/godwit"
         /// Lists the file systems that the kernel has loaded.
         package var fileSystemList = "/proc/filesystems"
-        /// Knows which modules the kernel can load.
+        /// The path or name of modprobe.
         package var modprobe = "modprobe"
         /// How long any one program may take; a slow machine needs most of that for `criu check` while it boots.
         package var timeLimit = Duration.seconds(45)
 
-        /// The defaults.
         package init() {}
     }
 
-    /// Everything that was found out.
+    /// The results of a probe.
     package struct Result: Sendable {
         package var facts: MachineFacts
-        /// In a fixed order, from the kernel up; the GPU's is added by the GPU module.
+        /// The reports in a fixed order, starting with the kernel; the GPU module adds its own.
         package var capabilities: [CapabilityReport]
     }
 
     let configuration: Configuration
 
-    /// Prepares a probe.
     package init(_ configuration: Configuration = Configuration()) { self.configuration = configuration }
 
-    /// Looks at everything; about 0.2 s, most of it in `criu check`.
+    /// Runs all checks, which takes about 0.2 s, mostly in `criu check`.
     package func run() async -> Result {
         async let runc = tool(configuration.runc, ["--version"])
         async let criu = findCRIU()
@@ -171,7 +168,7 @@ package struct NodeProbe: Sendable {
 
     private func check(_ tool: ToolFacts) async -> CRIUFacts {
         let isRoot = Privileges.current.isRoot
-        // Without root it works only inside a container, and the whole check would ask for the network too.
+        // Without root, CRIU works only inside a user namespace, and a full check would also need network privileges.
         let inside = ["--user", "--map-root-user", "--pid", "--fork", "--mount-proc", tool.path]
         let check =
             isRoot

@@ -4,13 +4,13 @@ internal import Glibc
 
 /// A folder that is read through its descriptor, so that a link that is swapped in cannot lead out of it.
 package final class OpenFolder {
-    /// One of its entries.
+    /// An entry of the folder.
     package struct Entry {
-        /// Nil if it is not UTF-8.
+        /// The name; nil if it is not valid UTF-8.
         package let name: String?
-        /// For messages; bytes that are not UTF-8 are replaced.
+        /// The name for messages, with invalid UTF-8 replaced.
         package let shownName: String
-        /// A link is not followed.
+        /// The metadata, without following a link.
         package let status: FileSystem.Status
         /// When the entry last changed in any way, also by a rename; a user cannot set it.
         package let changed: Timestamp
@@ -36,14 +36,14 @@ package final class OpenFolder {
 
     var path: String { "/proc/self/fd/\(descriptor.rawValue)" }
 
-    /// Whether other machines write to it, with their own clocks and without events here.
+    /// Whether the folder is on a network file system, where other machines write without causing local events.
     package var isShared: Bool {
         var raw = godwit_file_system()
         guard unsafe godwit_statfs(path, &raw) == 0 else { return true }
         return Self.sharedTypes.contains(UInt32(truncatingIfNeeded: raw.type))
     }
 
-    /// The number of its file system.
+    /// The device number of the folder's file system.
     package var device: UInt64? { FileSystem.status(path, followingLinks: true)?.device }
 
     /// All entries, in no order; errors name none of them.
@@ -109,7 +109,7 @@ package final class FolderWatch: Sendable {
             case unwatched
         }
 
-        /// As ``add(_:)`` gave it.
+        /// The watch descriptor that ``add(_:)`` returned.
         package let folder: Int32
         /// The entry of that folder which has changed.
         package let name: String
@@ -119,7 +119,7 @@ package final class FolderWatch: Sendable {
     private let events: OwnedDescriptor
     private let end: OwnedDescriptor
 
-    /// Watches nothing yet.
+    /// Creates an inotify instance without watches.
     package init() throws(SystemError) {
         events = OwnedDescriptor(
             owning: try retrying("watch folders", "") { inotify_init1(Int32(IN_CLOEXEC | IN_NONBLOCK)) }
@@ -127,7 +127,7 @@ package final class FolderWatch: Sendable {
         end = try OwnedDescriptor.event()
     }
 
-    /// Watches a folder, and gives its number; nil at the kernel's limit.
+    /// Watches a folder and returns the watch descriptor; nil at the kernel's limit.
     package func add(_ folder: OpenFolder) -> Int32? {
         let mask = UInt32(IN_CLOSE_WRITE | IN_MOVED_TO | IN_CREATE)
         let number = unsafe inotify_add_watch(events.rawValue, folder.path, mask)
@@ -143,7 +143,7 @@ package final class FolderWatch: Sendable {
         guard unsafe poll(&waits, 2, -1) >= 0 || errno == EINTR, waits[1].revents == 0 else { return nil }
         var rest = ((try? events.read(upTo: 64 << 10)) ?? [])[...]
         var found: [Event] = []
-        // Each is the watch, the mask, a cookie, and the length of the padded name that follows.
+        // Each event is an `inotify_event`, followed by the padded name.
         while rest.count >= 16 {
             let head = unsafe rest.withUnsafeBytes { unsafe $0.loadUnaligned(as: inotify_event.self) }
             let name = rest.dropFirst(16).prefix(Int(head.len)).prefix { $0 != 0 }

@@ -45,7 +45,7 @@ package struct OwnedDescriptor: ~Copyable, Sendable {
         return PipeEnds(reading: OwnedDescriptor(owning: reading), writing: OwnedDescriptor(owning: writing))
     }
 
-    /// Both ends of a stream that goes both ways, close-on-exec and blocking.
+    /// A connected pair of stream sockets, close-on-exec and blocking.
     package static func streamPair() throws(SystemError) -> PipeEnds {
         var (first, second): (Int32, Int32) = (-1, -1)
         _ = try retrying("make a pair of sockets", "") { unsafe godwit_socket_pair(&first, &second) }
@@ -89,12 +89,12 @@ package struct OwnedDescriptor: ~Copyable, Sendable {
     }
 }
 
-/// The two ends of a pipe, or of a stream, where each does both.
+/// The two ends of a pipe, or of a socket pair, where both can read and write.
 package struct PipeEnds: ~Copyable, Sendable {
     package let reading: OwnedDescriptor
     package let writing: OwnedDescriptor
 
-    /// Takes the ends apart.
+    /// Passes ownership of both ends to `body`.
     package consuming func take<Result: ~Copyable, Failure: Error>(
         _ body: (consuming OwnedDescriptor, consuming OwnedDescriptor) throws(Failure) -> Result
     ) throws(Failure) -> Result {

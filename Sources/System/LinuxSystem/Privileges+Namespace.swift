@@ -42,7 +42,7 @@ extension Privileges {
         try mapping(holder)
         let place = "\(trial)/.trial-\(holder)"
         defer {
-            // The kernel leaves it without permissions.
+            // overlayfs leaves this folder with mode 0.
             _ = unsafe rmdir(place + "/work/work")
             try? FileSystem.removeAll(place)
         }

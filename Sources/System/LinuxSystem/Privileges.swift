@@ -2,7 +2,7 @@ internal import CLinux
 internal import Glibc
 internal import Synchronization
 
-/// Who started this process; in its own user namespace getuid(2) says root for anybody.
+/// The host identity of this process; inside a rootless agent's user namespace, getuid(2) always returns 0.
 package struct Privileges: Sendable, Equatable {
     /// The namespace that an ordinary user's agent has entered.
     package enum Namespace: Sendable, Equatable {
@@ -18,15 +18,15 @@ package struct Privileges: Sendable, Equatable {
     package let group: UInt32
     /// Nil while the process is in the namespace that it was started in.
     package internal(set) var namespace: Namespace?
-    /// Why it could not enter one.
+    /// Why the process could not enter a user namespace.
     package internal(set) var namespaceProblem: String?
 
     static let state = Mutex(Privileges(user: geteuid(), group: getegid()))
 
-    /// Those of this process.
+    /// The privileges of this process.
     package static var current: Privileges { state.withLock { $0 } }
 
-    /// Whether root started it.
+    /// Whether the host's root started the process.
     package var isRoot: Bool { user == 0 }
 
     /// Whether files can be given to any user and group.

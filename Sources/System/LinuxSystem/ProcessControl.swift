@@ -7,7 +7,7 @@ package enum ProcessExit: Equatable, Sendable, CustomStringConvertible {
     case exited(code: Int32)
     case signalled(number: Int32, hasDumpedCore: Bool)
 
-    /// Whether it said that all went well.
+    /// Whether the process exited with status 0.
     package var isSuccess: Bool { self == .exited(code: 0) }
 
     package var description: String {
@@ -28,26 +28,25 @@ package enum ProcessExit: Equatable, Sendable, CustomStringConvertible {
     }
 }
 
-/// One process for all time: its number, when it started, and in which boot.
+/// Identifies a process uniquely by its PID, start time and boot.
 ///
-/// The kernel uses numbers again. A record that is to outlive the agent keeps this, so that a stranger who got the
-/// number is never taken for a container, and never signalled.
+/// The kernel reuses PIDs. Records that outlive the agent store this identity, so that an unrelated process is never
+/// mistaken for a container or signalled.
 package struct ProcessIdentity: Hashable, Sendable, Codable, CustomStringConvertible {
-    /// Its number, as this PID namespace sees it.
+    /// The PID in the agent's PID namespace.
     package let pid: Int32
     /// Ticks after boot; field 22 of /proc/PID/stat.
     package let startTicks: UInt64
     /// The kernel's random identity of the boot in which it started.
     package let boot: String
 
-    /// Puts an identity together that was recorded elsewhere.
     package init(pid: Int32, startTicks: UInt64, boot: String) {
         self.pid = pid
         self.startTicks = startTicks
         self.boot = boot
     }
 
-    /// Looks up the process that has this number now; nil when none has.
+    /// Looks up the process that currently has this PID; nil if there is none.
     package init?(of pid: Int32) {
         guard let sample = Self.sample(of: pid) else { return nil }
         self.init(pid: pid, startTicks: sample.startTicks, boot: Machine.bootID)
@@ -75,18 +74,18 @@ package struct ProcessIdentity: Hashable, Sendable, Codable, CustomStringConvert
     }
 }
 
-/// A descriptor that stands for one process, however its number is used later (pidfd_open(2), Linux 5.3).
+/// A descriptor that keeps referring to one process even if its PID is reused (pidfd_open(2), Linux 5.3).
 package struct Pidfd: ~Copyable, Sendable {
     let descriptor: OwnedDescriptor
     private let pid: Int32
 
-    /// Opens the process that has this number now; fails with ESRCH when none has.
+    /// Opens the process that currently has this PID; fails with ESRCH if there is none.
     package init(of pid: Int32) throws(SystemError) {
         descriptor = OwnedDescriptor(owning: try retrying("open process", String(pid)) { godwit_pidfd_open(pid) })
         self.pid = pid
     }
 
-    /// Opens exactly this process; fails with ESRCH when it is gone, even if another has its number.
+    /// Opens exactly this process; fails with ESRCH if it is gone, even if its PID was reused.
     package init(of identity: ProcessIdentity) throws(SystemError) {
         let opened = try Pidfd(of: identity.pid)
         // Checked after the open: the descriptor pins the process that the check then sees.
@@ -119,10 +118,10 @@ package struct Pidfd: ~Copyable, Sendable {
 
 /// The calling process and its children.
 package enum ProcessControl {
-    /// This process's number.
+    /// The PID of this process.
     package static var id: Int32 { getpid() }
 
-    /// Sends a signal to whatever process has this number now; prefer `Pidfd` where the process may have ended.
+    /// Sends a signal by PID; prefer `Pidfd` if the process may have exited.
     package static func signal(_ number: Int32, to pid: Int32) throws(SystemError) {
         _ = try retrying("send signal \(number) to process", String(pid)) { kill(pid, number) }
     }

@@ -6,29 +6,29 @@ package import ResourceSamples
 ///
 /// A ``Cgroup`` has the kernel do that. An agent that may not make cgroups has the container's shim do it.
 package protocol ProcessGroup: Sendable {
-    /// That of its cgroup; empty without one.
+    /// The cgroup's path; empty without a cgroup.
     var path: String { get }
-    /// Its processes, sorted; empty when it is gone.
+    /// The sorted PIDs; empty if the group is gone.
     func processes() throws -> [Int32]
-    /// Opens what tells its use of CPU and memory.
+    /// Returns a function that samples the group's CPU and memory use.
     func makeReader() throws -> @Sendable () throws -> CgroupSample
 
-    /// Sets its share of CPU time under contention.
+    /// Sets the group's share of CPU time under contention.
     func setCPUWeight(_ allocation: VCPUCount) throws(SystemError)
-    /// Sets or lifts the most CPU that it may use.
+    /// Sets or removes the CPU quota.
     func setCPULimit(_ limit: VCPUCount?) throws(SystemError)
-    /// That limit; nil without one.
+    /// The current CPU quota, if any.
     func cpuQuota() throws -> VCPUCount?
-    /// Sets or lifts its memory limit; fails with EBUSY when more is in use.
+    /// Sets or removes the memory limit; fails with EBUSY if more is in use.
     func setMemoryLimit(_ limit: ByteCount?) throws
 
-    /// Stops all its processes, and waits for nothing.
+    /// Requests a freeze, without waiting.
     func beginFreeze() throws(SystemError)
-    /// Whether all its processes have stopped.
+    /// Whether the freeze has completed.
     func isFrozen() throws -> Bool
-    /// Lets them run again.
+    /// Thaws all processes.
     func thaw() throws
-    /// Sends SIGKILL to all of them.
+    /// Sends SIGKILL to all processes.
     func killAll() throws
 }
 
@@ -42,10 +42,10 @@ extension Cgroup: ProcessGroup {
 }
 
 extension ProcessGroup {
-    /// Stops all its processes where they are and waits until the kernel says so; about 3 ms.
+    /// Freezes all processes and waits for completion, which takes about 3 ms.
     ///
-    /// Polls in steps of 50 µs at first, where CRIU polls in steps of 100 ms. A process in an uninterruptible wait
-    /// delays it; when `timeout` is over, or the task is cancelled, everything runs again and it fails.
+    /// It polls every 50 µs at first, where CRIU would poll every 100 ms. A process in uninterruptible sleep delays it.
+    /// On a timeout or cancellation it thaws the group and throws.
     @concurrent
     package func freeze(timeout: Duration = .seconds(5)) async throws {
         let start = MonotonicClock.nanoseconds()
@@ -69,8 +69,7 @@ extension ProcessGroup {
                 } else {
                     try await Task.sleep(for: .milliseconds(1))
                 }
-                // A v1 group in which processes fork can stay FREEZING: a second request takes the new ones in
-                // (cgroup-v1/freezer).
+                // A v1 cgroup whose processes fork can stay FREEZING until the request is repeated (cgroup-v1/freezer).
                 if rounds.isMultiple(of: 64) { try beginFreeze() }
             }
         } catch {

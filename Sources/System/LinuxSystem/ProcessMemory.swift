@@ -1,9 +1,8 @@
 internal import Glibc
 
-/// What this process keeps mapped.
+/// Reduces this process's resident memory.
 package enum ProcessMemory {
-    /// Unmaps the pages of code that only the start needed; those still needed come back from the page cache, by a
-    /// fault each.
+    /// Drops the resident code pages after startup; those still needed are faulted back in from the page cache.
     ///
     /// The kernel maps code by neighbourhoods of 64 KiB (`fault_around_bytes`), and a start walks through most of the
     /// program once. Only executable private mappings of files are touched: they are never written, so nothing can be

@@ -11,7 +11,7 @@ extension ProcessRunner {
 
     /// This process's environment, `KEY=VALUE` each, for programs that the user or administrator configures through it.
     ///
-    /// What systemd tells this process alone is left out: a child would take it as meant for itself.
+    /// The variables that systemd sets for the main process are removed, because a child would act on them.
     package static var environment: [String] {
         var result: [String] = []
         guard var next = unsafe godwit_environment() else { return [] }

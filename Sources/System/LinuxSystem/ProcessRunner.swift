@@ -2,20 +2,19 @@ internal import CLinux
 internal import ClusterModel
 internal import Glibc
 
-/// A program to run, with everything it gets from us.
+/// A program to run, with its arguments and environment.
 package struct ProgramCommand: Sendable, Equatable {
     /// An absolute path, or a name that is looked for in `PATH` of `environment`.
     package var program: String
-    /// Without the program's own name.
+    /// The arguments, without the program's name.
     package var arguments: [String]
-    /// `KEY=VALUE` each; nil gives it ``ProcessRunner/environment``.
+    /// The environment as `KEY=VALUE`; nil means ``ProcessRunner/environment``.
     package var environment: [String]?
-    /// nil leaves it in this process's.
+    /// The working directory; nil inherits the current one.
     package var workingDirectory: String?
     /// Whether it leads a session of its own, so that it outlives this process's terminal and service.
     package var startsSession: Bool
 
-    /// Describes a program to run.
     package init(
         _ program: String,
         _ arguments: [String] = [],
@@ -31,26 +30,26 @@ package struct ProgramCommand: Sendable, Equatable {
     }
 }
 
-/// What a program that was run to its end left behind.
+/// The exit status and output of a finished program.
 package struct ProgramResult: Sendable, Equatable {
     package var exit: ProcessExit
     /// The beginning of standard output, at most the limit that the caller gave.
     package var output: [UInt8]
     /// The beginning of standard error, under a limit of its own of the same size.
     package var errorOutput: [UInt8]
-    /// Whether more came than the limit; what came later was read and thrown away.
+    /// Whether output beyond the limit was discarded.
     package var isTruncated: Bool
-    /// Whether it was killed because its time was over.
+    /// Whether the program was killed at its timeout.
     package var hasTimedOut: Bool
     package var duration: Duration
 
-    /// Whether it ended by itself with status 0.
+    /// Whether the program exited with status 0 before its timeout.
     package var isSuccess: Bool { exit.isSuccess && !hasTimedOut }
     /// Standard output as text, without white space at its ends.
     package var outputText: String { String(decoding: output, as: UTF8.self).trimmed }
     /// Standard error as text, without white space at its ends.
     package var errorText: String { String(decoding: errorOutput, as: UTF8.self).trimmed }
-    /// Standard error, or standard output when that is empty: what a message to people should quote.
+    /// The text to quote in an error message: standard error, or standard output if that is empty.
     package var complaint: String { errorOutput.isEmpty ? outputText : errorText }
 }
 
@@ -62,7 +61,7 @@ package enum ProcessRunner {
     /// How long a killed program is waited for; one that hangs in the kernel never ends.
     private static let killTimeout = Duration.seconds(30)
 
-    /// Starts a program and returns its number; the caller must wait for it (``ProcessWatcher``).
+    /// Starts a program and returns its PID; the caller must reap it (``ProcessWatcher``).
     ///
     /// The descriptors are borrowed; nil means /dev/null. `inherited` appear in the child as 3, 4, ... in this order.
     package static func spawn(
@@ -75,7 +74,7 @@ package enum ProcessRunner {
         let path = try executable(command)
         let null = try OwnedDescriptor(opening: "/dev/null", O_RDWR)
         let sources = [standardInput, standardOutput, standardError].map { $0 ?? null.rawValue } + inherited
-        // Copies above all targets, so that putting one in place never overwrites another that is still to come.
+        // Duplicate the sources above all target numbers, so that no dup2 overwrites a source that is still needed.
         var copies: [Int32] = []
         defer { for copy in copies { close(copy) } }
         for source in sources {
@@ -106,7 +105,7 @@ package enum ProcessRunner {
         unsafe sigfillset(&all)
         unsafe posix_spawnattr_setsigmask(&attributes, &none)
         unsafe posix_spawnattr_setsigdefault(&attributes, &all)
-        // A group of its own in any case, so that a time limit reaches the program's children too.
+        // Always create a process group, so that a timeout also kills the program's children.
         let group = command.startsSession ? Int32(godwit_spawn_setsid()) : Int32(POSIX_SPAWN_SETPGROUP)
         unsafe posix_spawnattr_setpgroup(&attributes, 0)
         unsafe posix_spawnattr_setflags(
@@ -192,8 +191,7 @@ package enum ProcessRunner {
         return result
     }
 
-    /// A descriptor that becomes readable when a task is cancelled; closed when the last of the two sides has let go of
-    /// it.
+    /// An eventfd that becomes readable when the calling task is cancelled.
     private final class Cancellation: Sendable {
         private let event: OwnedDescriptor
 
@@ -286,7 +284,7 @@ package enum ProcessRunner {
                     remedy: "It hangs in the kernel, usually on a file system: look at /proc/\(pid)/stack."
                 )
             }
-            // Also when it keeps writing.
+            // The timeout also applies to a program that keeps writing.
             let isLate = !isKilled && (ready == 0 || left == 0 && queries[0].revents == 0)
             if isLate { hasTimedOut = true }
             if isLate || queries[4].revents != 0 {
@@ -311,7 +309,7 @@ package enum ProcessRunner {
                     inputWrite = -1
                 }
             }
-            // Judged by the process, not by its pipes: a daemon it left behind may hold those open for ever.
+            // Wait for the process, not for its pipes, which a daemon that it started may keep open.
             if queries[0].revents != 0, let exit = try process.reap() {
                 if outputRead >= 0 { _ = output.drain(outputRead) }
                 if errorRead >= 0 { _ = errorOutput.drain(errorRead) }
@@ -368,7 +366,7 @@ package enum ProcessRunner {
     }
 
     private static func feed(_ input: [UInt8], from offset: Int, to descriptor: Int32) -> Int {
-        // The reader may be gone: without this the write would end the agent (EPIPE comes back instead).
+        // Block SIGPIPE, so that writing to a closed pipe returns EPIPE instead of killing the agent.
         var set = sigset_t()
         var old = sigset_t()
         unsafe sigemptyset(&set)
@@ -398,7 +396,7 @@ package enum ProcessRunner {
     }
 }
 
-/// What a program writes, up to a limit; the rest is read, so that the program is never blocked, and dropped.
+/// Collects a program's output up to a limit, and discards the rest so that the program never blocks.
 private struct BoundedOutput {
     let limit: Int
     var bytes: [UInt8] = []

@@ -2,9 +2,9 @@ internal import CLinux
 internal import Glibc
 internal import Synchronization
 
-/// Tells when processes end, children or not, with one thread for all of them.
+/// Waits for any processes to exit, using pidfds and one epoll thread.
 ///
-/// Each process costs one descriptor while somebody waits for it. Waiting can be cancelled; the process then goes on.
+/// Each wait uses one descriptor. Cancelling a wait does not affect the process.
 package final class ProcessWatcher: Sendable {
     private let shared: Shared
 
@@ -16,7 +16,7 @@ package final class ProcessWatcher: Sendable {
 
     deinit { shared.stop() }
 
-    /// Waits until the process that has this number now has ended.
+    /// Waits until the process that currently has this PID has exited.
     ///
     /// - Parameter pid: the number of a process.
     /// - Returns: how it ended if it was a child of this process, which is reaped with that; otherwise nil.
@@ -62,7 +62,7 @@ package final class ProcessWatcher: Sendable {
         }
     }
 
-    /// What the thread and the watcher both hold; it outlives the watcher by the thread's last turn.
+    /// The state shared with the thread, which outlives the watcher until the thread exits.
     private final class Shared: Sendable {
         private struct State {
             var waiting: [UInt64: CheckedContinuation<Void, any Error>] = [:]
@@ -104,7 +104,7 @@ package final class ProcessWatcher: Sendable {
         func cancel(_ token: UInt64, descriptor: Int32) {
             let continuation = state.withLock { state in
                 guard let continuation = state.waiting.removeValue(forKey: token) else {
-                    // Either it has not been added yet, or it has just ended, and `forget` takes the mark away.
+                    // The wait has not been added yet, or has just finished; in that case `forget` removes the token.
                     state.cancelled.insert(token)
                     return nil as CheckedContinuation<Void, any Error>?
                 }

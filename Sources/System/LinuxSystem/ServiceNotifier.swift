@@ -4,14 +4,14 @@ internal import Glibc
 
 /// Tells the service manager how the agent is doing: sd_notify(3), over the socket in `NOTIFY_SOCKET`.
 package struct ServiceNotifier: Sendable {
-    /// A change worth telling.
+    /// A notification for the service manager.
     package enum Message: Sendable, Equatable {
         /// Start-up is complete; the sentence shows in `systemctl status`.
         case ready(status: String)
         /// Configuration is being read again; `ready` ends it.
         case reloading
         case stopping
-        /// Stopping will take so much longer from now on, whatever `TimeoutStopSec` says.
+        /// Extends the stop timeout by this long from now, overriding `TimeoutStopSec`.
         case needsTime(Duration)
         /// Still alive; due before every ``ServiceNotifier/watchdogInterval``.
         case watchdog
@@ -21,7 +21,7 @@ package struct ServiceNotifier: Sendable {
     }
 
     private let socketPath: String
-    /// How often the manager wants to hear `watchdog`, half of what it allows; nil when it does not watch this process.
+    /// The interval for `watchdog` messages, half of the manager's timeout; nil without a watchdog.
     package let watchdogInterval: Duration?
 
     /// Takes the address from the environment; nil when no service manager listens.
@@ -69,7 +69,7 @@ package struct ServiceNotifier: Sendable {
         }
     }
 
-    /// A line end would begin another assignment.
+    /// Replaces newlines, which would start another assignment.
     private static func oneLine(_ text: String) -> String {
         String(text.map { $0.isNewline ? " " : $0 })
     }

@@ -25,8 +25,7 @@ package enum SystemThread {
 
     /// Starts a detached thread on another processor than the caller's, if there is one; from there it may move.
     ///
-    /// Linux often queues a new thread behind its maker for some milliseconds, while the processor is idle on which
-    /// the program's parent has just run.
+    /// Linux often queues a new thread behind its creator for some milliseconds, even while another CPU is idle.
     package static func startBeside(name: String, _ body: @escaping @Sendable () -> Void) throws(SystemError) {
         var attributes = pthread_attr_t()
         unsafe pthread_attr_init(&attributes)
@@ -65,16 +64,16 @@ package enum SystemThread {
     }
 }
 
-/// Runs a call that blocks for long on a thread of its own: the tasks' few threads must stay free.
+/// Runs a blocking call on a dedicated thread, so that it does not occupy Swift's cooperative thread pool.
 package func onThread<Result: Sendable>(_ body: @escaping @Sendable () -> Result) async -> Result {
     await withCheckedContinuation { (continuation: CheckedContinuation<Result, Never>) in
         let run: @Sendable () -> Void = { continuation.resume(returning: body()) }
-        // No thread to be had: better slow than not at all.
+        // If no thread can be started, block the current one.
         do throws(SystemError) { try SystemThread.start(name: "godwit-wait", run) } catch { run() }
     }
 }
 
-/// As ``onThread(_:)``, for what can fail.
+/// Like ``onThread(_:)``, for a call that throws.
 package func tryOnThread<Value: Sendable>(_ body: @escaping @Sendable () throws -> Value) async throws -> Value {
     try await onThread { Result(catching: body) }.get()
 }

@@ -2,13 +2,13 @@ internal import CLinux
 internal import ClusterModel
 internal import Glibc
 
-/// Wakes one thread that may be held up.
+/// An eventfd that wakes one blocked thread.
 ///
-/// What is signalled while nobody waits is there for the next wait.
+/// A signal without a waiter is kept for the next wait.
 package final class ThreadEvent: Sendable {
     private let event: OwnedDescriptor
 
-    /// Makes one on which nothing was signalled.
+    /// Creates an unsignalled event.
     package init() throws(SystemError) { event = try OwnedDescriptor.event() }
 
     /// Ends the present wait, or the next one.

@@ -6,7 +6,7 @@ package struct WriteConfinement: Sendable {
     package static let isSupported = godwit_landlock_version() >= 2
 
     private let folder: String
-    /// The program inherits them, because Landlock keeps it from opening ``HeldFile/path``.
+    /// Files that the program inherits as descriptors, because Landlock keeps it from opening ``HeldFile/path``.
     let inputs: [HeldFile]
 
     /// The folder must exist.
@@ -18,7 +18,7 @@ package struct WriteConfinement: Sendable {
     /// The path at which the program finds one of its inputs.
     package static func path(ofInput index: Int) -> String { "/proc/self/fd/\(index + 3)" }
 
-    /// Confines the calling thread for good, with the programs that it starts.
+    /// Permanently restricts the calling thread and the programs that it starts.
     func enter() throws(SystemError) {
         guard Self.isSupported else { return }
         _ = try retrying("confine a program to", folder) { unsafe godwit_confine_writes(folder) }

@@ -8,11 +8,11 @@ struct FileVersion: Hashable, Sendable {
     /// Unix time in nanoseconds.
     var modified: Int64
 
-    /// Ignores the identity, which a file that was put back does not keep.
+    /// Compares size and modification time only, because a recreated file has a new ID.
     func looksLike(_ other: FileVersion) -> Bool { size == other.size && modified == other.modified }
 }
 
-/// What a path names at one moment.
+/// The metadata of a path at one moment.
 struct FileEntry: Equatable, Sendable {
     enum Kind: String, Sendable { case file, folder, link, other }
 
@@ -21,7 +21,7 @@ struct FileEntry: Equatable, Sendable {
     var mode: UInt32
     var user: UInt32
     var group: UInt32
-    /// Of a symbolic link.
+    /// The target of a symbolic link.
     var target: [UInt8] = []
     /// The birth time, or 0 where the file system has none.
     ///

@@ -3,7 +3,7 @@
 /// A path is recorded before the job can write it. So the first record of a path, from the checkpoint's segment on,
 /// shows it as the job's memory expects it.
 struct FileHistory: Sendable {
-    /// Where saved content is.
+    /// The location of a file's saved content.
     struct Copy: Equatable, Sendable {
         var segment: SegmentID
         var offset: Int64
@@ -19,11 +19,11 @@ struct FileHistory: Sendable {
     private(set) var lateListings: [MountPath: Int64] = [:]
     private(set) var workFolders: Set<MountPath> = []
     private(set) var owned: [FileID: Ownership] = [:]
-    /// Open at the checkpoint, or opened since.
+    /// The files that were open at the checkpoint, or were opened since.
     private(set) var used: Set<FileID> = []
-    /// Open at the checkpoint.
+    /// The files that were open at the checkpoint.
     private(set) var open: Set<FileID> = []
-    /// Read before the checkpoint.
+    /// The files that the job read before the checkpoint.
     private(set) var inputs: Set<FileID> = []
     private(set) var created: Set<FileID> = []
     private(set) var writes: [FileID: WriteAccess] = [:]
@@ -37,7 +37,7 @@ struct FileHistory: Sendable {
 
     /// The time of the checkpoint.
     let began: Int64
-    /// When the last container ended of which the journal knows, if it knows that.
+    /// When the last journaled container exited, if that was recorded.
     let ended: Int64?
     /// Whether the journal has every open of every container since the checkpoint.
     let isComplete: Bool
@@ -46,7 +46,8 @@ struct FileHistory: Sendable {
     /// Whether the checkpoint has a listing of every folder.
     private(set) var coversMount = false
 
-    /// `segments` begins with that of the checkpoint; `incarnations` counts those that the job has had from then on.
+    /// Replays the segments from the checkpoint's on; `incarnations` is the number of incarnations that they should
+    /// cover.
     init(_ segments: [Segment], incarnations: Int, isStopped: Bool) {
         let ofContainers = segments.filter { !$0.id.isRollback }
         let isUnbroken =
@@ -85,7 +86,7 @@ struct FileHistory: Sendable {
         }
     }
 
-    /// Whether the path is known to have named nothing.
+    /// Whether the path is known not to have existed at the checkpoint.
     func wasAbsent(_ path: MountPath) -> Bool {
         guard before[path] == nil, let parent = path.parent else { return false }
         if absent.contains(path) || listed.contains(parent) { return true }

@@ -7,7 +7,7 @@ enum JournalRecord: Equatable, Sendable {
     /// The job starts from the beginning here.
     case origin(attempt: String)
     case seen(MountPath, FileEntry)
-    /// The records so far were made while the job stood still.
+    /// The preceding records were made while the job was frozen.
     case resumed
     /// When the entries of a folder last changed before it was listed.
     case modified(MountPath, time: Int64)
@@ -17,12 +17,12 @@ enum JournalRecord: Equatable, Sendable {
     case worksIn(MountPath)
     case owned(MountPath, FileID, Ownership)
     case read(FileID)
-    /// The job read it before the checkpoint.
+    /// The job read the file before the checkpoint.
     case input(FileID)
-    /// The job has it open at the checkpoint.
+    /// The job had the file open at the checkpoint.
     case open(FileID)
     case created(MountPath, FileID)
-    /// The job can write the file, which has this version before.
+    /// The job opened the file for writing, when it had this version.
     case writes(MountPath, FileVersion, WriteAccess)
     /// The content is in the segment's data file.
     case copied(FileVersion, offset: Int64)
@@ -30,9 +30,9 @@ enum JournalRecord: Equatable, Sendable {
     case sampled(FileVersion, hash: UInt64)
     /// Somebody else wrote the file.
     case shared(FileID, time: Int64)
-    /// Somebody else had it open for writing, and may have mapped it.
+    /// Another process had the file open for writing, and may have mapped it.
     case exposed(FileID)
-    /// Another machine could have written it unnoticed.
+    /// Another machine could have written the file unnoticed.
     case unwatched(FileID)
     /// The size with which the job last closed a file on a network file system.
     case closed(FileID, size: Int64)
@@ -128,7 +128,7 @@ private struct Fields {
         )
     }
 
-    /// An imported checkpoint can hold any text, so each name must stay one name below its folder.
+    /// Parses a path and rejects one that could leave the mount, because an imported checkpoint is untrusted.
     private mutating func path() throws -> MountPath {
         let text = try word()
         let names = text.utf8.split(separator: UInt8(ascii: "/")).map { MountPath.decode(Substring($0)) }

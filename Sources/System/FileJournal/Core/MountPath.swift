@@ -14,7 +14,7 @@ struct MountPath: Hashable, Comparable, Sendable {
 
     static func < (left: Self, right: Self) -> Bool { left.text < right.text }
 
-    /// Nil for the top.
+    /// The parent folder; nil for the top of the mount.
     var parent: MountPath? { lastSlash.map { MountPath(encoded: String(text[..<$0])) } }
 
     /// The folders above it, the nearest first.
@@ -22,10 +22,10 @@ struct MountPath: Hashable, Comparable, Sendable {
 
     var name: [UInt8] { lastSlash.map { Self.decode(text[$0...].dropFirst()) } ?? [] }
 
-    /// Without the first slash.
+    /// The decoded path, without the leading slash.
     var relativeBytes: [UInt8] { Self.decode(text.dropFirst()) }
 
-    /// For messages; a path that could disturb a terminal stays encoded.
+    /// The path for messages; it stays encoded if it could disturb a terminal.
     var readable: String {
         guard let plain = String(validating: Self.decode(text[...]), as: UTF8.self),
             !plain.unicodeScalars.contains(where: { [.control, .format].contains($0.properties.generalCategory) })
@@ -33,7 +33,7 @@ struct MountPath: Hashable, Comparable, Sendable {
         return plain
     }
 
-    /// Whether SQLite names the files beside a database so.
+    /// Whether the name is that of an SQLite journal, WAL or shared-memory file.
     var isDatabaseJournal: Bool { ["-wal", "-shm", "-journal"].contains(where: text.hasSuffix) }
 
     func appending(_ name: some Collection<UInt8>) -> MountPath { MountPath(encoded: text + "/" + Self.encode(name)) }

@@ -28,7 +28,7 @@ struct RollbackPlan: Equatable, Sendable {
         case recreated(FileHistory.Copy)
     }
 
-    /// Everything but folders; files are set aside.
+    /// The new entries to remove, except folders; files are set aside.
     var removals: Set<MountPath> = []
     var newFolders: Set<MountPath> = []
     var missingFolders: Set<MountPath> = []

@@ -1,7 +1,8 @@
 /// Decides which differences between a mount and a checkpoint are the job's own, and how to undo them.
 ///
-/// Every difference ends in one of four ways: it is undone, it is a conflict, it is a doubt, or it is known to be
-/// somebody else's and not to concern the job. A file that somebody else may have written gets no step.
+/// Each difference is undone, reported as a conflict (the job's own change, which cannot be undone), reported as a
+/// doubt (the author is unknown), or ignored as another writer's change that does not concern the job. The invariant is
+/// that no step touches a file that somebody else may have written.
 struct RollbackPlanner {
     private let history: FileHistory
     private let now: Survey
@@ -82,9 +83,9 @@ struct RollbackPlanner {
         return ownership.contains(.shared) || hasNeighbours && now.writtenByNeighbours?.contains(id) ?? suitsSharing
     }
 
-    /// Nil if the job has not written the file.
+    /// How the job has written a file; nil if it has not.
     ///
-    /// Without its records, a lone job is taken to have kept writing.
+    /// If the journal is incomplete, a job without neighbours is assumed to have kept writing its active files.
     private func access(to id: FileID) -> WriteAccess? {
         if let access = history.writes[id] { return access }
         let wasWriting = history.owned[id] == [.created, .active]
@@ -134,7 +135,7 @@ struct RollbackPlanner {
         }
         if old.mode != present.mode { plan.modes.insert(path) }
         if let copy = history.copies[old.version] {
-            // Also if it looks unchanged: some file systems keep times in whole seconds.
+            // Rewrite even a file that looks unchanged, because some file systems store times in whole seconds.
             plan.contents[path] = .rewritten(copy)
         } else if isChanged, access <= .probablyExtends, now.extended.contains(old.id) {
             plan.contents[path] = .truncated
@@ -174,7 +175,9 @@ struct RollbackPlanner {
 
     // MARK: Folders and links
 
-    /// Nothing reports who makes or deletes these, so they are the job's where it works and nobody else does.
+    /// Plans the steps for folders and links, whose creation and deletion cause no events.
+    ///
+    /// They are attributed to the job if they are in its working folders and nobody else writes there.
     private mutating func planFoldersAndLinks(_ arrivals: [(key: MountPath, value: FileEntry)], isAlone: Bool) {
         let work = Set(history.workFolders.flatMap { [$0] + $0.ancestors })
         let leaving = plan.removals.union(plan.moves.values)
@@ -212,7 +215,7 @@ struct RollbackPlanner {
 
     // MARK: What remains
 
-    /// Gives up steps whose path holds something that stays; a file that then cannot move may block another.
+    /// Drops steps whose target path stays occupied, repeatedly, because a file that cannot move may block another.
     private mutating func dropBlockedSteps() {
         var targets = plan.missingFolders.union(plan.missingLinks).union(plan.moves.keys)
         for case (let path, .recreated) in plan.contents { targets.insert(path) }

@@ -3,13 +3,13 @@ package struct SegmentID: Hashable, Comparable, Sendable, Codable {
     let incarnation: UInt32
     let number: UInt32
 
-    /// What the agent changed before it made a container.
+    /// The segment of the rollback that precedes a container's start.
     static func rollback(of incarnation: UInt32) -> Self { Self(incarnation: incarnation, number: 0) }
 
-    /// From the start or restore of a container to its first checkpoint.
+    /// The segment from a container's start or restore to its first checkpoint.
     static func start(of incarnation: UInt32) -> Self { Self(incarnation: incarnation, number: 1) }
 
-    /// From a checkpoint to the next one.
+    /// The segment from a checkpoint to the next one.
     package static func checkpoint(_ generation: UInt32, of incarnation: UInt32) -> Self {
         Self(incarnation: incarnation, number: generation &+ 1)
     }
@@ -22,7 +22,7 @@ package struct SegmentID: Hashable, Comparable, Sendable, Codable {
     var recordsName: String { "\(incarnation).\(number).records" }
     var dataName: String { "\(incarnation).\(number).data" }
 
-    /// Nil unless the name is one of those two.
+    /// Parses the name of a segment's records or data file; nil for any other name.
     static func of(fileName: String) -> Self? {
         let numbers = fileName.split(separator: ".").compactMap { UInt32($0) }
         guard numbers.count == 2 else { return nil }

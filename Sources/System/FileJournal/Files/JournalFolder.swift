@@ -5,9 +5,9 @@ internal import LinuxSystem
 /// The segments of one job's journal for one mount, in a folder that only the agent can enter.
 package struct JournalFolder: Sendable, Codable {
     private static let recordsLimit: Int64 = 256 << 20
-    /// How much saved content a checkpoint takes along.
+    /// The most saved content that a checkpoint includes, in bytes.
     private static let checkpointDataLimit: Int64 = 256 << 20
-    /// How much a migration takes along, while the job is frozen.
+    /// The most journal data that a migration copies while the job is frozen, in bytes.
     private static let migrationLimit: Int64 = 8 << 20
 
     let path: String
@@ -20,7 +20,7 @@ package struct JournalFolder: Sendable, Codable {
         return (id, attempt)
     }
 
-    /// A segment that cannot be read has no end, and so counts as incomplete.
+    /// Reads a segment; an unreadable one has no end record, and so counts as incomplete.
     func read(_ id: SegmentID, limit: Int64 = recordsLimit) -> Segment {
         let bytes = try? open(id.recordsName).read(at: 0, count: min(limit, size(id.recordsName)))
         return Segment(id: id, records: JournalRecord.parse(bytes ?? []), dataSize: size(id.dataName))
@@ -55,7 +55,7 @@ package struct JournalFolder: Sendable, Codable {
         }
     }
 
-    /// Takes in exported files, unless this folder has more of them.
+    /// Imports exported segment files, unless the local copy is at least as long.
     func takeIn(from images: String, prefix: String) throws {
         for exported in try FileSystem.list(images) where exported.hasPrefix(prefix) {
             let name = String(exported.dropFirst(prefix.count))

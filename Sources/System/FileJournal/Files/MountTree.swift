@@ -2,7 +2,7 @@ internal import CFanotify
 internal import Glibc
 internal import LinuxSystem
 
-/// The files of a mount, reached from the node with the job's rights.
+/// Accesses the files of a mount from the host, with the job's permissions.
 ///
 /// No link is followed, so no path leads out.
 struct MountTree: Sendable {
@@ -14,15 +14,15 @@ struct MountTree: Sendable {
     /// Paths that the job's other mounts cover.
     var hidden: Set<MountPath> = []
 
-    /// Whether other machines can write it without events here.
+    /// Whether the mount is on a network file system, where other machines write without causing local events.
     var isNetwork: Bool {
         (try? asUser { try OpenFolder(HeldFile("/proc/self/fd/\(top.descriptor)")).isShared }) ?? true
     }
 
-    /// Calls must not be nested.
+    /// Runs `body` with the job's credentials; calls must not be nested.
     func asUser<Result>(_ body: () throws -> Result) throws -> Result { try user.withRights(body) }
 
-    /// Nil if there is none.
+    /// The metadata of a path; nil if it does not exist.
     func entry(_ path: MountPath) throws -> FileEntry? {
         do { return try inParent(of: path) { folder, _ in try folder.entry(path.name) } } catch let error as SystemError
             where [ENOENT, ENOTDIR, ELOOP].contains(error.code)
@@ -31,7 +31,7 @@ struct MountTree: Sendable {
         }
     }
 
-    /// Throws if the folder has more than `limit` entries, before it has examined any.
+    /// Lists a folder; throws before examining any entry if there are more than `limit`.
     func list(
         _ path: MountPath,
         limit: Int,
@@ -49,7 +49,7 @@ struct MountTree: Sendable {
         }
     }
 
-    /// Opens a regular file; with an identity, only that one.
+    /// Opens a regular file; with `id`, it throws if the path now names another file.
     func open(_ path: MountPath, _ flags: Int32 = O_RDONLY, id: FileID? = nil) throws -> OpenFile {
         try asUser {
             // Examined first, because opening a device or a pipe has effects.
@@ -89,9 +89,9 @@ struct MountTree: Sendable {
         _ = try inParent(of: path) { try checked("remove a file", unsafe unlinkat($0.descriptor, $1, flags)) }
     }
 
-    /// Refuses to replace anything.
+    /// Renames an entry, and throws if the target exists.
     ///
-    /// That is checked beforehand, because NFS has no `RENAME_NOREPLACE`.
+    /// The check is a separate step, because NFS has no `RENAME_NOREPLACE`.
     func move(_ path: MountPath, to target: MountPath, in tree: MountTree) throws {
         guard try tree.entry(target) == nil else { throw SystemError("rename a file", "", code: EEXIST) }
         let (folder, name) = try tree.inParent(of: target) { ($0, $1) }
@@ -100,12 +100,12 @@ struct MountTree: Sendable {
         }
     }
 
-    /// Gives something that was just made its former owner, as far as the job's user may.
+    /// Restores the owner of a recreated entry, if the job's user may.
     func setOwner(of path: MountPath, like entry: FileEntry) throws {
         _ = try inParent(of: path) { unsafe fchownat($0.descriptor, $1, entry.user, entry.group, AT_SYMLINK_NOFOLLOW) }
     }
 
-    /// A file never gets a set-ID bit, since an imported checkpoint could ask for that.
+    /// Sets the mode, but never a file's set-ID bits, which a forged checkpoint could ask for.
     func setMode(of path: MountPath, to mode: UInt32) throws {
         try asUser {
             let file = try reach(path, Self.pathOnly)
@@ -115,7 +115,7 @@ struct MountTree: Sendable {
         }
     }
 
-    /// Sets the size, and the time by which programs such as make decide; only the file's owner may set that.
+    /// Restores a file's size, flushes it, and restores its modification time if the job's user owns it.
     func finish(_ file: OpenFile, as version: FileVersion) throws {
         try asUser {
             try checked("truncate a file", ftruncate(file.descriptor, Int(version.size)))
@@ -126,7 +126,7 @@ struct MountTree: Sendable {
         }
     }
 
-    /// `body` gets the folder, and the name as a C string.
+    /// Calls `body` with the path's parent folder, and its name as a C string.
     private func inParent<Result>(of path: MountPath, _ body: (OpenFile, [UInt8]) throws -> Result) throws -> Result {
         try asUser {
             let folder = try path.parent.map { try reach($0, Self.pathOnly | O_DIRECTORY) } ?? top
@@ -156,7 +156,7 @@ package struct FileCredentials: Sendable, Codable {
 }
 
 extension FileCredentials? {
-    /// Uses files as this user, or else as the agent.
+    /// Runs `body` with these credentials, or with the agent's for nil.
     func withRights<Result>(_ body: () throws -> Result) throws -> Result {
         guard let self else { return try body() }
         return try FileSystem.withRights(user: self.user, group: self.group, groups: self.groups, body)

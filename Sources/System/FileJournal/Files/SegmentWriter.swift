@@ -4,7 +4,7 @@ internal import LinuxSystem
 
 /// Appends records and saved content to one segment.
 ///
-/// After a failed write it adds nothing, so the segment has no end.
+/// After a failed write it appends nothing more, so the segment has no end record and counts as incomplete.
 final class SegmentWriter {
     private static let byteLimit: Int64 = 2 << 30
     /// Reflinks need offsets that are multiples of the block size.
@@ -49,7 +49,7 @@ final class SegmentWriter {
         do { try records.append(pending) } catch { failure = error }
     }
 
-    /// The files that must be flushed to disk for the segment to survive its machine, in that order.
+    /// Returns the files to flush, in order, so that the segment survives a crash of the machine.
     func takeDirtyFiles() -> [OpenFile] {
         flush()
         return exchange(&isDirty, with: false) ? [data, records] : []

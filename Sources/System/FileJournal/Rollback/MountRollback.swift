@@ -1,6 +1,6 @@
 package import ClusterModel
 
-/// Where in its life a job is about to continue.
+/// The point from which a job is about to resume.
 package struct ResumePoint: Sendable {
     /// A checkpoint or the beginning.
     package enum Kind: Sendable {
@@ -26,32 +26,32 @@ package struct ResumePoint: Sendable {
 
 /// What a rollback has done to one mount; paths are those of the container.
 package struct RollbackResult: Sendable {
-    /// What is again as it was.
+    /// The paths that were restored.
     package var changed: [String] = []
-    /// What could not be put back.
+    /// The paths that could not be restored.
     package var failed: [String] = []
-    /// Why the first of those failed.
+    /// The reason for the first failure.
     package var failure: String?
-    /// Files that the job has open, and that came back as copies.
+    /// Open files that were recreated with a new inode number.
     package var renumbered: [String] = []
     /// The folder of the node that keeps the removed bytes for a week.
     package var setAsideOnNode: String?
-    /// The folder in the mount that has them instead, for lack of space.
+    /// The folder in the mount that keeps the removed bytes if the node lacks space.
     package var setAsideInMount: String?
 }
 
-/// The comparison of one mount with a point in the job's life, and the way back to it.
+/// Compares one mount with its state at a ``ResumePoint``, and undoes the job's later changes.
 package struct MountRollback: Sendable {
     private let mount: TrackedMount
     private let incarnation: UInt32
     private var comparison: (history: FileHistory, survey: Survey)?
     private var plan = RollbackPlan()
 
-    /// Changes no file of the mount; `members` are the other jobs that go back to the same point.
+    /// Plans the rollback without changing the mount; `members` are the gang's other jobs, which roll back too.
     package init(_ mount: TrackedMount, to point: ResumePoint, neighbours: Neighbours, members: [String] = []) throws {
         self.mount = mount
         incarnation = point.incarnation
-        // Also an attempt that ends before it has a container leaves a segment, or the journal would seem to lack one.
+        // Always write a segment, so that an attempt that ends before it has a container leaves no gap in the journal.
         if !mount.isExempt { try SegmentWriter(.rollback(of: incarnation), in: mount.journal).flush() }
         if !mount.isExempt, let history = Self.history(in: mount.journal, from: point) {
             var survey = try mount.tree.survey(for: history)
@@ -75,10 +75,10 @@ package struct MountRollback: Sendable {
 
     /// The job's own changes that cannot be undone.
     package var conflicts: [String] { names(plan.conflicts) }
-    /// What ``apply()`` would put back.
+    /// The paths that ``apply()`` would restore.
     package var changes: [String] { names(plan.paths) }
 
-    /// Puts back what is the job's own.
+    /// Undoes the job's own changes.
     package func apply() throws -> RollbackResult {
         guard let (history, survey) = comparison else { return RollbackResult() }
         let writer = try SegmentWriter(.rollback(of: incarnation), in: mount.journal)
@@ -103,7 +103,7 @@ package struct MountRollback: Sendable {
             let size = survey.entries[plan.moves[path] ?? path]?.size ?? 0
             return content == .truncated ? size - (history.before[path]?.size ?? 0) : size
         }
-        // Sparse files can have any size.
+        // The sum saturates, because sparse files can have any size.
         return (removed + replaced).reduce(0) { $0 + min(max(0, $1), .max - $0) }
     }
 

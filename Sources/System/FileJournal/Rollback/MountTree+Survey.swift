@@ -39,7 +39,7 @@ extension MountTree {
             else { continue }
             if try history.samples[old.version] == file.sample(before: old.size) { survey.extended.insert(entry.id) }
         }
-        // An incomplete journal puts the whole mount in doubt if it has such folders.
+        // With an incomplete journal, unlisted folders put the whole mount in doubt anyway.
         if history.hasRun, history.isComplete { survey.unlistedFolders = try unlistedFolders(of: history, survey) }
         return survey
     }

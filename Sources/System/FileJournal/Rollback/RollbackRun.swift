@@ -1,7 +1,7 @@
 internal import Glibc
 internal import LinuxSystem
 
-/// Carries out a plan.
+/// Executes a ``RollbackPlan``.
 ///
 /// Its changes are journaled like the job's own, so a later rollback can finish or repeat them.
 struct RollbackRun {
@@ -15,7 +15,7 @@ struct RollbackRun {
     let aside: SetAside
     private(set) var changed: Set<MountPath> = []
     private(set) var failed: Set<MountPath> = []
-    /// Why the first step failed that did.
+    /// The reason for the first failed step.
     private(set) var failure: String?
 
     private var tree: MountTree { mount.tree }
@@ -23,20 +23,20 @@ struct RollbackRun {
     mutating func run() {
         each(plan.removals.sorted(), remove)
         each(plan.missingFolders.sorted(), createFolder)
-        // In two steps, because files may have taken each other's names.
+        // Rename in two steps, because files may have swapped names.
         each(plan.moves.keys.sorted(), beginMove)
         each(plan.newFolders.sorted(by: >), removeFolder)
         each(plan.moves.keys.sorted(), finishMove)
         each(plan.missingLinks.sorted(), createLink)
         each(plan.modes.sorted(), putBackMode)
         each(plan.contents.keys.sorted(), putBackContent)
-        // Last, since a folder's mode may forbid writing.
+        // Restore the modes of folders last, because a mode may forbid writing.
         each(plan.missingFolders.sorted(by: >), putBackMode)
         changed.formUnion(plan.moves.filter { !failed.contains($0.key) }.values)
         keepSharedFiles()
     }
 
-    /// They are not touched, but the resumed job may overwrite what others have added to them.
+    /// Sets copies of doubtful files aside, because the resumed job may overwrite what others have added to them.
     private func keepSharedFiles() {
         var left = aside.isInMount ? 0 : min(Self.sharedCopyLimit, spareBytes(in: mount.journal.path))
         for path in plan.doubts.subtracting(changed).sorted() {
@@ -47,7 +47,7 @@ struct RollbackRun {
         }
     }
 
-    /// A step returns whether it has changed anything.
+    /// Runs a step for each path that has not failed; the step returns whether it changed anything.
     private mutating func each(_ paths: [MountPath], _ step: (MountPath) throws -> Bool) {
         for path in paths where !failed.contains(path) {
             do {
@@ -128,7 +128,7 @@ struct RollbackRun {
         }
     }
 
-    /// In place, because programs such as SQLite refuse a file that has another inode.
+    /// Restores a file's content in place, because programs such as SQLite reject a changed inode.
     private func overwrite(_ path: MountPath, _ old: FileEntry, from copy: FileHistory.Copy?) throws -> Bool {
         let reading = try tree.open(path)
         let present = try reading.entry()
@@ -144,7 +144,7 @@ struct RollbackRun {
         return true
     }
 
-    /// A checkpoint brings no data file if all saved files were empty.
+    /// Opens a segment's data file, and creates it because a checkpoint omits an empty one.
     private func data(of copy: FileHistory.Copy) throws -> OpenFile {
         try mount.journal.open(copy.segment.dataName, O_RDONLY | O_CREAT)
     }

@@ -4,7 +4,7 @@ internal import LinuxSystem
 
 /// Keeps every byte that a rollback removes or replaces, under the same relative path.
 ///
-/// The folder is outside the mount, where the job's own `find` or `tar` does not meet it, unless space is short there.
+/// The folder is outside the mount, so that the job's own `find` or `tar` does not see it, unless the node lacks space.
 final class SetAside {
     private let mount: TrackedMount
     private let name: String
@@ -18,7 +18,7 @@ final class SetAside {
         isInMount = bytes > spareBytes(in: mount.journal.path)
     }
 
-    /// A path of the container if it is in the mount, and else of the node; nil while nothing is set aside.
+    /// The folder's path, in the container if `isInMount` and otherwise on the host; nil while nothing is set aside.
     var place: String? { made == nil ? nil : isInMount ? mount.target + pathInMount.text : sharedPath ?? localPath }
 
     var pathInMount: MountPath { MountPath.top.appending(".godwit-set-aside-\(name)".utf8) }

@@ -7,7 +7,7 @@ final class BackgroundFlusher: Sendable {
 
     var isIdle: Bool { running.load(ordering: .acquiring) == 0 }
 
-    /// Failures need no handling: a restore finds what is missing, and warns.
+    /// Starts flushing the files; after a failure, a restore detects the missing data and warns.
     func flush(_ files: [OpenFile]) {
         guard !files.isEmpty else { return }
         running.add(1, ordering: .releasing)

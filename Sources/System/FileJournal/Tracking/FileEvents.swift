@@ -66,7 +66,7 @@ final class FileEvents {
         return .opening(flags: flags < 0 ? nil : flags)
     }
 
-    /// The kernel's default of 128 groups would serve only 64 containers.
+    /// Creates a fanotify group, raising the kernel's limit if necessary; the default of 128 serves only 64 containers.
     private static func makeGroup() throws -> OpenFile {
         var group = godwit_fanotify_create()
         if group < 0, errno == EMFILE, Int(try FileSystem.readLine(groupLimit.path)) ?? .max < groupLimit.wanted {

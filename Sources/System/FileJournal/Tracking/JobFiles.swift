@@ -3,7 +3,7 @@ struct JobFiles {
     struct File {
         var path: MountPath
         var ownership: Ownership = []
-        /// Rises with each write.
+        /// A sequence number that increases with each write.
         var order = 0
     }
 
@@ -11,12 +11,12 @@ struct JobFiles {
     private static let limit = (files: 50_000, folders: 2000)
 
     private(set) var files: [FileID: File] = [:]
-    /// Files that it has read, and may rename when it is done with them.
+    /// The files that the job has read, and may rename when it is done with them.
     private(set) var inputs: Set<FileID> = []
     private var folders: [MountPath: Int] = [:]
     private var order = 0
 
-    /// The most recently written first.
+    /// The job's files, most recently written first.
     var recentFiles: [(key: FileID, value: File)] { files.sorted { $0.value.order > $1.value.order } }
     var recentFolders: [MountPath] { folders.sorted { $0.value > $1.value }.map(\.key) }
 
@@ -36,7 +36,7 @@ struct JobFiles {
         }
     }
 
-    /// At a checkpoint: forgets what no longer exists or is too old, and that the rest was active.
+    /// At a checkpoint, drops deleted and old entries, and clears the `active` flag of the rest.
     mutating func age(keeping existing: Set<FileID>, folders existingFolders: [MountPath]) {
         files = Dictionary(
             uniqueKeysWithValues: recentFiles.filter { existing.contains($0.key) }.prefix(Self.limit.files).map {

@@ -1,15 +1,15 @@
 /// Saves the content that files had at the beginning of a segment, each file once.
 struct SavedContent {
-    /// For files that the job might delete or replace: each one, and all of a segment.
+    /// The limits on precautionary copies of files that the job might delete or replace: per file, and per segment.
     private static let precautionLimit = (file: Int64(16) << 20, bytes: Int64(64) << 20, count: 1000)
     private static let holdLimit = 256
 
     private let writer: SegmentWriter
-    /// On NFS an open file that is deleted stays under another name, and keeps its folder from being removed.
+    /// Whether files may be kept open; on NFS a deleted open file is renamed, and blocks the removal of its folder.
     private let holdsFiles: Bool
     private var saved: Set<FileID> = []
     private var precautions = (bytes: Int64(0), count: 0)
-    /// Files that stay readable when they are deleted, the oldest first.
+    /// The files that are kept open so that they stay readable after deletion, oldest first.
     private var held: [(file: OpenFile, version: FileVersion)] = []
 
     init(_ writer: SegmentWriter, holdsFiles: Bool) {
@@ -17,16 +17,16 @@ struct SavedContent {
         self.holdsFiles = holdsFiles
     }
 
-    /// Whether a checkpoint may take more precautions; it leaves most for the files that the job then opens.
+    /// Whether a checkpoint may make more copies; most of the budget is kept for files that the job opens later.
     var allowsCheckpointCopies: Bool { precautions.bytes < Self.precautionLimit.file }
 
-    /// The job is about to overwrite the file.
+    /// Saves a file that the job is about to overwrite.
     mutating func save(_ file: OpenFile, as version: FileVersion) {
         held.removeAll { $0.version.id == version.id }
         if !saved.contains(version.id), writer.save(file, as: version) { saved.insert(version.id) }
     }
 
-    /// Nothing announces a deletion, so a small file is copied now and a large one is kept open.
+    /// Guards against deletion, which causes no event: copies a small file now, and keeps a large one open.
     ///
     /// A hard link would cost less, but gzip and xz refuse a file that has one.
     mutating func protect(_ file: OpenFile, as version: FileVersion, mayCopy: Bool = true) {

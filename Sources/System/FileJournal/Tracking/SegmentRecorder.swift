@@ -52,9 +52,9 @@ final class SegmentRecorder {
         content = SavedContent(writer, holdsFiles: sessions == nil)
     }
 
-    // MARK: The beginning
+    // MARK: The baseline
 
-    /// Records the mount while the job stands still; returns the files that should now reach the disk.
+    /// Records the state of the mount while the job is frozen, and returns the files to flush.
     func recordBaseline(_ open: [(path: MountPath, use: UsedFile.Use)]) -> [OpenFile] {
         observe(.top)
         let folders = jobFiles.recentFolders.filter { observe($0)?.kind == .folder }
@@ -93,7 +93,7 @@ final class SegmentRecorder {
         return Array(files.values)
     }
 
-    /// After a restore or migration, earlier segments describe the mount; only the watches are missing.
+    /// Watches the job's active files again after a restore or migration; earlier segments already describe the mount.
     func resumeWatches() {
         for (id, own) in jobFiles.files where own.ownership.contains(.active) {
             if (try? tree.open(own.path, id: id)).map({ events?.setWatched($0, true) }) != true { add(.unwatched(id)) }
@@ -108,7 +108,7 @@ final class SegmentRecorder {
         }
     }
 
-    /// Breadth first, below the job's folders and then from the top, so that a small mount is known as a whole.
+    /// Lists folders breadth first, from the job's folders and then from the top, so that a small mount is fully known.
     private func scan() {
         var queue = workFolders.sorted()[...]
         var rest: [MountPath] = seen[.top]?.kind == .folder ? [.top] : []
@@ -118,13 +118,13 @@ final class SegmentRecorder {
             guard visited.insert(folder).inserted else { continue }
             let count = seen.count
             list(folder, limit: left)
-            // A folder that is too large has cost time too.
+            // Charge a folder that was too large to list against the budget too.
             left -= subfolders[folder] == nil ? Limit.scan / 4 : max(1, seen.count - count)
             queue += subfolders[folder] ?? []
         }
     }
 
-    /// Returns those that still exist, the most recently written first.
+    /// Records the job's files that still exist, and returns them, most recently written first.
     private func recordOwnFiles() -> [(path: MountPath, entry: FileEntry)] {
         let paths = Dictionary(seen.map { ($1.id, $0) }) { first, _ in first }
         return jobFiles.recentFiles.compactMap { id, own in
@@ -138,12 +138,12 @@ final class SegmentRecorder {
 
     // MARK: Events
 
-    /// The job waits in an open of this file or folder, which may have created it but has not truncated it.
+    /// Handles an open in which the job is blocked; it may have created the file, but has not truncated it yet.
     func opening(_ file: OpenFile, at path: MountPath, flags: Int32?) {
         hasRun = true
         guard seen.count + created.count < Limit.paths, let entry = examine(file) else { return noteGap() }
         guard entry.kind == .file else { return list(path) }
-        // The job was killed in this open. If that has made the file, nothing else would explain it.
+        // Without flags, the job was killed during this open, so assume that it may have created the file.
         let flags = flags ?? O_RDONLY | O_CREAT
         if flags & O_CREAT != 0, isNew(entry), created.insert(entry.id).inserted { add(.created(path, entry.id)) }
         let isCreated = created.contains(entry.id)
@@ -185,7 +185,7 @@ final class SegmentRecorder {
         writer.flush()
     }
 
-    /// Only a file server checks rights for this, and switching them is slow.
+    /// Reads a file's metadata; credentials are switched only for a file server, because that is slow.
     private func examine(_ file: OpenFile) -> FileEntry? {
         try? sessions == nil ? file.entry() : tree.asUser { try file.entry() }
     }
@@ -209,7 +209,7 @@ final class SegmentRecorder {
         if earlier == nil, events?.setWatched(file, true) != true { add(.unwatched(id)) }
         guard earlier != access else { return }
         if let earlier, earlier > access {
-            // Only that it appends is new, which matters where others may do the same.
+            // Still record a first append, which matters if others append to the file too.
             if access == .appends, appended.insert(id).inserted { add(.writes(path, entry.version, access)) }
             return
         }
@@ -229,7 +229,7 @@ final class SegmentRecorder {
 
     // MARK: Listings
 
-    /// No event reports a rename or deletion, so a restore compares the listings of these folders.
+    /// Marks a working folder and lists it with its ancestors, because renames and deletions cause no events.
     private func work(in folder: MountPath, isNew: Bool = true) {
         if isNew { jobFiles.learn(from: .worksIn(folder)) }
         guard workFolders.insert(folder).inserted else { return }
@@ -257,7 +257,7 @@ final class SegmentRecorder {
     }
 
     private func see(_ entry: FileEntry, at path: MountPath, isListing: Bool = false) {
-        // These are younger than the segment: a new folder, or a file whose open is still in the queue.
+        // Skip entries that are newer than the segment: a new folder, or a file whose open is still queued.
         if hasRun, entry.born > writer.began, entry.kind != .file || isListing && entry.size == 0 { return }
         if firstVersions[entry.id] == nil { firstVersions[entry.id] = entry.version }
         guard seen[path] == nil else { return }

@@ -3,7 +3,7 @@ internal import Glibc
 internal import LinuxSystem
 internal import Waiting
 
-/// What a tracker is started with.
+/// The startup settings of a tracker process.
 struct TrackerSettings: Codable {
     struct Mount: Codable {
         var target: String
@@ -18,7 +18,7 @@ struct TrackerSettings: Codable {
     var attempt: String?
 }
 
-/// What the agent asks of a tracker, while the container stands still.
+/// A request from the agent to a tracker, sent while the container is not running.
 package enum TrackerRequest: Codable, Sendable {
     /// Begins the journal of a container that has its mounts and has not run yet.
     case attach(process: Int32)
@@ -36,7 +36,7 @@ struct TrackerFailure: Error, CustomStringConvertible {
 
 /// The files in a container's folder through which any agent reaches the container's tracker.
 ///
-/// A request and its reply are files. A named pipe wakes the tracker, and has a reader for as long as that lives.
+/// Requests and replies are files. A FIFO wakes the tracker, and has a reader exactly while the tracker is alive.
 package struct TrackerChannel: Sendable {
     private struct Message<Body: Codable>: Codable {
         var number: Int64
@@ -53,7 +53,7 @@ package struct TrackerChannel: Sendable {
     /// Whether a tracker was started for the container.
     package var exists: Bool { FileSystem.exists(path("pipe")) }
 
-    /// Whether it still runs.
+    /// Whether the tracker is still running.
     package var isAlive: Bool { (try? openPipe()) != nil }
 
     /// Starts the tracker, and returns the process for the caller to reap.
@@ -98,9 +98,9 @@ package struct TrackerChannel: Sendable {
 
     func readSettings() throws -> TrackerSettings { try read("json") }
 
-    /// In the tracker: carries out the waiting request.
+    /// Executes the pending request in the tracker process.
     ///
-    /// If the reply cannot be written, the agent runs out of time.
+    /// If the reply cannot be written, the agent times out.
     func answer(_ carryOut: (TrackerRequest) throws -> Void) {
         var wakeUps = [UInt8](repeating: 0, count: 64)
         _ = unsafe Glibc.read(Self.descriptor, &wakeUps, wakeUps.count)

@@ -13,7 +13,7 @@ package final class TrackerProcess {
     static let argument = "track-files"
 
     private static let tickMilliseconds: Int32 = 1000
-    /// The kernel queues 16,384 events.
+    /// The number of reads that drain the kernel's queue of 16,384 events.
     private static let batchesInQueue = 256
 
     private struct Mount {
@@ -34,7 +34,7 @@ package final class TrackerProcess {
     /// A pidfd of the container's first process.
     private var container: OpenFile?
 
-    /// Returns unless the program was started as a tracker, which runs until its container has ended or is removed.
+    /// If this process was started as a tracker, runs until its container is gone and exits; otherwise returns.
     package static func serveIfAsked() {
         let arguments = CommandLine.arguments
         if arguments.count == 3, arguments[1] == argument { serve(folder: arguments[2]) }
@@ -156,7 +156,7 @@ package final class TrackerProcess {
             if settings.attempt == nil {
                 recorder.resumeWatches()
             } else {
-                // Only its working directory matters yet, and an agent without root may not see that.
+                // Only the working directory matters so far, and a rootless agent may be unable to read it.
                 _ = recorder.recordBaseline(select((try? usedFiles(of: process)) ?? [], in: index))
             }
         }
@@ -172,7 +172,7 @@ package final class TrackerProcess {
         guard try inside.entry().id == mount.tree.top.entry().id, let path = inside.path else { return false }
         mounts[index].prefix = path
         try events?.watch(mount: inside, reportsCloses: mount.tree.isNetwork)
-        // File systems that came along with it are mounts of their own, without a mark.
+        // The fanotify mark does not cover submounts.
         let lines = try FileSystem.read("/proc/\(process)/mountinfo", limit: 64 << 20)
         let hasSubmounts = try MountEntry.parse(lines.span).contains {
             locate(Array($0.mountPoint.utf8)).map { $0.index == index && $0.path != .top } ?? false
@@ -184,7 +184,7 @@ package final class TrackerProcess {
         let files = Set(try processes.flatMap(usedFiles))
         for index in mounts.indices {
             let recorder = try begin(segment, index)
-            // A power loss must not take from the files what the checkpoint takes for written.
+            // Flush the job's files, so that a power loss cannot drop data that the checkpoint assumes is written.
             flusher.flush(recorder.recordBaseline(select(files, in: index)) + recorder.writer.takeDirtyFiles())
         }
     }

@@ -9,11 +9,11 @@ struct UsedFile: Hashable {
         case workingDirectory
     }
 
-    /// In the process's own mount namespace.
+    /// The path in the process's mount namespace.
     var path: [UInt8]
     var use: Use
 
-    /// Reads them from /proc; only paths that pass `isWanted`.
+    /// Reads a process's files from /proc, keeping the paths that pass `isWanted`.
     static func all(of process: Int32, where isWanted: ([UInt8]) -> Bool) throws -> [UsedFile] {
         let folder = "/proc/\(process)"
         var files: [UsedFile] = []

@@ -10,14 +10,14 @@ struct WriteSessions {
         var isUnwatched = false
     }
 
-    /// In nanoseconds.
+    /// The longest open, in nanoseconds, during which other writers are assumed to be absent.
     private static let shortSession: Int64 = 1_000_000_000
 
     private var files: [FileID: File] = [:]
 
-    /// Returns whether somebody else has written the file.
+    /// Records an open, and returns whether somebody else has written the file since the last close.
     ///
-    /// An empty one may have been truncated by this open.
+    /// An empty file does not count, because this open may have truncated it.
     mutating func open(_ version: FileVersion, at time: Int64) -> Bool {
         var file = files[version.id] ?? File()
         let expected = file.closedSize.take() ?? version.size
@@ -35,7 +35,7 @@ struct WriteSessions {
         files[version.id] = file
     }
 
-    /// What a segment ends with.
+    /// The records to append at the end of a segment.
     var summary: [JournalRecord] {
         files.flatMap { id, file in
             (file.closedSize.map { [JournalRecord.closed(id, size: $0)] } ?? [])

@@ -24,9 +24,9 @@ package final class CUDAHelper: CUDADriver {
     package let process: ProcessIdentity
     private let socket: OwnedDescriptor
 
-    /// This program as a helper.
+    /// The command that runs this executable as a helper.
     ///
-    /// Of the `CUDA_` variables it has only the given ones, as others could hide devices.
+    /// Inherited `CUDA_` variables are removed, because they could hide devices.
     package static func command(variables: [String] = []) -> ProgramCommand {
         let inherited: [String] = ProcessRunner.environment.filter { !$0.hasPrefix("CUDA_") }
         return ProgramCommand("/proc/self/exe", [argument], environment: inherited + variables, startsSession: true)
@@ -67,7 +67,7 @@ package final class CUDAHelper: CUDADriver {
         throw CUDAError("\(request.name) did not return within \(timeout.text)")
     }
 
-    /// Lets it exit after its current call.
+    /// Makes the helper exit after its current call.
     package func close() { shutdown(socket.rawValue, Int32(SHUT_RDWR)) }
 
     /// Waits until a helper has exited, perhaps one of an earlier agent; false if it has not in time.
@@ -110,7 +110,7 @@ package final class CUDAHelper: CUDADriver {
 
     // MARK: Lines of JSON
 
-    /// A failure shows at the next read.
+    /// Sends one line; a failure surfaces at the next read.
     private static func send(_ message: some Encodable, to socket: Int32) {
         let line: [UInt8] = Array((try? JSONEncoder().encode(message)) ?? Data()) + [UInt8(ascii: "\n")]
         _ = unsafe Glibc.send(socket, line, line.count, Int32(MSG_NOSIGNAL))

@@ -20,7 +20,7 @@ internal import Glibc
     /// Nil for a process that does not use CUDA.
     func state(of process: Int32) throws -> CUDAProcessState? {
         var (thread, state): (Int32, Int32) = (0, 0)
-        // The query of the state succeeds for some other processes too.
+        // Look for the restore thread first, because the state query also succeeds for some processes without CUDA.
         let find: godwit_cuCheckpointProcessGetRestoreThreadId =
             unsafe try symbol("cuCheckpointProcessGetRestoreThreadId")
         guard unsafe find(process, &thread) == 0 else { return nil }

@@ -1,6 +1,6 @@
 internal import CCUDA
 
-/// One use of the CUDA driver, as a ``CUDAHelper`` gets it.
+/// A call to the CUDA driver, as sent to a ``CUDAHelper``.
 package enum CUDARequest: Sendable, Equatable, Codable {
     case initialize
     /// Answered with the state of the process.
@@ -19,7 +19,7 @@ package enum CUDARequest: Sendable, Equatable, Codable {
     case runKernel(duration: Duration)
     case allocate(bytes: Int)
 
-    /// For messages.
+    /// The driver function's name, for messages.
     var name: String {
         switch self {
         case .initialize: "cuInit"
@@ -35,10 +35,10 @@ package enum CUDARequest: Sendable, Equatable, Codable {
     }
 }
 
-/// What the driver says of a process that uses CUDA.
+/// The checkpoint state of a CUDA process.
 package enum CUDAProcessState: String, Sendable, Codable {
     case running, locked, checkpointed
-    /// It cannot use its GPUs again.
+    /// The process can no longer use its GPUs.
     case failed
 }
 
@@ -58,7 +58,7 @@ package struct CUDAError: Error, Sendable, Codable, CustomStringConvertible {
     package var isOutOfMemory: Bool { code == Int(GODWIT_CUDA_OUT_OF_MEMORY) }
 }
 
-/// The boundary to the CUDA driver: ``CUDAHelper``, or a twin in the tests.
+/// The interface to the CUDA driver: ``CUDAHelper``, or a fake in tests.
 package protocol CUDADriver: Sendable {
     /// Carries out a request. Only `inspect` returns a state, and nil for a process that does not use CUDA.
     @discardableResult

@@ -91,7 +91,7 @@ internal import CCUDA
         return address
     }
 
-    /// CUDA and NVML number devices differently.
+    /// Finds a device by UUID, because CUDA and NVML number devices differently.
     private static func device(_ uuid: String, _ library: CUDALibrary) throws -> Int32 {
         let wanted = unsafe unsafeBitCast(try CUDALibrary.uuid(uuid), to: UInt128.self)
         for ordinal: Int32 in 0..<256 {

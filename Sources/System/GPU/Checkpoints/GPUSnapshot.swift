@@ -1,7 +1,7 @@
 package import ClusterModel
 package import ResourceSamples
 
-/// What a job had on its GPUs when they were suspended; stored with its checkpoint.
+/// The driver version, devices and device memory of a job whose GPUs were suspended; stored with its checkpoint.
 package struct GPUSnapshot: Sendable, Codable {
     struct Device: Sendable, Codable {
         var uuid: String
@@ -25,7 +25,8 @@ package struct GPUSnapshot: Sendable, Codable {
 
     /// Pairs each earlier device with one of the job's present ones; empty if they are the same.
     ///
-    /// Throws what would make the driver fail. What the job's `processes` have restored already counts as free.
+    /// Throws if the driver, a model or the free memory does not match. Memory that `processes` already hold counts as
+    /// free.
     package func mapping(
         onto samples: [DeviceSample],
         driver: String?,

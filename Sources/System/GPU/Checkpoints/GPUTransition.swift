@@ -2,9 +2,9 @@ package import ClusterModel
 
 /// How long the driver may take.
 package struct GPUTimeouts: Sendable {
-    /// For the work that a process has submitted, and for each call that copies nothing.
+    /// The timeout for a process's pending work, and for each call that copies nothing.
     package let call: Duration
-    /// For one copy of device memory, which is assumed to make 0.2 GiB/s or more; no call takes longer.
+    /// The timeout for copying device memory, assuming at least 0.2 GiB/s; this is the longest timeout.
     package let copy: Duration
 
     package init(call: Duration, memory: ByteCount) {
@@ -29,7 +29,7 @@ package struct GPUTimeouts: Sendable {
 /// interrupted at any point. Processes may wait for each other on the GPU, so all are locked before one is
 /// checkpointed, and all are restored before one is unlocked.
 package struct GPUTransition: Sendable {
-    /// Where the processes are taken.
+    /// The target state of the processes.
     package enum Goal: Sendable {
         case suspended
         /// `devices` is as in a `restore` request.
