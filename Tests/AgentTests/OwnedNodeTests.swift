@@ -252,7 +252,7 @@ struct OwnedNodeTests {
             let signer = PlainSigner(identity: PeersInMemoryNetwork.identity(member.node))
             let certifier = Certifier(facts: facts, replica: member.replica, link: link, signer: signer, logger: logger)
             { now }
-            var means = ScalingMeans(
+            var means = ScalingDependencies(
                 facts: facts,
                 replica: member.replica,
                 link: link,

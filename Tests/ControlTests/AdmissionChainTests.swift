@@ -28,7 +28,7 @@ struct AdmissionChainTests {
     /// A job that adds a Linux capability which no node allows.
     private func privilegedJob() throws -> JobSpecification {
         let text = ControlBench.job("probe", "capabilities: {add: [BPF]}")
-        return try DocumentShell().jobSpecification(Array(text.utf8), name: "job.yaml", baseFolder: "/")
+        return try DocumentReader().jobSpecification(Array(text.utf8), name: "job.yaml", baseFolder: "/")
     }
 
     @Test func `An import is refused when no node allows the job's capabilities`() async throws {
@@ -42,7 +42,7 @@ struct AdmissionChainTests {
 
     @Test func `An import is refused without the job's secrets`() async throws {
         let text = ControlBench.job("probe", "secrets: [word]")
-        let job = try DocumentShell().jobSpecification(Array(text.utf8), name: "job.yaml", baseFolder: "/")
+        let job = try DocumentReader().jobSpecification(Array(text.utf8), name: "job.yaml", baseFolder: "/")
         try await ControlBench.with { control in
             let failure = await #expect(throws: RPCFailure.self) {
                 _ = try await control.checks.imported(job, as: JobID(rawValue: "a"), at: .epoch, call)
@@ -53,7 +53,7 @@ struct AdmissionChainTests {
 
     @Test func `An import that uses the node's programs runs as its owner's Unix user`() async throws {
         let text = "{name: probe, image: {rootfs: /}, command: [work]}"
-        let job = try DocumentShell().jobSpecification(Array(text.utf8), name: "job.yaml", baseFolder: "/")
+        let job = try DocumentReader().jobSpecification(Array(text.utf8), name: "job.yaml", baseFolder: "/")
         try await ControlBench.with { control in
             let id = JobID(rawValue: "a")
             let failure = await #expect(throws: RPCFailure.self) {

@@ -134,29 +134,29 @@ struct ControlIdentityTests {
             time: start
         )
         let node = registration.node
-        func isShutOut(_ revoked: Double?, at now: Double, after commands: Command...) throws -> Bool {
+        func isLostToRevocation(_ revoked: Double?, at now: Double, after commands: Command...) throws -> Bool {
             var state = ClusterState()
             for command in [.node(.registerNode(registration))] + commands {
                 try #require(state.apply(command).acceptance != nil)
             }
-            return StatusHandler.isShutOut(
+            return StatusHandler.isLostToRevocation(
                 try #require(state.node(node)),
                 since: revoked.map { start + .seconds($0) },
                 lossDelay: .seconds(16),
                 now: start + .seconds(now)
             )
         }
-        #expect(try !isShutOut(nil, at: 5))
-        #expect(try isShutOut(0, at: 5))
+        #expect(try !isLostToRevocation(nil, at: 5))
+        #expect(try isLostToRevocation(0, at: 5))
         // It was let in again with a new certificate, and is silent for another reason.
-        #expect(try !isShutOut(0, at: 3600))
+        #expect(try !isLostToRevocation(0, at: 3600))
         func lost(_ seconds: Double) -> Command {
             .node(.nodeLost(node: node, reason: "", time: start + .seconds(seconds)))
         }
-        #expect(try isShutOut(0, at: 3600, after: lost(20)))
-        #expect(try isShutOut(100, at: 3600, after: lost(20)))
-        #expect(try !isShutOut(0, at: 3600, after: lost(2000)))
+        #expect(try isLostToRevocation(0, at: 3600, after: lost(20)))
+        #expect(try isLostToRevocation(100, at: 3600, after: lost(20)))
+        #expect(try !isLostToRevocation(0, at: 3600, after: lost(2000)))
         let left = Command.node(.nodeLeft(NodeDeparture(node: node, time: start + .seconds(2000))))
-        #expect(try !isShutOut(2000, at: 2001, after: left))
+        #expect(try !isLostToRevocation(2000, at: 2001, after: left))
     }
 }

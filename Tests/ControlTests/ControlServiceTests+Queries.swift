@@ -108,13 +108,13 @@ extension ControlServiceTests {
         try await ControlBench.with { control in
             try await control.running()
             await control.bench.advance(12)
-            let story = try await control.ask { try await $0.call(.jobExplain, .with { $0.job = .named("solver") }) }
-            #expect(story.decisions.first?.kind == "admitted")
-            #expect(story.decisions.contains { $0.kind == "started" })
-            #expect(story.decisions.allSatisfy { $0.sentence.hasSuffix(".") && $0.jobName == "solver" })
-            #expect(story.samples.count >= 5)
+            let history = try await control.ask { try await $0.call(.jobExplain, .with { $0.job = .named("solver") }) }
+            #expect(history.decisions.first?.kind == "admitted")
+            #expect(history.decisions.contains { $0.kind == "started" })
+            #expect(history.decisions.allSatisfy { $0.sentence.hasSuffix(".") && $0.jobName == "solver" })
+            #expect(history.samples.count >= 5)
             #expect(
-                zip(story.samples, story.samples.dropFirst()).allSatisfy { $0.timeUnixSeconds < $1.timeUnixSeconds }
+                zip(history.samples, history.samples.dropFirst()).allSatisfy { $0.timeUnixSeconds < $1.timeUnixSeconds }
             )
         }
     }

@@ -8,7 +8,7 @@ import Testing
 
 /// Documents of users become jobs, or every problem with its place; and jobs become documents again.
 struct DocumentShellTests {
-    private static let shell = DocumentShell()
+    private static let shell = DocumentReader()
 
     @Test func relativePathsStartWhereTheUserStood() throws {
         let text = "name: solver\nimage: {rootfs: ./root}\ncommand: [work]\n"

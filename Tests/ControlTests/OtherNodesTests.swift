@@ -59,9 +59,9 @@ struct OtherNodesTests {
                 #expect(try await Self.output(of: job, from: agent) == ["hello"])
                 #expect(try await Self.output(of: job, from: agent, tail: 5) == ["hello"])
                 let request = WireJobExplainRequest.with { $0.job = Self.name(job) }
-                let story = try await agent.ask(.jobExplain, request)
-                #expect(story.silentNodes.isEmpty)
-                #expect(story.samples.last?.timeUnixSeconds == ended.seconds, "the lines reach to the end of the job")
+                let history = try await agent.ask(.jobExplain, request)
+                #expect(history.silentNodes.isEmpty)
+                #expect(history.samples.last?.timeUnixSeconds == ended.seconds, "the lines reach to the end of the job")
             }
         }
     }
@@ -73,8 +73,8 @@ struct OtherNodesTests {
             try await ClusterBench.until { await agents[0].replica.state.job(job)?.state == .completed }
             await holder.kill()
             let request = WireJobExplainRequest.with { $0.job = Self.name(job) }
-            let story = try await agents[0].ask(.jobExplain, request)
-            #expect(story.silentNodes == [holder.node.rawValue])
+            let history = try await agents[0].ask(.jobExplain, request)
+            #expect(history.silentNodes == [holder.node.rawValue])
             let name = try #require(await agents[0].replica.state.job(job)).specification.name
             let failure = await #expect(throws: RPCFailure.self) { try await Self.output(of: job, from: agents[0]) }
             #expect(failure?.code == .unavailable)
@@ -115,7 +115,7 @@ struct OtherNodesTests {
         }
     }
 
-    @Test func `The nodes that had a job are read from its story, and what one has of several stays is parted`() throws
+    @Test func `The nodes that had a job are read from its history, and what one has of several stays is parted`() throws
     {
         func decision(_ kind: Decision.Kind, _ sentence: String, at seconds: Double = 0) -> Decision {
             var old = Decision(
@@ -134,7 +134,7 @@ struct OtherNodesTests {
         let record = try #require(state.jobs.first)
         let places = JobPlaces(
             of: record,
-            story: [
+            history: [
                 decision(.placed, "Goes to n5, the only node that can run it now (0 of 2 vCPUs promised)."),
                 decision(.placed, "Node n1 was asked for.", at: 10),
                 decision(.started, "Started."),
@@ -151,14 +151,14 @@ struct OtherNodesTests {
         #expect(places.stays.map(\.until?.seconds) == [nil, 200, nil, nil, nil])
         #expect(places.stays.map(\.from?.seconds) == [nil, nil, nil, nil, 200])
         let cause = "Node n5 is lost: it has not answered. It goes on from checkpoint 1, which is on node n4."
-        let loss = JobPlaces(of: record, story: [decision(.restarted, cause)], among: nodes)
+        let loss = JobPlaces(of: record, history: [decision(.restarted, cause)], among: nodes)
         #expect(loss.lost.map(\.rawValue) == ["n5"])
 
         // With a reason, the sentence does not count.
-        var story = [decision(.migrated, cause), decision(.restarted, cause)]
-        story[0].reason = Reason(.migrationResumed, node: nodes[1], names: ["source": "n1"])
-        story[1].reason = Reason(.nodeLost, node: nodes[1])
-        let coded = JobPlaces(of: record, story: story, among: nodes)
+        var history = [decision(.migrated, cause), decision(.restarted, cause)]
+        history[0].reason = Reason(.migrationResumed, node: nodes[1], names: ["source": "n1"])
+        history[1].reason = Reason(.nodeLost, node: nodes[1])
+        let coded = JobPlaces(of: record, history: history, among: nodes)
         #expect(coded.nodes == [nodes[0], nodes[1]] && coded.lost == [nodes[1]])
     }
 
@@ -174,13 +174,13 @@ struct OtherNodesTests {
         (record.node, record.incarnationStarted) = (machine, Timestamp(seconds: 10))
         var arrival = Decision(time: Timestamp(seconds: 30), job: record.id, kind: .migrated, sentence: "Migrated.")
         arrival.reason = Reason(.migrationResumed, node: machine, names: ["source": "burst-2"])
-        let places = JobPlaces(of: record, story: [arrival], among: [machine, keeper], machines: machines)
+        let places = JobPlaces(of: record, history: [arrival], among: [machine, keeper], machines: machines)
         #expect(places.stays.map(\.node) == [machine])
         #expect(places.unfetched.isEmpty)
 
         var loss = MachineDecision(revision: machines.revision, time: Timestamp(seconds: 40))
         loss.keepers = [OutputKeeper(machine: machine, keeper: machine, until: loss.time)]
         try machines.take(loss)
-        #expect(JobPlaces(of: record, story: [arrival], among: [machine], machines: machines).unfetched == [machine])
+        #expect(JobPlaces(of: record, history: [arrival], among: [machine], machines: machines).unfetched == [machine])
     }
 }

@@ -16,7 +16,7 @@ import Testing
 struct StatusProblemsTests {
     private func survey(_ replies: [String: WireStatusReply]) -> StatusHandler.Survey {
         var survey = StatusHandler.Survey()
-        for (name, reply) in replies { survey.words[NodeID(rawValue: name), default: .init()].status = reply }
+        for (name, reply) in replies { survey.answers[NodeID(rawValue: name), default: .init()].status = reply }
         return survey
     }
 

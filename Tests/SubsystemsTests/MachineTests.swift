@@ -60,9 +60,9 @@ import YAML
     @Test func `Orphans are kept for a day after a recovery`() {
         let recovery = Recovery(lineage: 7, node: NodeID(rawValue: "a"), time: .epoch)
         let end = Timestamp(seconds: 86400)
-        #expect(Inventory.reprieve(after: recovery, now: .epoch) == end)
-        #expect(Inventory.reprieve(after: recovery, now: end) == nil)
-        #expect(Inventory.reprieve(after: nil, now: .epoch) == nil)
+        #expect(Inventory.orphanGraceEnd(after: recovery, now: .epoch) == end)
+        #expect(Inventory.orphanGraceEnd(after: recovery, now: end) == nil)
+        #expect(Inventory.orphanGraceEnd(after: nil, now: .epoch) == nil)
     }
 
     @Test func `Only a marked machine is an orphan`() {

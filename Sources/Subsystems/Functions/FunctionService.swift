@@ -66,10 +66,10 @@ package actor FunctionService: Service {
     /// What this leader knows of a function's trigger; nil on other agents.
     package func report(of function: JobID) async -> TriggerReport? { await slots[function]?.runner.report }
 
-    /// Has a function's source listed soon.
+    /// Asks for an early listing of a function's source.
     package func hint(_ function: JobID) async { await slots[function]?.runner.hint() }
 
-    /// Lists the source of a function that is being applied: how many objects its suffixes select, and all as handled.
+    /// Lists a new function's source; returns the number of matching objects, and all objects marked as handled.
     @concurrent
     package nonisolated func survey(_ function: JobRecord) async throws -> (count: Int, objects: HandledObjects) {
         var count = 0
@@ -92,7 +92,7 @@ package actor FunctionService: Service {
         guard state.count(of: .functions) > 0 || !slots.isEmpty else { return }
         for id in changed {
             let job = state.job(id)
-            // Only an end makes room, or frees the name of a file.
+            // Only the end of a call frees a slot or the name of a file.
             if job?.state.isFinal == true, let parent = job?.parent { slots[parent]?.runner.calls.wake() }
             if slots[id]?.version != job.flatMap(Self.version) { passes.wake() }
             slots[id]?.runner.calls.wake()

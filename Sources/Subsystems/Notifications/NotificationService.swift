@@ -5,25 +5,26 @@ package import Replication
 import ServiceLifecycle
 
 extension Subsystem {
-    /// Tells of the ends of jobs.
+    /// Sends webhooks and mails when jobs end.
     package static func notifications(_ service: NotificationService) -> Subsystem {
         Subsystem("notifications", services: [service])
     }
 }
 
-/// Sends the notifications that are owed while this agent leads, and tries again what fails.
+/// On the leader, sends pending notifications and retries those that fail.
 package actor NotificationService: Service {
     private enum Stage {
         case sending
-        case resting(tries: Int, until: ContinuousClock.Instant)
-        /// The state does not know yet what came of it.
-        case over(Command)
+        case waiting(attempts: Int, until: ContinuousClock.Instant)
+        /// Delivery is over, and this command records the outcome.
+        case finished(Command)
     }
 
-    /// Notifications on their way at one time, so that one user's silent server holds up no other, and jobs that one
-    /// pass goes through.
+    /// The most notifications in flight, in total and per user, and the most jobs in one pass.
+    ///
+    /// The limit per user keeps one user's unresponsive server from delaying the others.
     private static let limits = (sending: 32, ofUser: 8, jobs: 10_000)
-    /// No record stays longer in the state for a notification.
+    /// An older notification is dropped, so that its job can be archived.
     private static let ageLimit = Duration.seconds(6 * 3600)
 
     private let replica: Replica
@@ -32,10 +33,10 @@ package actor NotificationService: Service {
     private let unsealed: @Sendable (JobRecord) async throws -> JobSpecification
     private let now: @Sendable () -> Timestamp
     private var stages: [JobNotification: Stage] = [:]
-    /// The owners of those that are on their way.
+    /// The owner of each notification in flight.
     private var senders: [JobNotification: UserID] = [:]
 
-    /// `pauses` lie between the tries of one notification; after the last try it is given up.
+    /// `pauses` are the delays between the attempts at one notification; it is dropped after the last.
     package init(
         replica: Replica,
         notifier: Notifier,
@@ -51,24 +52,24 @@ package actor NotificationService: Service {
         await cancelWhenGracefulShutdown { [self] in
             await withDiscardingTaskGroup { group in
                 while !Task.isCancelled {
-                    for (job, notification, tries) in await due() {
+                    for (job, notification, attempts) in await due() {
                         group.addTask(name: "notification.send") {
-                            await self.send(notification, of: job, after: tries)
+                            await self.send(notification, of: job, after: attempts)
                         }
                     }
-                    // An agent that allows none has only to say so.
+                    // If notifications are disabled, there are only refusals to record.
                     try? await Ticker.wait(.seconds(notifier.isInUse ? 0.5 : 10))
                 }
             }
         }
     }
 
-    /// The notifications whose try has come, which count as being sent from now on.
-    private func due() async -> [(job: JobRecord, notification: JobNotification, tries: Int)] {
+    /// Returns the notifications that are due, and marks them as in flight.
+    private func due() async -> [(job: JobRecord, notification: JobNotification, attempts: Int)] {
         guard await replica.state.count(of: .withPendingNotifications) > 0 || !stages.isEmpty else { return [] }
-        // Also when another agent leads by now, who would send them again.
-        for case .over(let command) in stages.values { _ = try? await replica.propose(command) }
-        // What the leader before has settled may not be applied here yet.
+        // Record outcomes even after losing leadership, or the new leader would send them again.
+        for case .finished(let command) in stages.values { _ = try? await replica.propose(command) }
+        // Outcomes that the previous leader recorded may not be applied here yet.
         let leads = await replica.isUpToDate()
         let state = await replica.state
         stages = stages.filter { state.job($0.key.job)?.pendingNotifications.contains($0.key) == true }
@@ -76,12 +77,12 @@ package actor NotificationService: Service {
         var due: [(JobRecord, JobNotification, Int)] = []
         for job in state.jobs(in: .withPendingNotifications).prefix(Self.limits.jobs) {
             for notification in job.pendingNotifications where senders.count < Self.limits.sending {
-                guard case .resting(let tries, let until) = stages[notification] ?? .resting(tries: 0, until: .now),
+                guard case .waiting(let attempts, let until) = stages[notification] ?? .waiting(attempts: 0, until: .now),
                     until <= .now, senders.values.count(where: { $0 == job.submitter }) < Self.limits.ofUser
                 else { continue }
                 stages[notification] = .sending
                 senders[notification] = job.submitter
-                due.append((job, notification, tries))
+                due.append((job, notification, attempts))
             }
         }
         return due
@@ -94,7 +95,7 @@ package actor NotificationService: Service {
         }
     }
 
-    private func send(_ notification: JobNotification, of job: JobRecord, after tries: Int) async {
+    private func send(_ notification: JobNotification, of job: JobRecord, after attempts: Int) async {
         let isStale = now() - notification.end > Self.ageLimit
         let outcome =
             isStale ? .refused("it has waited for \(Self.ageLimit.text)") : await deliver(notification, of: job)
@@ -102,9 +103,9 @@ package actor NotificationService: Service {
         guard outcome == .sent || !Task.isCancelled else { return }
         let event: JobEvent
         switch outcome {
-        case .failed(let why) where tries < pauses.count:
-            stages[notification] = .resting(tries: tries + 1, until: .now + pauses[tries])
-            guard tries == 0 else { return }
+        case .failed(let why) where attempts < pauses.count:
+            stages[notification] = .waiting(attempts: attempts + 1, until: .now + pauses[attempts])
+            guard attempts == 0 else { return }
             let warning = JobEvent.notificationFailed(notification, why, retries: pauses.count).decision(
                 for: job.id,
                 at: now()
@@ -118,6 +119,6 @@ package actor NotificationService: Service {
             .settleNotification(notification, isSent: outcome == .sent, sentence: event.sentence, time: now())
         )
         _ = try? await replica.propose(command)
-        stages[notification] = .over(command)
+        stages[notification] = .finished(command)
     }
 }

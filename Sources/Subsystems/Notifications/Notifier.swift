@@ -4,9 +4,9 @@ import FoundationEssentials
 import LinuxSystem
 package import HTTPClient
 
-/// Makes one try to deliver a notification.
+/// Makes one attempt to deliver a webhook or a mail.
 package struct Notifier: Sendable {
-    /// What came of it; the words never hold the path of a URL, where tokens are.
+    /// The result of an attempt; its message never has a URL's path, which may contain a token.
     package enum Outcome: Sendable, Equatable {
         case sent
         /// Another try may succeed.
@@ -14,7 +14,7 @@ package struct Notifier: Sendable {
         case refused(String)
     }
 
-    /// What a URL is sent.
+    /// The JSON body of a webhook.
     private struct Body: Encodable {
         var id, name, user, state, text: String
         var exitCode: Int32?
@@ -29,7 +29,7 @@ package struct Notifier: Sendable {
     private let sendmail: String
     private let http: any HTTPClient
 
-    /// `sendmail` is a program that takes a mail as the one of that name does; without `http` calls go through libcurl.
+    /// `sendmail` is the path of a sendmail-compatible program; webhooks use libcurl unless `http` is given.
     package init(_ rules: NotifyRules, sendmail: String, http: (any HTTPClient)? = nil) {
         self.rules = rules
         self.sendmail = sendmail
@@ -46,11 +46,11 @@ package struct Notifier: Sendable {
         to decrypted: JobSpecification.Notify? = nil
     ) async -> Outcome {
         guard let notify = decrypted ?? job.specification.notify else { return .refused("the job asks for none") }
-        // Another agent may have led when it was submitted.
+        // Check again: the job may have been submitted to a leader with other rules.
         if let refusal = rules.refusal(of: notify, by: notification.channel) { return .refused(refusal) }
         let key = "\(job.id).\(notification.end.rawValue)"
         return switch notification.channel {
-        case .url: await call(notify.url ?? "", about: job, key: key)
+        case .url: await sendWebhook(notify.url ?? "", about: job, key: key)
         case .mail: await mail(to: notify.mail ?? "", about: job, warning: notification.warning, key: key)
         }
     }
@@ -60,7 +60,7 @@ package struct Notifier: Sendable {
             + (job.fileWarnings == nil ? "" : " with a warning")
     }
 
-    private func call(_ url: String, about job: JobRecord, key: String) async -> Outcome {
+    private func sendWebhook(_ url: String, about job: JobRecord, key: String) async -> Outcome {
         var body = Body(
             id: job.id.rawValue,
             name: job.specification.name,
@@ -77,11 +77,11 @@ package struct Notifier: Sendable {
             let headers = ["Content-Type": "application/json", "Idempotency-Key": key]
             let text = String(decoding: try JSONEncoder().encode(body), as: UTF8.self)
             let status = try await http.send(HTTPRequest("POST", url, headers: headers, body: text)).status
-            let words = "the server answered with status \(status)"
+            let message = "the server answered with status \(status)"
             return switch status {
             case 200..<300: .sent
-            case 408, 429, 500...: .failed(words)
-            default: .refused(words)
+            case 408, 429, 500...: .failed(message)
+            default: .refused(message)
             }
         } catch {
             return .failed("\(error)")

@@ -4,7 +4,7 @@ package import Storage
 import Transport
 
 extension Timestamp {
-    /// A bound of a request; nil for 0.
+    /// The start or end of a requested period; nil for 0, which means unset.
     init?(bound seconds: Double, _ name: String) throws {
         guard seconds != 0 else { return nil }
         // Nanoseconds overflow in 2262.

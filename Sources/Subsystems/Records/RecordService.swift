@@ -24,11 +24,11 @@ actor RecordService: Service {
     /// Up to this log index nothing is missing.
     private var complete: UInt64 = 0
     /// Passes in a row in which every voter lacked the same records; one of them may be fetching them.
-    private var vainPasses = 0
+    private var fruitlessPasses = 0
     /// The day before which everything is deleted.
     private var expiredDay: Int64?
 
-    private static let vainPassLimit = 30
+    private static let fruitlessPassLimit = 30
     /// With fewer voters, the loss of one node could lose the only complete copy.
     private static let sufficientVoters = 3
 
@@ -91,14 +91,14 @@ actor RecordService: Service {
         }
         if let failure { throw failure }
         if lacking != RecordPage() {
-            vainPasses += 1
-            guard voters == [group.member] || vainPasses >= Self.vainPassLimit else { return }
+            fruitlessPasses += 1
+            guard voters == [group.member] || fruitlessPasses >= Self.fruitlessPassLimit else { return }
             // Expected once after an upgrade from a release that kept no records.
             logger.notice("records.unavailable", metadata: ["reason": "no voter has some older records"])
             try await replica.recordStore().write(lacking)
         }
         complete = skipped
-        vainPasses = 0
+        fruitlessPasses = 0
         expiredDay = nil
     }
 
@@ -122,7 +122,7 @@ actor RecordService: Service {
                         try await replica.recordStore().write(page)
                         rest.subtract(numbers)
                         next = beyond
-                        vainPasses = 0
+                        fruitlessPasses = 0
                     }
                 }
             } catch { failure = error }

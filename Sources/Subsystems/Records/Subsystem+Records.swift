@@ -37,7 +37,7 @@ extension Subsystem {
 }
 
 extension Method<WireRecordFetchRequest, WireRecordFetchReply> {
-    /// Audit entries or usage records by their numbers; the log has told every node as much.
+    /// Fetches audit entries or usage records by number; any node may ask, since the Raft log has the same data.
     static let recordFetch = Self(.recordFetch, place: .here, right: .node, lane: .copies, lineage: .field(\.lineage))
 }
 

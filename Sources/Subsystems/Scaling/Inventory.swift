@@ -3,23 +3,23 @@ import ClusterState
 import Placement
 import Providers
 
-/// What a provider's list says about the machines that the cluster knows, and about others.
+/// Compares a provider's list of machines with the cluster's records.
 struct Inventory {
-    /// A list may lack a machine, or lag behind an order, for so long.
+    /// How long a provider's list may omit a machine or lag behind a request.
     static let settlingTime = Duration.seconds(120)
 
     let found: [FoundMachine]
 
-    /// What has become of a machine.
+    /// The change of a machine's state that the list shows, if any.
     ///
-    /// `isOrdered` says that its provider had taken the order before the list was made, `absence` for how long all
-    /// lists have lacked it.
+    /// `isOrdered` means that the provider accepted the request before it made the list. `absence` is how long the
+    /// machine has been missing from every list.
     func report(on record: MachineRecord, isOrdered: Bool, absence: Duration) -> MachineReport? {
         let own = entry(of: record)
         switch (record.power, own?.condition) {
         case (.booting, .failed(let why)) where isOrdered: return .failed(why)
         case (.stopping, nil) where isOrdered: return .gone
-        // What carries no mark is never gone, only switched off.
+        // A machine without the cluster's tag is never destroyed, only switched off.
         case (.stopping, .suspended) where isOrdered && (record.suspends || own?.mark.token == ""): return .suspended
         case (.stopping, .failed(let why)) where record.suspends: return .failed(why)
         case (.on, .reclaimed), (.draining, .reclaimed): return .reclaimed
@@ -29,10 +29,10 @@ struct Inventory {
         }
     }
 
-    /// What counts of a machine when a list has said `report`; what a call or a fetch has come to is in no list.
+    /// Combines the report from a list with the known one, which may come from a provider call or an output fetch.
     static func merge(_ report: MachineReport?, into known: MachineReport?, of record: MachineRecord) -> MachineReport?
     {
-        // Nobody fetches its output again, and it would never go.
+        // Output is fetched only once, so without this report the machine would never be stopped.
         if case .emptied = known { return known }
         return record.power == .on || record.power == .draining ? report : report ?? known
     }
@@ -40,12 +40,12 @@ struct Inventory {
     /// Whether the list has no such machine.
     func lacks(_ record: MachineRecord) -> Bool { entry(of: record) == nil }
 
-    /// Whether a machine runs that was stopped long ago; somebody may have a reason.
-    func isAstray(_ record: MachineRecord, now: Timestamp) -> Bool {
+    /// Whether a machine runs although it was stopped long ago; somebody may have started it on purpose.
+    func runsUnexpectedly(_ record: MachineRecord, now: Timestamp) -> Bool {
         !record.power.isPaid && entry(of: record)?.condition == .running && now - record.since > Self.settlingTime
     }
 
-    /// Machines with this cluster's mark of which a table that is newer than the list knows nothing.
+    /// The machines with this cluster's tag that have no record; `table` must be newer than the list.
     func orphans(in table: MachineTable) -> [MachineMark] {
         found.filter { $0.condition != .stopping && !$0.mark.token.isEmpty }.map(\.mark).filter {
             table[NodeID(rawValue: $0.name)]?.token != $0.token
@@ -53,7 +53,7 @@ struct Inventory {
     }
 
     /// Until when orphans are kept: a recovered state may have forgotten machines that hold users' output.
-    static func reprieve(after recovery: Recovery?, now: Timestamp) -> Timestamp? {
+    static func orphanGraceEnd(after recovery: Recovery?, now: Timestamp) -> Timestamp? {
         guard let end = recovery.map({ $0.time + .seconds(86400) }), now < end else { return nil }
         return end
     }

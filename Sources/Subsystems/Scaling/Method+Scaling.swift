@@ -8,7 +8,7 @@ extension Method<WireProviderRequest, WireProviderReply> {
 }
 
 extension Method<WireOutputFetchRequest, WireOutputFetchReply> {
-    /// What jobs have written on a machine that is about to go.
+    /// Streams the jobs' logs from a machine that is about to be stopped.
     static let outputFetch = Self(
         .outputFetch,
         place: .here,

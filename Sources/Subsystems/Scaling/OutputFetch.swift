@@ -11,29 +11,29 @@ import Synchronization
 import Transport
 import Waiting
 
-/// Brings what jobs have written on a machine to a voter, before the machine goes.
+/// Copies the logs and kept output of jobs from a machine to a voter, before the machine is stopped.
 struct OutputFetch: Sendable {
-    /// A machine that is paid for waits no longer for one try.
+    /// The time limit of one attempt, since the machine costs money meanwhile.
     static let timeLimit = Duration.seconds(3600)
 
-    private let means: ScalingMeans
+    private let dependencies: ScalingDependencies
 
-    init(_ means: ScalingMeans) { self.means = means }
+    init(_ dependencies: ScalingDependencies) { self.dependencies = dependencies }
 
     /// Returns the node that keeps the output: this leader, or a voter at a site that some data may not leave.
-    func empty(_ record: MachineRecord) async throws -> NodeID {
-        let state = await means.replica.state
-        if let machine = state.node(record.name), machine.owner == nil, machine.site != means.facts.site,
+    func collectOutput(_ record: MachineRecord) async throws -> NodeID {
+        let state = await dependencies.replica.state
+        if let machine = state.node(record.name), machine.owner == nil, machine.site != dependencies.facts.site,
             Self.hasRestrictedData(at: machine.site, in: state)
         {
             let near = state.members.filter { $0.site == machine.site && $0.state == .active && $0.machineRank == nil }
-            if let keeper = await means.replica.voters(among: near).first {
-                _ = try await means.link.call(.outputCollect, .with { $0.machine = record.name.rawValue }, on: keeper)
+            if let keeper = await dependencies.replica.voters(among: near).first {
+                _ = try await dependencies.link.call(.outputCollect, .with { $0.machine = record.name.rawValue }, on: keeper)
                 return keeper
             }
         }
         try await fetch(from: record)
-        return means.facts.node
+        return dependencies.facts.node
     }
 
     private static func hasRestrictedData(at site: SiteID, in state: ClusterState) -> Bool {
@@ -42,27 +42,27 @@ struct OutputFetch: Sendable {
     }
 
     func collect(_ request: WireOutputCollectRequest, _ call: RPCCall) async throws -> WireOutputCollectReply {
-        try await means.replica.requireVoter(call)
-        guard let record = await means.replica.state.machines[NodeID(rawValue: request.machine)] else {
-            throw RPCFailure(.notFound, "node \(means.facts.node) knows no such machine")
+        try await dependencies.replica.requireVoter(call)
+        guard let record = await dependencies.replica.state.machines[NodeID(rawValue: request.machine)] else {
+            throw RPCFailure(.notFound, "node \(dependencies.facts.node) knows no such machine")
         }
         try await fetch(from: record)
         return WireOutputCollectReply()
     }
 
     func fetch(from record: MachineRecord) async throws {
-        guard let output = means.output else { return }
+        guard let output = dependencies.output else { return }
         // What this node has fetched before is not sent again; clocks may differ.
-        let last = await means.replica.state.machines.lastKeeper(of: record.name)
-        let since = last.flatMap { $0.keeper == means.facts.node ? $0.until - ActStamp.tolerance : nil } ?? .epoch
+        let last = await dependencies.replica.state.machines.lastKeeper(of: record.name)
+        let since = last.flatMap { $0.keeper == dependencies.facts.node ? $0.until - ActStamp.tolerance : nil } ?? .epoch
         let request = WireOutputFetchRequest.with { $0.sinceUnixSeconds = since.seconds }
         let tooSlow = RPCFailure(.unavailable, "its output was not fetched within \(Self.timeLimit.text)")
         try await withTimeout(Self.timeLimit, throwing: tooSlow) {
             var lack: String?
-            if await means.replica.state.version >= NodeRecord.keptOutputMovesSince {
-                lack = try await output.kept.takeAll(from: record.name, through: means.link) {
+            if await dependencies.replica.state.version >= NodeRecord.keptOutputMovesSince {
+                lack = try await output.kept.takeAll(from: record.name, through: dependencies.link) {
                     try await check($0, on: record)
-                    return await means.spaceCheck(JobID(rawValue: $0.job))
+                    return await dependencies.spaceCheck(JobID(rawValue: $0.job))
                 }
             }
             try await fetchLogs(request, from: record, into: output)
@@ -78,14 +78,14 @@ struct OutputFetch: Sendable {
     ) async throws {
         let limited = LimitedLogs()
         try await output.keep(from: record.name) { take in
-            try await means.link.stream(.outputFetch, request, from: record.name) { piece in
+            try await dependencies.link.stream(.outputFetch, request, from: record.name) { piece in
                 let key = ContainerKey(
                     job: JobID(rawValue: piece.job),
                     incarnation: Incarnation(rawValue: piece.incarnation)
                 )
                 guard try await mayHaveOutput(record, of: key.job) else { return }
                 var check = limited.checks.withLock { $0[key.job] }
-                if check == nil { check = await means.spaceCheck(key.job) }
+                if check == nil { check = await dependencies.spaceCheck(key.job) }
                 limited.checks.withLock { [check] in $0[key.job] = check }
                 do { try await check?() } catch { return }
                 try take(piece)
@@ -93,7 +93,7 @@ struct OutputFetch: Sendable {
             }
         }
         for key in limited.arrived.withLock({ $0.sorted() }) {
-            if let job = try await means.replica.job(key.job) { try await means.chargeLogs(key, job.submitter) }
+            if let job = try await dependencies.replica.job(key.job) { try await dependencies.chargeLogs(key, job.submitter) }
         }
     }
 
@@ -104,15 +104,15 @@ struct OutputFetch: Sendable {
 
     /// The owner of a machine could make up output of other users' jobs.
     private func mayHaveOutput(_ machine: MachineRecord, of id: JobID, user: String? = nil) async throws -> Bool {
-        let state = await means.replica.state
+        let state = await dependencies.replica.state
         guard let owner = state.machines.settings(of: machine.name)?.owner.map(state.owner) else { return true }
-        guard let job = try await means.replica.job(id) else { return false }
+        guard let job = try await dependencies.replica.job(id) else { return false }
         return owner.admits(job.specification, of: job.submitter)
             && user ?? job.submitter.rawValue == job.submitter.rawValue
     }
 
     private func check(_ kept: WireKeptOutput, on machine: MachineRecord) async throws {
-        guard await means.replica.state.machines.settings(of: machine.name)?.owner != nil else { return }
+        guard await dependencies.replica.state.machines.settings(of: machine.name)?.owner != nil else { return }
         let job = JobID(rawValue: kept.job)
         guard [KeptOutputs.id(ofResultOf: job), "\(job)-\(kept.incarnation)"].contains(kept.id),
             try await mayHaveOutput(machine, of: job, user: kept.user)
@@ -120,13 +120,13 @@ struct OutputFetch: Sendable {
     }
 
     func answer(_ request: WireOutputFetchRequest, _ replies: Replies<WireOutputFetchReply>) async throws {
-        try await means.replica.requireVoter(replies.call)
+        try await dependencies.replica.requireVoter(replies.call)
         let since = Timestamp(seconds: min(max(0, request.sinceUnixSeconds), 9e9))
-        let caller = try await means.replica.state.node(replies.call.request.callingNode())
+        let caller = try await dependencies.replica.state.node(replies.call.request.callingNode())
         var last = (job: "", mayLeave: false)
-        try await means.output?.send(since: since) { piece in
+        try await dependencies.output?.send(since: since) { piece in
             if piece.job != last.job {
-                let sites = try await means.replica.job(JobID(rawValue: piece.job))?.specification.allowedSites
+                let sites = try await dependencies.replica.job(JobID(rawValue: piece.job))?.specification.allowedSites
                 last = (piece.job, sites == nil || caller?.isInside(sites) == true)
             }
             if last.mayLeave { try await replies.send(piece) }

@@ -9,13 +9,13 @@ import Replication
 import SwiftProtobuf
 import Transport
 
-/// Brings the leader's orders to an agent that has the provider, and carries them out there.
+/// Routes the leader's provider requests to an agent that has the provider, and executes them there.
 struct ProviderCalls: Sendable {
     enum Action: String { case start, wake, suspend, destroy, list }
 
-    private let means: ScalingMeans
+    private let dependencies: ScalingDependencies
 
-    init(_ means: ScalingMeans) { self.means = means }
+    init(_ dependencies: ScalingDependencies) { self.dependencies = dependencies }
 
     // MARK: On the leader
 
@@ -33,8 +33,8 @@ struct ProviderCalls: Sendable {
         request.action = action.rawValue
         request.className = settings.name
         fill(&request)
-        let all = await means.replica.state.agents(for: settings)
-        let agents = all.filter { $0 == means.facts.node } + all.filter { $0 != means.facts.node }
+        let all = await dependencies.replica.state.agents(for: settings)
+        let agents = all.filter { $0 == dependencies.facts.node } + all.filter { $0 != dependencies.facts.node }
         guard !agents.isEmpty else { throw ProviderError(.uncertain, "no agent with the provider is available") }
         let (agent, reply): (NodeID, WireProviderReply)
         agent = agents[attempt % agents.count]
@@ -43,39 +43,39 @@ struct ProviderCalls: Sendable {
             let boots = (action == .start || action == .wake) && settings.timeLimit == nil
             let limit = boots ? settings.effectiveBootLimit : settings.shutdownLimit
             reply =
-                agent == means.facts.node
+                agent == dependencies.facts.node
                 ? try await carryOut(request)
-                : try await means.link.call(.providerCall, request, on: agent, timeout: max(limit, .seconds(120)))
+                : try await dependencies.link.call(.providerCall, request, on: agent, timeout: max(limit, .seconds(120)))
         } catch {
             throw ProviderError(.uncertain, "node \(agent): \((error as? RPCFailure)?.message ?? "\(error)")")
         }
-        guard reply.refusal.isEmpty else { throw ProviderError(.refused, Self.plain(reply.refusal)) }
-        guard reply.doubt.isEmpty else { throw ProviderError(.uncertain, Self.plain(reply.doubt)) }
+        guard reply.refusal.isEmpty else { throw ProviderError(.refused, Self.sanitized(reply.refusal)) }
+        guard reply.doubt.isEmpty else { throw ProviderError(.uncertain, Self.sanitized(reply.doubt)) }
         return reply
     }
 
-    /// Words of others, fit for the replicated state.
-    static func plain(_ text: String) -> String {
+    /// Shortens and escapes a provider's message, so that it can be stored in the replicated state.
+    static func sanitized(_ text: String) -> String {
         escapingControls(String(text.prefix(400))).replacing("\n", with: " ")
     }
 
     // MARK: On an agent with the provider
 
     func answer(_ request: WireProviderRequest, _ call: RPCCall) async throws -> WireProviderReply {
-        try await means.replica.requireVoter(call)
+        try await dependencies.replica.requireVoter(call)
         return try await carryOut(request)
     }
 
-    /// What a machine is made of is read from this agent's own state, where administrators have put it.
+    /// Calls the provider with the class settings from this agent's own replica, never from the request.
     private func carryOut(_ request: WireProviderRequest) async throws -> WireProviderReply {
-        guard let provider = means.providers[request.provider], let action = Action(rawValue: request.action) else {
+        guard let provider = dependencies.providers[request.provider], let action = Action(rawValue: request.action) else {
             throw RPCFailure(.unimplemented, "it has no provider \(request.provider) that can \(request.action)")
         }
         let name = NodeID(rawValue: request.machine)
-        let state = try await means.replica.state(on: means.facts.node) { state in
+        let state = try await dependencies.replica.state(on: dependencies.facts.node) { state in
             guard let settings = state.machines.settings(request.className) else { return false }
             let isWanted = state.machines[name].map { $0.power == .booting && $0.token == request.token } ?? false
-            return settings.provider == request.provider && settings.via.contains(means.facts.node)
+            return settings.provider == request.provider && settings.via.contains(dependencies.facts.node)
                 && (isWanted || action != .start && action != .wake)
         }
         let mark = MachineMark(owner: state.machines.owner, name: request.machine, token: request.token)
@@ -88,7 +88,7 @@ struct ProviderCalls: Sendable {
                 launch.identity = request.identity
                 launch.isWaking = action == .wake
                 // An owner's machines reach the cluster through this agent.
-                if launch.isOwned, settings.join.isEmpty { launch.seeds = means.addresses() }
+                if launch.isOwned, settings.join.isEmpty { launch.seeds = dependencies.addresses() }
                 try await provider.start(mark, launch)
             case .suspend: try await provider.suspend(mark)
             case .destroy: try await provider.destroy(mark)
@@ -111,8 +111,8 @@ struct ProviderCalls: Sendable {
             case .list: break
             }
         } catch {
-            let words = error.description.isEmpty ? "it gave no reason" : error.description
-            if error.kind == .refused { reply.refusal = words } else { reply.doubt = words }
+            let message = error.description.isEmpty ? "it gave no reason" : error.description
+            if error.kind == .refused { reply.refusal = message } else { reply.doubt = message }
         }
         return reply
     }
@@ -152,7 +152,7 @@ extension FoundMachine {
             case "reclaimed": .reclaimed
             case "stopping": .stopping
             case "suspended": .suspended
-            case "failed": .failed(ProviderCalls.plain(found.why))
+            case "failed": .failed(ProviderCalls.sanitized(found.why))
             default: .running
             }
         self.init(MachineMark(owner: owner, name: found.name, token: found.token), condition)

@@ -11,11 +11,13 @@ import Raft
 import Replication
 import ServiceLifecycle
 
-/// Makes providers do what the records of machines say, while this member leads, and reports what they answer.
+/// On the leader, reconciles the machines of providers with their records, and reports the results.
 ///
-/// It keeps nothing that matters: the next leader finds the same records, and every call can be made twice.
+/// Each machine that is booting, drained or stopping has one operation, which is retried with backoff until the record
+/// changes. Periodic listings find lost machines and orphans. Nothing here is durable: the next leader reads the same
+/// records, and every provider call is idempotent.
 actor ProviderOperationService: Service {
-    /// The longest pause between two tries.
+    /// The delays between attempts.
     private static let backoff = Backoff(first: .milliseconds(500), maximum: .seconds(30))
 
     /// The classes that have the same machines at a provider.
@@ -36,62 +38,62 @@ actor ProviderOperationService: Service {
         var canList = true
     }
 
-    private let means: ScalingMeans
-    private let endpoint: ScalingEndpoint
+    private let dependencies: ScalingDependencies
+    private let shared: ScalingState
     private let calls: ProviderCalls
     private var term: Term?
-    /// Orders that earlier leaders may have given already.
+    /// The operations that an earlier leader may have requested already.
     private var inherited: Set<MachineStep> = []
     private var operations: [NodeID: (step: MachineStep, isFetch: Bool, task: Task<Void, Never>)] = [:]
-    /// Orders that their providers have taken.
+    /// The operations that their providers have accepted.
     private var ordered: Set<MachineStep> = []
     private var listings: [Source: Listing] = [:]
     /// Since when lists have lacked machines that should be there.
     private var missing: [MachineStep: Timestamp] = [:]
-    /// When a machine was last on its way up or down: a late answer may still leave an orphan.
+    /// When a machine was last booting or stopping; a delayed request may still create an orphan after that.
     private var lastChange = ContinuousClock.now
 
-    init(_ means: ScalingMeans, endpoint: ScalingEndpoint) {
-        self.means = means
-        self.endpoint = endpoint
-        calls = ProviderCalls(means)
+    init(_ dependencies: ScalingDependencies, shared: ScalingState) {
+        self.dependencies = dependencies
+        self.shared = shared
+        calls = ProviderCalls(dependencies)
     }
 
     func run() async throws {
-        means.output?.removeLeftovers()
+        dependencies.output?.removeLeftovers()
         await cancelWhenGracefulShutdown { [self] in
             while !Task.isCancelled {
                 if await reconcile() {
                     try? await Ticker.wait(.milliseconds(200))
                 } else {
-                    try? await means.replica.idleBackoff.wait(.seconds(1), minding: .cluster)
+                    try? await dependencies.replica.idleBackoff.wait(.seconds(1), minding: .cluster)
                 }
             }
         }
         for task in operations.values.map(\.task) + listings.values.compactMap(\.task) { task.cancel() }
     }
 
-    /// Begins what is due; false when there is nothing to look after.
+    /// Starts the operations and listings that are due; false unless this agent leads and there are machine classes.
     private func reconcile() async -> Bool {
-        guard let present = await means.replica.leadingTerm, await !means.replica.state.machines.classes.isEmpty else {
+        guard let present = await dependencies.replica.leadingTerm, await !dependencies.replica.state.machines.classes.isEmpty else {
             return false
         }
         if present != term {
-            guard await means.replica.isUpToDate() else { return true }
-            inherited = Set(await means.replica.state.machines.all.map(MachineStep.init))
+            guard await dependencies.replica.isUpToDate() else { return true }
+            inherited = Set(await dependencies.replica.state.machines.all.map(MachineStep.init))
             term = present
             operations = [:]
             ordered = []
             listings = [:]
             lastChange = .now
         }
-        let state = await means.replica.state
+        let state = await dependencies.replica.state
         let steps = Set(state.machines.all.map(MachineStep.init))
         ordered.formIntersection(steps)
         missing = missing.filter { steps.contains($0.key) }
-        let doubted = endpoint.with(present) { papers in
-            papers.reports = papers.reports.filter { steps.contains($0.key) }
-            return papers.observation.suspects
+        let doubted = shared.with(present) { termState in
+            termState.reports = termState.reports.filter { steps.contains($0.key) }
+            return termState.observation.suspects
         }
         var urgent: Set<Source> = []
         for record in state.machines.all {
@@ -121,7 +123,7 @@ actor ProviderOperationService: Service {
         let step = MachineStep(record)
         let earlier = operations[record.name]
         guard earlier?.step != step else { return }
-        // A start that is still busy may be setting the machine up; only its end is a reason to break that off.
+        // A running start may still be setting the machine up, so only a stop cancels it.
         if record.power == .stopping || earlier?.isFetch == true { earlier?.task.cancel() }
         let task = Task(name: "scale.errand") {
             if record.power == .stopping { await earlier?.task.value }
@@ -131,16 +133,16 @@ actor ProviderOperationService: Service {
             while !Task.isCancelled, await isCurrent(step, in: term) {
                 do {
                     let report = try await carryOut(record, settings, attempt: attempt, identity: &identity, in: term)
-                    endpoint.with(term) { $0.reports[step] = report ?? $0.reports[step] }
+                    shared.with(term) { $0.reports[step] = report ?? $0.reports[step] }
                     break
                 } catch {
-                    // Logs are not worth a machine's price for ever.
+                    // Give the logs up rather than pay for the machine indefinitely.
                     if record.power == .draining, attempt >= 3, .now > shutdownDeadline, await !holdsResults(record) {
-                        endpoint.with(term) { $0.reports[step] = .emptied(keeper: nil) }
+                        shared.with(term) { $0.reports[step] = .emptied(keeper: nil) }
                         break
                     }
                     let what = record.power == .booting ? "started" : record.power == .stopping ? "stopped" : "emptied"
-                    complain(
+                    setProblem(
                         "Machine \(record.name) is not \(what) yet: \(error).",
                         about: record.name.rawValue,
                         of: settings,
@@ -150,22 +152,22 @@ actor ProviderOperationService: Service {
                     try? await Task.sleep(for: Self.backoff.delay(attempt: attempt))
                 }
             }
-            complain(nil, about: record.name.rawValue, of: settings, in: term)
+            setProblem(nil, about: record.name.rawValue, of: settings, in: term)
         }
         operations[record.name] = (step, record.power == .draining, task)
     }
 
     /// Results that exist nowhere else hold their machine until they are moved, stored or discarded.
     private func holdsResults(_ record: MachineRecord) async -> Bool {
-        await means.replica.state.node(record.name)?.labels.contains(NodeRecord.keptOutputLabel) == true
+        await dependencies.replica.state.node(record.name)?.labels.contains(NodeRecord.keptOutputLabel) == true
     }
 
     private func isCurrent(_ step: MachineStep, in term: Term) async -> Bool {
-        guard await means.replica.leadingTerm == term else { return false }
-        return await means.replica.state.machines[step.name].map(MachineStep.init) == step
+        guard await dependencies.replica.leadingTerm == term else { return false }
+        return await dependencies.replica.state.machines[step.name].map(MachineStep.init) == step
     }
 
-    /// One try; nil when only the provider's list or the machine itself can tell more.
+    /// Makes one attempt; nil if the result will come from the provider's list or from the machine itself.
     private func carryOut(
         _ record: MachineRecord,
         _ old: ClassSettings,
@@ -173,16 +175,16 @@ actor ProviderOperationService: Service {
         identity: inout String?,
         in term: Term
     ) async throws -> MachineReport? {
-        let state = await means.replica.state
+        let state = await dependencies.replica.state
         let step = MachineStep(record)
         let settings = state.machines.settings(old.name) ?? old
         if record.power == .draining {
-            return .emptied(keeper: try await OutputFetch(means).empty(record))
+            return .emptied(keeper: try await OutputFetch(dependencies).collectOutput(record))
         }
         let action: ProviderCalls.Action =
             record.power == .booting ? (record.suspends ? .wake : .start) : (record.suspends ? .suspend : .destroy)
         if action == .start, settings.nodes.isEmpty, identity == nil {
-            identity = try await means.certifier.newcomer(record, of: settings)
+            identity = try await dependencies.certifier.newcomer(record, of: settings)
         }
         do {
             let reply = try await calls.call(action, for: settings, attempt: attempt) { [identity] in
@@ -199,19 +201,19 @@ actor ProviderOperationService: Service {
             guard error.kind == .refused else { throw error }
             if action == .suspend, settings.nodes.isEmpty { return .failed(error.description) }
             guard record.power == .booting else { throw error }
-            // An earlier try may have made it.
+            // An earlier attempt may have created the machine.
             let mayExist = action == .start && (attempt > 0 || inherited.contains(step))
             return mayExist ? .failed(error.description) : .refused(error.description)
         }
     }
 
-    private func complain(_ sentence: String?, about subject: String, of settings: ClassSettings, in term: Term) {
+    private func setProblem(_ sentence: String?, about subject: String, of settings: ClassSettings, in term: Term) {
         let key = "\(subject) \(settings.owner?.rawValue ?? "")"
-        let old = endpoint.with(term) { papers in
-            defer { papers.complaints[key] = sentence.map { (settings.name, $0) } }
-            return papers.complaints[key]?.text ?? ""
+        let old = shared.with(term) { termState in
+            defer { termState.problems[key] = sentence.map { (settings.name, $0) } }
+            return termState.problems[key]?.text ?? ""
         }
-        if let sentence, old != sentence { means.logger.warning("scale.failed", metadata: ["reason": "\(sentence)"]) }
+        if let sentence, old != sentence { dependencies.logger.warning("scale.failed", metadata: ["reason": "\(sentence)"]) }
     }
 
     // MARK: Lists
@@ -227,8 +229,8 @@ actor ProviderOperationService: Service {
         listings[source]?.task = Task(name: "scale.list") {
             let subject = "provider \(settings.provider)"
             do {
-                complain(
-                    try await takeStock(for: settings, attempt: listing.failureCount, in: term),
+                setProblem(
+                    try await reconcileInventory(for: settings, attempt: listing.failureCount, in: term),
                     about: subject,
                     of: settings,
                     in: term
@@ -237,9 +239,9 @@ actor ProviderOperationService: Service {
             } catch {
                 listings[source]?.failureCount += 1
                 // Only an absence from an unbroken series of lists counts.
-                let machines = await means.replica.state.machines
+                let machines = await dependencies.replica.state.machines
                 missing = missing.filter { machines.settings(of: $0.key.name).map(Source.init) != source }
-                complain(
+                setProblem(
                     "The machines of \(subject) cannot be checked: \(error).",
                     about: subject,
                     of: settings,
@@ -250,37 +252,37 @@ actor ProviderOperationService: Service {
         }
     }
 
-    /// Compares a provider's list with the records and removes orphans; gives what only people can settle.
-    private func takeStock(for settings: ClassSettings, attempt: Int, in term: Term) async throws -> String? {
-        let before = await means.replica.state.machines
+    /// Compares a provider's list with the records and destroys orphans; returns a problem that needs an operator.
+    private func reconcileInventory(for settings: ClassSettings, attempt: Int, in term: Term) async throws -> String? {
+        let before = await dependencies.replica.state.machines
         let taken = ordered
         let reply = try await calls.call(.list, for: settings, attempt: attempt)
         listings[Source(settings)]?.canList = reply.canList
-        guard reply.canList, await means.replica.isUpToDate(), await means.replica.leadingTerm == term else {
+        guard reply.canList, await dependencies.replica.isUpToDate(), await dependencies.replica.leadingTerm == term else {
             return nil
         }
         let inventory = Inventory(found: reply.machines.map { FoundMachine($0, of: before.owner) })
-        let now = means.now()
+        let now = dependencies.now()
         let own = before.all.filter { before.settings($0.className).map(Source.init) == Source(settings) }
         for record in own {
             let step = MachineStep(record)
             missing[step] = inventory.lacks(record) ? missing[step] ?? now : nil
             let absence = now - (missing[step] ?? now)
             let report = inventory.report(on: record, isOrdered: taken.contains(step), absence: absence)
-            endpoint.with(term) { $0.reports[step] = Inventory.merge(report, into: $0.reports[step], of: record) }
+            shared.with(term) { $0.reports[step] = Inventory.merge(report, into: $0.reports[step], of: record) }
         }
-        var complaint = own.first { inventory.isAstray($0, now: now) }.map {
+        var complaint = own.first { inventory.runsUnexpectedly($0, now: now) }.map {
             "Machine \($0.name) runs although it was stopped, and has not joined. Stop it at provider "
                 + "\(settings.provider) unless somebody is using it."
         }
-        let orphans = inventory.orphans(in: await means.replica.state.machines).prefix(32)
-        if !orphans.isEmpty, let end = Inventory.reprieve(after: await means.replica.state.recovery, now: now) {
-            let names = orphans.map { ProviderCalls.plain($0.name).prefix(70) }.joined(separator: ", ")
+        let orphans = inventory.orphans(in: await dependencies.replica.state.machines).prefix(32)
+        if !orphans.isEmpty, let end = Inventory.orphanGraceEnd(after: await dependencies.replica.state.recovery, now: now) {
+            let names = orphans.map { ProviderCalls.sanitized($0.name).prefix(70) }.joined(separator: ", ")
             return "The recovered cluster does not know these machines of provider \(settings.provider): \(names). "
                 + "Copy the logs and output that you need, and stop them there. They are destroyed at \(end.secondsText)."
         }
         for mark in orphans {
-            let name = ProviderCalls.plain(mark.name)
+            let name = ProviderCalls.sanitized(mark.name)
             do { try await destroy(orphan: mark, called: name, settings, attempt: attempt, in: term) } catch {
                 complaint = "An orphan \(name) of provider \(settings.provider) cannot be destroyed: \(error)."
             }
@@ -302,11 +304,11 @@ actor ProviderOperationService: Service {
         let sentence =
             "Destroy an orphan \(name.prefix(70)) of provider \(settings.provider): it has this cluster's tag, but "
             + "the cluster did not ask for it."
-        means.logger.notice("scale.decided", metadata: ["reason": "\(sentence)"])
+        dependencies.logger.notice("scale.decided", metadata: ["reason": "\(sentence)"])
         let reason = Reason(.machineChanged, node: NodeID(rawValue: String(name.prefix(70))))
         let entry = Command.trust(
-            .auditEntry(by: MachineTable.author, what: sentence, time: means.now(), reason: reason)
+            .auditEntry(by: MachineTable.author, what: sentence, time: dependencies.now(), reason: reason)
         )
-        try await means.replica.propose(entry, in: term)
+        try await dependencies.replica.propose(entry, in: term)
     }
 }

@@ -10,20 +10,20 @@ struct ReclaimService: Service {
     /// As EC2's documentation advises; the notice comes two minutes before the end.
     private static let period = Duration.seconds(5)
 
-    let means: ScalingMeans
+    let dependencies: ScalingDependencies
     let notice: @Sendable () async throws -> Bool
 
     func run() async throws { await repeatUntilShutdown(every: Self.period) { await reconcile() } }
 
     private func reconcile() async {
-        let node = means.facts.node
-        guard let record = await means.replica.state.machines[node], record.reclaimed == nil else { return }
+        let node = dependencies.facts.node
+        guard let record = await dependencies.replica.state.machines[node], record.reclaimed == nil else { return }
         do {
             guard try await notice() else { return }
-            try await means.replica.propose(.machine(.reclaim(node, time: means.now())))
-            means.logger.warning("machine.reclaimed")
+            try await dependencies.replica.propose(.machine(.reclaim(node, time: dependencies.now())))
+            dependencies.logger.warning("machine.reclaimed")
         } catch {
-            means.logger.warning("machine.notice.failed", metadata: ["error": "\(error)"])
+            dependencies.logger.warning("machine.notice.failed", metadata: ["error": "\(error)"])
         }
     }
 }

@@ -7,10 +7,10 @@ import Transport
 
 // What users may do with the machine classes of their own nodes.
 extension ScaleService {
-    /// So that no user takes the classes that the cluster can have.
+    /// Keeps one user from using up the cluster's limit of classes.
     private static let classLimitPerOwner = 4
 
-    /// Lets administrators pass, and a user who may bring nodes for a class or machine with their name in front.
+    /// Allows administrators, and users who may own nodes if the class or machine has their name as its prefix.
     func authorize(_ call: RPCCall, for name: String, in state: ClusterState) throws {
         guard call.peer.right != .admin else { return }
         let user = UserID(rawValue: call.peer.commonName)
@@ -33,7 +33,7 @@ extension ScaleService {
     }
 
     /// Refuses a user's class that would take more than that user's nodes may.
-    func requireRoom(for new: ClassSettings, in state: ClusterState) throws {
+    func requireOwnerLimits(for new: ClassSettings, in state: ClusterState) throws {
         guard let owner = new.owner else { return }
         let others = state.machines.classes.filter { $0.owner == owner && $0.name != new.name }
         let old = state.machines.settings(new.name)
@@ -42,11 +42,11 @@ extension ScaleService {
         }
         let permanent = state.nodes.count { $0.owner?.user == owner && $0.state != .left && $0.machineRank == nil }
         let limit = state.access.ownerRule(for: owner)?.nodeLimit ?? 0
-        let room = max(0, limit - permanent - others.reduce(0) { $0 + $1.maximum })
-        guard new.maximum <= max(room, old?.maximum ?? 0) else {
+        let remaining = max(0, limit - permanent - others.reduce(0) { $0 + $1.maximum })
+        guard new.maximum <= max(remaining, old?.maximum ?? 0) else {
             throw Refusal(
                 .exhausted,
-                "User \(owner) may have \(limit) nodes, of which \(room) are left for this class. Lower --maximum, or ask "
+                "User \(owner) may have \(limit) nodes, of which \(remaining) are left for this class. Lower --maximum, or ask "
                     + "an administrator for a higher limit."
             )
         }

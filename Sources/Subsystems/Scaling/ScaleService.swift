@@ -11,11 +11,11 @@ import Transport
 
 /// Answers `godwit scale`.
 struct ScaleService: Sendable {
-    let means: ScalingMeans
-    let endpoint: ScalingEndpoint
+    let dependencies: ScalingDependencies
+    let shared: ScalingState
 
     func show(_ request: WireScaleShowRequest, _ call: RPCCall) async throws -> WireScaleReply {
-        let state = await means.replica.state
+        let state = await dependencies.replica.state
         var reply = await status(for: call)
         if request.plan { reply.plan = try await plan(state) }
         // The reasons for scaling name the jobs that caused it.
@@ -41,17 +41,17 @@ struct ScaleService: Sendable {
     func set(_ request: WireScaleSetRequest, _ call: RPCCall) async throws -> WireScaleReply {
         let name = request.settings.name
         let user = UserID(rawValue: call.peer.commonName)
-        let state = await means.replica.state
+        let state = await dependencies.replica.state
         try authorize(call, for: name, in: state)
-        if request.remove { return try await change(.removeClass(name, by: user, time: means.now()), call) }
+        if request.remove { return try await change(.removeClass(name, by: user, time: dependencies.now()), call) }
         let old = state.machines.settings(name)
-        var new = try (old ?? ClassSettings(name: name, site: means.facts.site)).changed(by: request)
+        var new = try (old ?? ClassSettings(name: name, site: dependencies.facts.site)).changed(by: request)
         if old == nil, let owner = NodeID(rawValue: name).owner, state.access.ownerRule(for: owner) != nil {
             new.owner = owner
         }
         // Usage reports add up the costs of each currency, which no user may inflate.
         if call.peer.right != .admin, new.price > 0 { new.currency = ClassSettings.coreHours }
-        try requireRoom(for: new, in: state)
+        try requireOwnerLimits(for: new, in: state)
         if request.settings.via.isEmpty, new.provider != old?.provider, isLabel(new.provider) {
             new.via = try agents(with: new, state)
         }
@@ -67,12 +67,12 @@ struct ScaleService: Sendable {
         if new.owner != nil, let site = new.via.first.flatMap(state.node)?.site { new.site = site }
         let draw = hexDigits(try SecureRandom.bytes(8))
         return try await change(
-            .setClass(new, cluster: means.facts.cluster, draw: draw, by: user, time: means.now()),
+            .setClass(new, cluster: dependencies.facts.cluster, draw: draw, by: user, time: dependencies.now()),
             call
         )
     }
 
-    /// The one that has a provider now; one that says so later is not believed until an administrator names it.
+    /// The agent that has the provider now; one that claims it later is trusted only if an administrator names it.
     private func agents(with settings: ClassSettings, _ state: ClusterState) throws -> [NodeID] {
         let agents = state.nodes.filter {
             $0.state.isLive && $0.has(provider: settings.provider) && $0.machineRank == nil
@@ -105,20 +105,20 @@ struct ScaleService: Sendable {
         guard let verb = ScaleVerb(rawValue: request.verb) else {
             throw RPCFailure(.invalid, "say start, stop, pause or resume")
         }
-        try authorize(call, for: request.name, in: await means.replica.state)
+        try authorize(call, for: request.name, in: await dependencies.replica.state)
         let user = UserID(rawValue: call.peer.commonName)
         let count = max(1, Int(request.count))
         return try await change(
-            .scale(verb, name: String(request.name.prefix(70)), count: count, by: user, time: means.now()),
+            .scale(verb, name: String(request.name.prefix(70)), count: count, by: user, time: dependencies.now()),
             call
         )
     }
 
     private func change(_ command: MachineCommand, _ call: RPCCall) async throws -> WireScaleReply {
-        // What is refused stays out of the log, which could not even hold a number that is none.
-        var trial = await means.replica.state
+        // Validate on a copy first, because the log cannot encode a value such as NaN.
+        var trial = await dependencies.replica.state
         if let refusal = trial.apply(.machine(command)).refusal { throw refusal }
-        if let refusal = try await means.replica.propose(.machine(command)).refusal { throw refusal }
+        if let refusal = try await dependencies.replica.propose(.machine(command)).refusal { throw refusal }
         return await status(for: call)
     }
 
@@ -126,20 +126,20 @@ struct ScaleService: Sendable {
 
     private func status(for call: RPCCall) async -> WireScaleReply {
         var reply = WireScaleReply(
-            await means.replica.state,
+            await dependencies.replica.state,
             showsOptions: { call.peer.right == .admin || $0.owner?.rawValue == call.peer.commonName },
-            at: means.now()
+            at: dependencies.now()
         )
-        reply.problems = await problems(of: classFilter(for: call, in: await means.replica.state))
+        reply.problems = await problems(of: classFilter(for: call, in: await dependencies.replica.state))
         return reply
     }
 
     /// What is wrong with the machines of some classes, one line each.
     func problems(of isShown: (ClassSettings) -> Bool) async -> [String] {
-        let state = await means.replica.state
+        let state = await dependencies.replica.state
         guard !state.machines.classes.isEmpty else { return [] }
-        let spent = state.spendings(at: means.now())
-        let now = means.now()
+        let spent = state.spendings(at: dependencies.now())
+        let now = dependencies.now()
         let shortfalls = state.budgetShortfalls(at: now)
         var lines: [String] = []
         for settings in state.machines.classes where isShown(settings) {
@@ -153,7 +153,7 @@ struct ScaleService: Sendable {
             let budgets = [
                 ("day", settings.dayBudget, spent[name]?.day), ("month", settings.monthBudget, spent[name]?.month),
             ]
-            // One that is spent is told below.
+            // An exhausted budget is reported below.
             if let line = shortfalls[name], budgets.allSatisfy({ $0.2 ?? 0 < $0.1 ?? .infinity }) { lines.append(line) }
             for case (let period, let budget?, let amount?) in budgets where amount >= 0.8 * budget {
                 let excess = amount > 1.01 * budget ? " It is exceeded by \(settings.money(amount - budget))." : ""
@@ -163,27 +163,27 @@ struct ScaleService: Sendable {
                 )
             }
         }
-        guard let term = await means.replica.leadingTerm else { return lines }
-        let complaints = (endpoint.with(term) { $0.complaints } ?? [:]).sorted { $0.key < $1.key }.map(\.value)
+        guard let term = await dependencies.replica.leadingTerm else { return lines }
+        let problems = (shared.with(term) { $0.problems } ?? [:]).sorted { $0.key < $1.key }.map(\.value)
         return lines
-            + complaints.filter { state.machines.settings($0.className).map(isShown) == true }.prefix(20).map(\.text)
+            + problems.filter { state.machines.settings($0.className).map(isShown) == true }.prefix(20).map(\.text)
     }
 
-    /// A pass that changes nothing, and takes no notice of `scale pause`.
+    /// A dry run of the autoscaler, which ignores `scale pause`.
     private func plan(_ state: ClusterState) async throws -> [String] {
-        guard let term = await means.replica.leadingTerm,
-            case (var plan, var observation)? = endpoint.with(term, { ($0.plan, $0.observation) })
+        guard let term = await dependencies.replica.leadingTerm,
+            case (var plan, var observation)? = shared.with(term, { ($0.plan, $0.observation) })
         else {
             throw RPCFailure(
                 .unavailable,
-                "only the leader has a plan, and node \(means.facts.node) knows no leader; try again"
+                "only the leader has a plan, and node \(dependencies.facts.node) knows no leader; try again"
             )
         }
         observation.ignoresPauses = true
-        return plan.reconcile(at: state, observation, now: means.now()) { "0" }.explanations
+        return plan.reconcile(at: state, observation, now: dependencies.now()) { "0" }.explanations
     }
 
-    /// Only those of `classes`, unless that is nil.
+    /// The autoscaler's events from the audit log, limited to `classes` unless that is nil.
     private func events(
         about name: String,
         of classes: Set<String>?,

@@ -7,45 +7,45 @@ import Raft
 import Replication
 import Synchronization
 
-/// What the controller, the provider operations and the answers to users share while this member leads.
-final class ScalingEndpoint: Sendable {
-    struct Papers {
+/// The leader's in-memory state, shared by the controller, the provider operations and the request handlers.
+final class ScalingState: Sendable {
+    struct TermState {
         var term: Term?
         var plan = ScalingPlan()
-        /// Of the last pass.
+        /// What the controller observed in its last pass.
         var observation = MachineObservation()
         var reports: [MachineStep: MachineReport] = [:]
         /// What keeps failing, by the machine or provider that it is about.
-        var complaints: [String: (className: String, text: String)] = [:]
+        var problems: [String: (className: String, text: String)] = [:]
     }
 
-    private let papers = Mutex(Papers())
+    private let termState = Mutex(TermState())
 
-    /// Works on the papers of a term; those of an earlier one are thrown away, and a past term has none.
+    /// Gives access to the state of a Raft term, which starts empty; returns nil for a past term.
     @discardableResult
-    func with<Result: Sendable>(_ term: Term, _ body: (inout Papers) throws -> Result) rethrows -> Result? {
-        try papers.withLock { papers in
-            if let known = papers.term, known > term { return nil }
-            if papers.term != term { papers = Papers(term: term) }
-            return try body(&papers)
+    func with<Result: Sendable>(_ term: Term, _ body: (inout TermState) throws -> Result) rethrows -> Result? {
+        try termState.withLock { termState in
+            if let known = termState.term, known > term { return nil }
+            if termState.term != term { termState = TermState(term: term) }
+            return try body(&termState)
         }
     }
 }
 
-/// Decides on machines, by `ScalingPlan`.
+/// Proposes the starts and stops of machines that `ScalingPlan` decides on.
 struct ScalingController: LeaderController {
     let name = "scale"
-    let endpoint: ScalingEndpoint
-    /// Passes take a tenth of the time at most: all other controllers wait for them.
-    private var nextLook: ContinuousClock.Instant?
+    let shared: ScalingState
+    /// Limits the passes to a tenth of the time, because all other controllers wait for them.
+    private var nextPass: ContinuousClock.Instant?
 
-    init(endpoint: ScalingEndpoint) { self.endpoint = endpoint }
+    init(shared: ScalingState) { self.shared = shared }
 
     mutating func steps(_ view: LeaderView) throws -> [LeaderStep] {
         let state = view.state
         let began = ContinuousClock.now
-        guard !state.machines.owner.isEmpty, !state.isSettling, nextLook ?? began <= began else { return [] }
-        defer { nextLook = began + began.duration(to: .now) * 10 }
+        guard !state.machines.owner.isEmpty, !state.isSettling, nextPass ?? began <= began else { return [] }
+        defer { nextPass = began + began.duration(to: .now) * 10 }
         var observation = MachineObservation()
         observation.suspects = view.doubted
         for record in state.nodes {
@@ -55,10 +55,10 @@ struct ScalingController: LeaderController {
             guard view.liveness.hasHeard(record.node) else { continue }
             observation.silences[record.node] = view.liveness.silence(of: record.node, at: view.steady)
         }
-        let commands = try endpoint.with(view.group.term) { papers in
-            observation.reports = papers.reports
-            papers.observation = observation
-            return try papers.plan.reconcile(at: state, observation, now: view.now) { hexDigits(try view.secret(8)) }
+        let commands = try shared.with(view.group.term) { termState in
+            observation.reports = termState.reports
+            termState.observation = observation
+            return try termState.plan.reconcile(at: state, observation, now: view.now) { hexDigits(try view.secret(8)) }
                 .commands
         }
         return (commands ?? []).map { command in

@@ -10,15 +10,15 @@ package import Providers
 package import Replication
 import ServiceLifecycle
 
-/// What all parts of scaling work with on one agent.
-package struct ScalingMeans: Sendable {
+/// What autoscaling needs from the rest of the agent.
+package struct ScalingDependencies: Sendable {
     let facts: OwnNode
     let replica: Replica
     let link: any PeerLink
     let certifier: Certifier
     let logger: Logger
     let now: @Sendable () -> Timestamp
-    /// What this agent can call, by name.
+    /// The providers that this agent can call, by name.
     package var providers: [String: any Provider] = [:]
     /// Where machines may reach this agent, as `HOST:PORT`.
     package var addresses: @Sendable () -> [String] = { [] }
@@ -29,7 +29,6 @@ package struct ScalingMeans: Sendable {
     /// Counts the archived logs of a container against a user's limit.
     package var chargeLogs: @Sendable (ContainerKey, UserID) async throws -> Void = { _, _ in }
 
-    /// Those of an agent that has no providers.
     package init(
         facts: OwnNode,
         replica: Replica,
@@ -51,21 +50,21 @@ extension Subsystem {
     /// Starts and stops machines.
     ///
     /// `notice` says whether this agent's own machine is taken back.
-    package static func scaling(_ means: ScalingMeans, notice: (@Sendable () async throws -> Bool)?) -> Subsystem {
-        let endpoint = ScalingEndpoint()
-        let calls = ProviderCalls(means)
-        let control = ScaleService(means: means, endpoint: endpoint)
-        let operations = ProviderOperationService(means, endpoint: endpoint)
+    package static func scaling(_ dependencies: ScalingDependencies, notice: (@Sendable () async throws -> Bool)?) -> Subsystem {
+        let shared = ScalingState()
+        let calls = ProviderCalls(dependencies)
+        let control = ScaleService(dependencies: dependencies, shared: shared)
+        let operations = ProviderOperationService(dependencies, shared: shared)
         return Subsystem(
             "scaling",
             routes: [
                 Route(.scaleShow, control.show), Route(.scaleSet, control.set), Route(.scaleAct, control.act),
                 Route(.providerCall, calls.answer),
-                Route(streaming: .outputFetch, OutputFetch(means).answer),
-                Route(.outputCollect, OutputFetch(means).collect),
+                Route(streaming: .outputFetch, OutputFetch(dependencies).answer),
+                Route(.outputCollect, OutputFetch(dependencies).collect),
             ],
-            controllers: [ScalingController(endpoint: endpoint)],
-            services: [operations] + (notice.map { [ReclaimService(means: means, notice: $0)] } ?? [])
+            controllers: [ScalingController(shared: shared)],
+            services: [operations] + (notice.map { [ReclaimService(dependencies: dependencies, notice: $0)] } ?? [])
         ) {
             // What goes wrong at a user's site says nothing about the cluster's health.
             await control.problems { $0.owner == nil }.map { Problem(Reason(.autoscalingProblem), message: $0) }

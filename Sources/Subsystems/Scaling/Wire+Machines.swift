@@ -12,7 +12,7 @@ extension ClassSettings {
     /// The currency of pilots that have no price of their own.
     static let coreHours = "core-h"
 
-    /// With what a request names; the rules of the state check the ranges.
+    /// Applies the fields that a request sets; the state machine validates their ranges.
     func changed(by request: WireScaleSetRequest) throws -> ClassSettings {
         var new = self
         let wire = request.settings

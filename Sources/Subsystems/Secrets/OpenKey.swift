@@ -3,7 +3,7 @@ import ClusterState
 import FoundationEssentials
 import TLS
 
-/// A checkpoint key in the hands of a voter, and all that is derived from it.
+/// A decrypted checkpoint key, which only voters have, and the keys that are derived from it.
 struct OpenKey: Sendable {
     let number: UInt64
     let secret: SecretBytes
@@ -11,7 +11,7 @@ struct OpenKey: Sendable {
     /// Binds a share to the number of its key.
     static func purpose(_ number: UInt64) -> String { "godwit key \(number)" }
 
-    /// The secret sealed for each of these public keys.
+    /// The secret, encrypted for each of these public keys.
     func shares(for recipients: Set<String>) throws -> [KeyShare] {
         try recipients.sorted().map { recipient in
             let box = try SealingKey.seal(secret.bytes, for: [UInt8](base64: recipient), purpose: Self.purpose(number))
@@ -24,7 +24,7 @@ struct OpenKey: Sendable {
         SecretBytes(try KeyDerivation.expand(secret.bytes, info: Array("godwit checkpoints \(job)".utf8)))
     }
 
-    /// Seals values so that they open only as those of this job.
+    /// Encrypts values and binds them to a job's ID.
     func seal(_ values: [String], of job: JobID, hasParts: Bool = false) throws -> SealedEnvironment {
         let text = Array(values.map { Array($0.utf8) }.joined(separator: [Self.separator]))
         let box = try SealedMessage.seal(text, under: secret.bytes, purpose: "godwit environment \(job)")

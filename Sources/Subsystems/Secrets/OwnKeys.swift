@@ -4,18 +4,18 @@ import FoundationEssentials
 import LinuxSystem
 import TLS
 
-/// This node's sealing keys, and what they open.
+/// This node's X25519 sealing keys, which decrypt its shares of the cluster's keys.
 ///
 /// They have nothing to do with its certificate, so a renewal changes nothing here.
 package struct OwnKeys: Sendable {
     /// The file of the node's own key in its state folder.
     package static let fileName = "sealing.key"
 
-    /// The public half of the node's own, as the state has it.
+    /// The node's public key in base64, as the replicated state stores it.
     package let publicKey: String
     private let keys: [String: SealingKey]
 
-    /// Reads the node's key, which is drawn when there is none, and those of lost voters: `sealing-NODE.key`.
+    /// Reads or generates the node's key, and reads those of lost voters from `sealing-NODE.key`.
     package init(folder: String) throws {
         let path = "\(folder)/\(Self.fileName)"
         if !FileSystem.exists(path) { try SecretStore.replace(path, with: SecureRandom.bytes(SealingKey.byteCount)) }
@@ -42,10 +42,10 @@ package struct OwnKeys: Sendable {
         return try SealingKey(secret: secret)
     }
 
-    /// Whether a key is plain, or sealed for this node.
+    /// Whether a key is unencrypted, or has a share for this node.
     func canOpen(_ key: CheckpointKey) -> Bool { key.shares?.contains { keys[$0.recipient] != nil } ?? true }
 
-    /// The key with its secret; nil when it is not sealed for this node.
+    /// Decrypts a key; nil if it has no share for this node.
     func open(_ key: CheckpointKey?) -> OpenKey? {
         guard let key else { return nil }
         guard let shares = key.shares else { return OpenKey(number: key.number, secret: key.secret) }
@@ -68,9 +68,9 @@ package struct OwnKeys: Sendable {
         lack(of: state.checkpointKeys.filter { !canOpen($0) }, in: state)
     }
 
-    func lack(of closed: [CheckpointKey], in state: ClusterState) -> String? {
-        guard let newest = closed.last else { return nil }
-        let numbers = Set(closed.map(\.number))
+    func lack(of undecryptable: [CheckpointKey], in state: ClusterState) -> String? {
+        guard let newest = undecryptable.last else { return nil }
+        let numbers = Set(undecryptable.map(\.number))
         let names = state.jobs(in: .live).filter { job in
             !numbers.isDisjoint(
                 with: [job.sealedEnvironment?.key, job.newestGoodCheckpoint?.seal?.key].compactMap(\.self)

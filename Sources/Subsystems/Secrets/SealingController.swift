@@ -7,12 +7,16 @@ package import Replication
 import TLS
 import Transport
 
-/// Keeps the checkpoint keys sealed for those who vote, and environments and secrets under the newest key.
+/// Keeps the checkpoint keys encrypted for the voters, and environments and secrets under the newest key.
+///
+/// A share is a copy of a key that is encrypted for one node. Each pass adds the shares that voters lack. When a node
+/// has lost its vote, its shares are removed, a new key is generated, and later passes encrypt the data again with that
+/// key.
 struct SealingController: LeaderController {
     let name = "secrets"
     let period = Duration.seconds(1)
     private let plan: SealingPlan
-    /// Passes in a row at which somebody had a share and no vote.
+    /// Consecutive passes in which a node had a share but no vote.
     private var surplusPasses = 0
     /// A node gets its shares a pass before its vote, and must not lose them in between.
     private static let surplusPassLimit = 3
@@ -31,7 +35,7 @@ struct SealingController: LeaderController {
         if withdraws { surplusPasses = 0 }
         let next = try plan.nextKey(state, for: recipients, isForced: withdraws, at: view.now, secret: view.secret)
         var commands: [SealingCommand] = []
-        // What was plain is sealed a pass after the first key: submissions that are under way have come by then.
+        // Plaintext is encrypted one pass after the first key exists, when submissions in flight have arrived.
         if state.sealsSecrets { commands = try plan.shares(state, for: recipients, withdraws: withdraws) }
         if next == nil { commands += try plan.environments(state) }
         let made = next.map { [LeaderStep.propose(.sealing($0), notice: "checkpoint.key.made")] } ?? []
@@ -40,20 +44,20 @@ struct SealingController: LeaderController {
     }
 }
 
-/// What a leader with some keys can do about the secrets in a state; what it cannot open, it leaves as it is.
+/// Plans key rotation and re-encryption; data that this leader cannot decrypt is left unchanged.
 struct SealingPlan: Sendable {
     let keys: OwnKeys
 
-    /// Bytes of values that fit into one entry of the log when they are sealed, and that are sealed at one pass.
+    /// The most bytes that fit into one log entry once encrypted; also the budget of one pass.
     static let byteLimit = 760 << 10
     private static let jobsAtOnce = 500
 
-    /// Whether somebody else than these has a share that this leader could take away.
+    /// Whether a node outside `recipients` has a share that this leader can remove.
     func hasSurplus(_ state: ClusterState, _ recipients: Set<String>) -> Bool {
         state.checkpointKeys.contains { keys.canOpen($0) && !$0.recipients.isSubset(of: recipients) }
     }
 
-    /// A new key when there is no sealed one that this leader can use, or the gossip's key has changed.
+    /// Generates a key if this leader has no usable encrypted one, or if the gossip key was rotated.
     func nextKey(
         _ state: ClusterState,
         for recipients: Set<String>,
@@ -74,7 +78,7 @@ struct SealingPlan: Sendable {
         )
     }
 
-    /// Gives these a share of every key; with `withdraws`, nobody else keeps one.
+    /// Gives the recipients a share of every key; `withdraws` also removes all other shares.
     func shares(_ state: ClusterState, for recipients: Set<String>, withdraws: Bool) throws -> [SealingCommand] {
         try state.checkpointKeys.compactMap { key in
             let wanted = withdraws ? recipients : recipients.union(key.recipients)
@@ -110,9 +114,9 @@ struct SealingPlan: Sendable {
 }
 
 extension OwnKeys {
-    /// What must stand in the log before these members get a vote; nothing once it does.
+    /// The commands that must be committed before these members become voters; empty once they are.
     ///
-    /// So whoever has the entry that makes it a voter can open the secrets, even when the leader is lost right then.
+    /// A new voter can then decrypt the secrets even if the leader fails right after the promotion.
     package func commands(beforeVoteOf members: [UInt64], in state: ClusterState) throws -> [Command] {
         try commands(sharingWith: Set(members.compactMap(state.sealingKey(of:))), in: state)
     }
@@ -129,7 +133,7 @@ extension OwnKeys {
         }
     }
 
-    /// Has an agent that is the whole cluster seal from its first job on.
+    /// Sets up the keys of a single-node cluster, so that even its first job is encrypted.
     package func begin(alone replica: Replica, as node: NodeID, at time: Timestamp) async throws {
         let state = await replica.state
         let member = replica.member.rawValue

@@ -7,18 +7,20 @@ import Replication
 import ServiceLifecycle
 import Storage
 
-/// Every agent's part: tells its public key, erases from its files what the state no longer shows it, and leaves the
-/// lead to a voter that can open more.
+/// Maintains one agent's keys.
+///
+/// It publishes the public key, erases from the local log the secrets that the node may no longer read, and transfers
+/// leadership if only another voter can decrypt a key.
 actor SealingService: Service {
     private let keeper: SecretKeeper
     private let store: any StateStoring
     private let logger: Logger
-    /// The erasure that the state asked for at the last pass, and the last that is known to be done.
+    /// The state's erasure counter at the last pass, and the highest value that has been carried out.
     private var erasure = (wanted: 0, done: 0)
     private var failure: (text: String, retry: ContinuousClock.Instant)?
     private var nextHandOver = ContinuousClock.now
 
-    /// Between two tries of what holds up the log for a moment.
+    /// The delay between erasures or leadership transfers, each of which stalls the log briefly.
     private static let pause = Duration.seconds(30)
 
     init(keeper: SecretKeeper, store: any StateStoring, logger: Logger) {
@@ -45,7 +47,7 @@ actor SealingService: Service {
     private func erase() async {
         let wanted = await keeper.replica.state.erasure(on: keeper.node)
         defer { erasure.wanted = wanted }
-        // Only once it rises no more: many jobs are sealed over several passes.
+        // Wait until the counter is stable, because encrypting many jobs takes several passes.
         guard wanted > erasure.done, wanted == erasure.wanted else { return }
         if let failure, .now < failure.retry { return }
         do {
@@ -63,7 +65,7 @@ actor SealingService: Service {
         }
     }
 
-    /// For a leader whose key file was lost: the next one seals the keys for its new one.
+    /// Transfers leadership if this leader has lost its key file; the next leader makes shares for its new key.
     private func handOver() async {
         let replica = keeper.replica
         guard await replica.leadingTerm != nil, nextHandOver <= .now else { return }
@@ -80,13 +82,13 @@ actor SealingService: Service {
     func problems() async -> [String] {
         let state = await keeper.replica.state
         guard state.sealsSecrets, let newest = state.checkpointKeys.last else { return [] }
-        var closed: [CheckpointKey] = []
+        var undecryptable: [CheckpointKey] = []
         for key in state.checkpointKeys where !keeper.keys.canOpen(key) {
-            if await keeper.voters(opening: key).isEmpty { closed.append(key) }
+            if await keeper.voters(opening: key).isEmpty { undecryptable.append(key) }
         }
         let long = state.jobs(notSealedUnder: newest.number).first {
             !$0.state.isFinal && SealingPlan.isTooLong($0.specification.environment.map(\.value))
         }.map { "The environment of \($0.specification.name) is too long to be encrypted; give it a file instead." }
-        return [failure?.text, keeper.keys.lack(of: closed, in: state), long].compactMap(\.self)
+        return [failure?.text, keeper.keys.lack(of: undecryptable, in: state), long].compactMap(\.self)
     }
 }

@@ -9,7 +9,7 @@ import SwiftProtobuf
 import TLS
 import Transport
 
-// What the leader gives to other nodes. Only the state decides: no request names a user.
+// The leader's answers to nodes that ask for secrets. The state alone authorizes them: no request names a user.
 extension SecretKeeper {
     func take(_ request: WireSealingKeyRequest, from caller: NodeID) async throws {
         let state = try await leadersState()
@@ -19,7 +19,7 @@ extension SecretKeeper {
                 "node \(caller) is not member \(request.member), and may tell only its own sealing key; join first"
             )
         }
-        // One for which nothing can be sealed would hold up the shares of all voters.
+        // An invalid public key would block the shares of all voters.
         let key = [UInt8](base64: request.publicKey)
         guard key.base64 == request.publicKey, (try? SealingKey.seal([], for: key, purpose: "")) != nil else {
             throw RPCFailure(.invalid, "this is not an X25519 public key")
@@ -61,7 +61,7 @@ extension SecretKeeper {
         return .with { $0.secret = Data(secret.bytes) }
     }
 
-    /// Why this leader cannot open a key: for good, unless another voter can.
+    /// The error for a key that this leader cannot decrypt; it is permanent unless another voter can.
     func failure(toOpen number: UInt64) async -> RPCFailure {
         let state = await replica.state
         guard let key = state.checkpointKey(number) else {
@@ -83,7 +83,7 @@ extension SecretKeeper {
         }
     }
 
-    /// An older state might give a job's secrets to a node that has lost the job.
+    /// The state after confirming leadership; a stale one could give secrets to a node that has lost the job.
     func leadersState() async throws -> ClusterState {
         guard await replica.isUpToDate() else {
             throw RPCFailure(.unavailable, "node \(node) does not lead; try again", wasNotBegun: true)

@@ -21,9 +21,9 @@ package enum KeyUse: Sendable {
     case checking(CheckpointGeneration)
 }
 
-/// Gives the parts of an agent the secrets of a job: a voter opens them itself, any other node asks the leader.
+/// Provides the secrets of jobs: a voter decrypts them itself, and any other node asks the leader.
 ///
-/// It keeps none. What it throws is an `RPCFailure`, and `unavailable` when trying again may help.
+/// Nothing is cached. Errors are `RPCFailure`, with the code `unavailable` if a retry may help.
 package struct SecretKeeper: Sendable {
     let node: NodeID
     let keys: OwnKeys
@@ -42,7 +42,7 @@ package struct SecretKeeper: Sendable {
         self.directory = directory
     }
 
-    /// The submission as it may enter the log.
+    /// Encrypts a submission's environment values and private parts for the Raft log.
     package func sealed(_ submission: Submission) async throws -> Submission {
         var secrets = JobSecrets(
             environment: submission.specification.environment.map(\.value),
@@ -105,7 +105,7 @@ package struct SecretKeeper: Sendable {
     }
 
     private func values(of record: JobRecord, under key: UInt64, within timeout: Duration) async throws -> [String] {
-        try await trying(for: timeout) { limit in
+        try await retrying(for: timeout) { limit in
             if let values = keys.values(of: record, in: await replica.state) { return values }
             let request = WireJobEnvironmentRequest.with { $0.job = record.id.rawValue }
             return try await link.call(.jobEnvironment, request, on: leader(opening: key), timeout: limit).values
@@ -123,7 +123,7 @@ package struct SecretKeeper: Sendable {
             }
         guard var key = known else { return nil }
         if case .checking = use, key.isPerJob == true, !keys.canOpen(key) { return nil }
-        key.secret = try await trying(for: Self.defaultTimeout) { [number = key.number] limit in
+        key.secret = try await retrying(for: Self.defaultTimeout) { [number = key.number] limit in
             if let secret = try secret(number, of: job, in: await replica.state) { return secret }
             let request = WireCheckpointKeyRequest.with { ($0.job, $0.number) = (job.rawValue, number) }
             let reply = try await link.call(.checkpointKey, request, on: leader(opening: number), timeout: limit)
@@ -145,13 +145,13 @@ package struct SecretKeeper: Sendable {
         _ = try await link.call(.sealingKey, request, on: otherLeader(), timeout: .seconds(5))
     }
 
-    /// What a job's checkpoints are sealed with; nil when this node cannot open the key.
+    /// The secret that encrypts a job's checkpoints; nil if this node cannot decrypt the key.
     func secret(_ number: UInt64, of job: JobID, in state: ClusterState) throws -> SecretBytes? {
         guard let key = state.checkpointKey(number), let open = keys.open(key) else { return nil }
         return key.isPerJob == true ? try open.checkpointSecret(of: job) : open.secret
     }
 
-    /// Whom to ask for a key that does not open here.
+    /// The leader to ask for a key that this node cannot decrypt; throws if this node is the leader.
     func leader(opening number: UInt64) async throws -> NodeID {
         if await replica.isUpToDate() { throw await failure(toOpen: number) }
         return try await otherLeader()
@@ -165,7 +165,7 @@ package struct SecretKeeper: Sendable {
     }
 
     /// Tries again while no leader answers; the body is told how long one try may take.
-    func trying<Value>(for timeout: Duration, _ body: (Duration) async throws -> Value) async throws -> Value {
+    func retrying<Value>(for timeout: Duration, _ body: (Duration) async throws -> Value) async throws -> Value {
         func isTransient(_ error: any Error) -> Bool {
             guard let failure = error as? RPCFailure else { return false }
             return ![.forbidden, .notFound].contains(failure.code)

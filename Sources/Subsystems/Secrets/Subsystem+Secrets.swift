@@ -8,7 +8,7 @@ package import Storage
 import Transport
 
 extension Subsystem {
-    /// Keeps secrets, environments and checkpoint keys sealed for the voters, and gives them to the job's node.
+    /// Encrypts secrets, environments and checkpoint keys for the voters, and gives them to a job's node.
     package static func secrets(
         _ keeper: SecretKeeper,
         store: any StateStoring,
@@ -38,7 +38,7 @@ extension Subsystem {
     }
 }
 
-// A node asks the leader itself: these are never passed on, so the caller is the one of the connection.
+// These calls are never forwarded, so the caller is always the peer of the connection.
 
 extension Method<WireSealingKeyRequest, WireSealingKeyReply> {
     /// Tells the leader the caller's public sealing key.
@@ -77,7 +77,7 @@ extension Method<WireCheckpointKeyRequest, WireCheckpointKeyReply> {
 }
 
 extension Method<WireJobSecretsRequest, WireJobSecretsReply> {
-    /// The secrets that a job names which the caller runs.
+    /// The user secrets of a job that the caller runs.
     static let jobSecrets = Self(
         .jobSecrets,
         place: .here,

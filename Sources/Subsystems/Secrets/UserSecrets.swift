@@ -9,11 +9,11 @@ import SwiftProtobuf
 import TLS
 import Transport
 
-// What users store for their jobs: it goes in through the leader, and out only to the node of a job that names it.
+// Users' secrets. The leader stores them, and gives them only to the node of a job that names them.
 extension SecretKeeper {
     /// The values of some secrets that a job names; others of them may be gone.
     package func secrets(_ names: [String], of record: JobRecord) async throws -> [String: [UInt8]] {
-        let values = try await trying(for: Self.defaultTimeout) { limit in
+        let values = try await retrying(for: Self.defaultTimeout) { limit in
             if let values = open(secretsOf: record, in: await replica.state), names.allSatisfy({ values[$0] != nil }) {
                 return values
             }
@@ -52,7 +52,7 @@ extension SecretKeeper {
         return .with { $0.values = values.mapValues { Data($0) } }
     }
 
-    /// Nil when they are not sealed for this node.
+    /// Decrypts a job's secrets; nil if this node lacks a key.
     private func open(secretsOf record: JobRecord, in state: ClusterState) -> [String: [UInt8]]? {
         var values: [String: [UInt8]] = [:]
         for name in record.specification.files.secretNames {
@@ -164,7 +164,7 @@ extension OpenKey {
         return StoredSecret(owner: owner, name: name, key: number, box: box.base64, time: time)
     }
 
-    /// So that a box opens only under its own name and owner.
+    /// Binds a ciphertext to the secret's name and owner.
     fileprivate static func purpose(_ name: String, _ owner: UserID) -> String { "godwit secret \(owner) \(name)" }
 }
 

@@ -139,7 +139,7 @@ package final class ServiceCaller: Sendable {
         if wasQuiet { news.continuation.yield() }
     }
 
-    /// The counts since the last call and the gauges of now; empty once after the last request, and then nil.
+    /// The counters since the last call and the current gauges; empty once after the last request, and then nil.
     func takeTraffic() -> [JobID: ProxyTraffic]? {
         traffic.withLock { traffic in
             let taken = traffic

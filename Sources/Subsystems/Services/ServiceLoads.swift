@@ -20,7 +20,7 @@ package final class ServiceLoads: Sendable {
         self.now = now
     }
 
-    /// Takes a node's report; throws unless this member leads.
+    /// Records a node's report; throws unless this member leads.
     package func receive(_ report: ServiceReport, from node: NodeID) async throws {
         guard let term = await replica.leadingTerm else {
             throw RPCFailure(.unavailable, "only the leader takes reports about services", wasNotBegun: true)
@@ -34,12 +34,12 @@ package final class ServiceLoads: Sendable {
         with(term) { $0.noteActivity(of: service, now: now()) }
     }
 
-    /// What is known now; nil unless this member leads.
+    /// The current load of all services; nil unless this member leads.
     package var current: ServiceLoad? {
         get async { await replica.leadingTerm.flatMap { with($0) { $0 } } }
     }
 
-    /// Works on the load of a term; each term begins with none, and a past term has none.
+    /// Gives access to the load of a Raft term, which starts empty; returns nil for a past term.
     func with<Result: Sendable>(_ term: Term, _ body: (inout ServiceLoad) -> Result) -> Result? {
         held.withLock { held in
             if let known = held?.term, known > term { return nil }

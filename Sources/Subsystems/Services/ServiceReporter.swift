@@ -14,7 +14,7 @@ import Transport
 
 /// This node's proxy, as ``ServiceReporter`` reads it.
 package protocol ProxyTrafficSource: Sendable {
-    /// The counts since the last call and the gauges of now, by service; nil on a node without ingress.
+    /// The counters since the last call and the current gauges, by service; nil on a node without ingress.
     func takeTraffic() async -> [JobID: ProxyTraffic]?
 
     /// Yields when a report should not wait, and not for every request.

@@ -85,7 +85,7 @@ package final class TriggerLister: TriggerSource {
         }
     }
 
-    /// The nodes that may list, the best first: one that takes jobs, that stays, and that is this one.
+    /// The nodes that may list the source; it prefers those that take jobs, then permanent ones, then this node.
     private func listers(of function: JobRecord, in state: ClusterState) -> [NodeID] {
         guard !state.isSingleNode else { return [node] }
         let specification = function.specification
@@ -177,7 +177,7 @@ private final class ReceivedListing: Sendable {
             guard listing.objects.count < SourceListing.entryLimit || reply.objects.isEmpty else {
                 throw ListingError.tooMany
             }
-            // Names become paths on other nodes, so the word of this one is not enough.
+            // Names become paths on other nodes, so they are validated again here.
             listing.objects += reply.objects.filter { FunctionCall.Input.isName($0.name) }.map {
                 var object = SourceObject(
                     name: $0.name,

@@ -17,7 +17,7 @@ struct SetupJobs: Sendable {
 
     /// Throws what is wrong with the job file.
     func check(_ job: LoginProvider.SetupJob) async throws {
-        // As it is written first, so that problems name the administrator's lines.
+        // Check the original text first, so that problems refer to the administrator's line numbers.
         do {
             for text in [job.text, try Self.document(job.text, name: "setup", environment: [])] {
                 _ = try await ask(.jobPlan, .with { $0.document.content = Data(text.utf8) }, as: job.owner)

@@ -50,7 +50,7 @@ struct TokenHandler: Sendable {
         return try await store.reply(withKey: key.hash)
     }
 
-    /// Without a lifetime, the usual one is shortened to the limit; one that is asked for is refused instead.
+    /// A token's expiry; the default lifetime is shortened to `limit`, and a longer explicit one is refused.
     static func expiry(_ request: WireTokenCreateRequest, limit: Timestamp?, now: Timestamp) throws -> Timestamp {
         guard request.lifetimeSeconds != 0 else {
             let usual = now + .seconds(request.isLink ? 12 * 3600 : 30 * 86_400)
@@ -90,7 +90,7 @@ struct TokenHandler: Sendable {
 
     func open(_ request: WireSessionOpenRequest, _ call: RPCCall) async throws -> WireTokenReply {
         let link = try store.callers.certificate(of: call).own.keyHash
-        // Strangers can come this far, and must not be able to fill the log.
+        // Unauthenticated callers reach this point, and must not be able to fill the Raft log.
         guard await store.replica.users.key(hash: link, at: store.now())?.kind == .link else {
             throw RPCFailure(.forbidden, "this link has been used or has expired; ask for a new one")
         }

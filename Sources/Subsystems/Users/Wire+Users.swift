@@ -24,7 +24,7 @@ extension [UserKey] {
 }
 
 extension LoginProvider {
-    /// What anybody may know of it.
+    /// The public settings, which a client needs to log in.
     var client: WireLoginClient {
         .with { wire in
             (wire.name, wire.issuer, wire.clientID, wire.scopes) = (name, issuer, clientID, scopes)

@@ -198,7 +198,7 @@ struct Parts: Sendable {
     }
 
     func scaling(_ files: FileService) -> Subsystem {
-        var means = ScalingMeans(
+        var means = ScalingDependencies(
             facts: settings.facts,
             replica: base.replica,
             link: dependencies.link,

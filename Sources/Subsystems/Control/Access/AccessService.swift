@@ -20,7 +20,7 @@ struct AccessService: Sendable {
         let state = await replica.state
         let policy = state.access
         let viewer = state.visibility(for: .present)
-        // What is allowed to another user tells of that user's work.
+        // A rule for another user reveals something about that user's work.
         func isShown(_ user: UserID?) -> Bool { !viewer.isRestricted || user == nil || user == viewer.user }
         var reply = WireAccessReply()
         reply.closedGates = AccessGate.allCases.filter(policy.isClosed).map(\.name)

@@ -83,7 +83,7 @@ struct CheckpointArchiveHandler: Sendable {
         while true {
             let bytes: [UInt8]
             do { bytes = try await archive.next() } catch let error as ImageStoreError where error.code == .damaged {
-                // A reader of bytes that are not what was written: the same as a scrub has found.
+                // A damaged copy that an export finds is handled like one that a scrub finds.
                 _ = await checkpoints.keeper.actOnDamage(job.id, entry.generation, reason: error.description)
                 throw RPCFailure(.unavailable, "\(error) Another copy is used if there is one; try again")
             }
@@ -99,7 +99,7 @@ struct CheckpointArchiveHandler: Sendable {
         }
     }
 
-    /// Brings a checkpoint to the leader: those who keep it cannot read it.
+    /// Copies a checkpoint to the leader, because the nodes that store it may not have its key.
     private func fetch(_ entry: CatalogEntry, of job: JobRecord, with keeper: CopyKeeper) async throws {
         guard !entry.holders.contains(node.node) else { return }
         do {
@@ -151,7 +151,7 @@ struct CheckpointArchiveHandler: Sendable {
     ) async throws {
         let content = try await archive.finish()
         let description = try Self.description(content.description, of: content.record)
-        var specification = try DocumentShell().jobSpecification(content.document, name: "job.json", baseFolder: "/")
+        var specification = try DocumentReader().jobSpecification(content.document, name: "job.json", baseFolder: "/")
         if !request.name.isEmpty { specification.name = request.name }
         let moment = now()
         var submission: Submission?
@@ -257,7 +257,7 @@ struct CheckpointArchiveHandler: Sendable {
         do {
             _ = try await replica.commit(.checkpoint(.importCheckpoint(imported)))
         } catch let refusal as Refusal {
-            // A refusal is certain; after anything else the files stay until nobody has counted them for a while.
+            // Only a refusal proves that the import failed. After other errors, garbage collection decides.
             try? await checkpoints?.images.remove(job: imported.job, generation: imported.entry.generation)
             throw refusal
         }

@@ -101,7 +101,7 @@ struct CheckpointHandler: Sendable {
         return reply
     }
 
-    /// What keeps a checkpoint and what it waits for, in one or two sentences.
+    /// Explains why a checkpoint is kept, and which of its copies are missing.
     static func purpose(of entry: CatalogEntry, of job: JobRecord, nodeCount: Int) -> String {
         let name = job.specification.name
         var sentences: [String] = []
@@ -168,16 +168,16 @@ struct CheckpointHandler: Sendable {
         try await withThrowingTaskGroup(of: Bool.self) { group in
             for holder in copies {
                 group.addTask(name: "checkpoint.verify") { [own = node.node] in
-                    let hear: @Sendable (CopyCheck) -> Void = { checks.hear($0, of: holder) }
+                    let report: @Sendable (CopyCheck) -> Void = { checks.report($0, of: holder) }
                     do {
                         if holder.node == own {
-                            try await checkpoints.keeper.check(holder.job, generation, hear)
+                            try await checkpoints.keeper.check(holder.job, generation, report)
                         } else {
                             try await checkpoints.link.checkCopy(
                                 holder.job,
                                 generation,
                                 on: holder.node,
-                                receiving: hear
+                                receiving: report
                             )
                         }
                         checks.end(holder)
@@ -247,7 +247,7 @@ private struct HeldCopy: Sendable, Equatable {
     var node: NodeID
 }
 
-/// How far each holder is that reads its copy.
+/// The progress of each node that verifies its copy.
 private final class HolderChecks: Sendable {
     private let checks: Mutex<[(copy: HeldCopy, check: CopyCheck, problem: String?)]>
 
@@ -265,9 +265,9 @@ private final class HolderChecks: Sendable {
         }
     }
 
-    func hear(_ check: CopyCheck, of holder: HeldCopy) { change(holder) { $0.check = check } }
+    func report(_ check: CopyCheck, of holder: HeldCopy) { change(holder) { $0.check = check } }
 
-    /// The holder has said all that it says.
+    /// Records that the holder's stream of progress reports has ended.
     func end(_ holder: HeldCopy) {
         change(holder) { if $0.check.result == nil { $0.problem = "it ended without a result" } }
     }

@@ -50,7 +50,7 @@ struct RestoreHandler: Sendable {
 
     func restore(_ request: WireJobRestoreRequest, _ call: RPCCall) async throws -> WireJobRestoreReply {
         let record = try await lookup.ownJob(request.job, call)
-        if let halt = record.haltSentence {
+        if let halt = record.haltMessage {
             throw RPCFailure(.conflict, "'\(record.specification.name)' was not restored. \(halt)")
         }
         let began = ContinuousClock.now
@@ -62,14 +62,14 @@ struct RestoreHandler: Sendable {
         _ = try await replica.commit(
             .checkpoint(.requestRestore(job: record.id, generation: generation, by: call.user, time: asked))
         )
-        await deadlines.withdrawPromises(of: [record.id])
+        await deadlines.withdrawGuarantees(of: [record.id])
         if request.noWait { return WireJobRestoreReply() }
         // A restore that was under way already is the one that was asked for.
         let next = record.state == .restoring ? record.incarnation : record.nextIncarnation
         let after = try await lookup.wait(for: record.id) { Self.isRestoreDecided($0, from: next) }
         let decisions = try await replica.decisions(of: record.id, after: lastDecision, limit: 100)
         var reply = try Self.restoreReply(after, decisions.map(\.decision), fromBeginning: request.fromBeginning)
-        // It ran, and goes back to what it was then.
+        // A running job loses the work that it did after the checkpoint.
         if record.state == .running, let entry = record.checkpoint(CheckpointGeneration(rawValue: reply.generation)) {
             reply.message += " What it did in the \((asked - entry.taken).text) since that checkpoint is repeated."
         }
@@ -77,7 +77,7 @@ struct RestoreHandler: Sendable {
         return reply
     }
 
-    /// Whether it is known what came of a restore, which would make the container `next` or a later one.
+    /// Whether the outcome of a restore is known; `next` is the first incarnation that it can create.
     static func isRestoreDecided(_ job: JobRecord, from next: Incarnation) -> Bool {
         switch job.state {
         case .completed, .failed, .cancelled, .suspended: true
@@ -89,8 +89,7 @@ struct RestoreHandler: Sendable {
         }
     }
 
-    /// What came of a restore, from the job as it is now and what was decided since; a failure when it was not
-    /// restored.
+    /// Derives a restore's outcome from the job and its history since the request; throws if it failed.
     static func restoreReply(
         _ job: JobRecord,
         _ decisions: [Decision],
@@ -98,7 +97,7 @@ struct RestoreHandler: Sendable {
     ) throws -> WireJobRestoreReply {
         let name = job.specification.name
         func number(_ decision: Decision) -> Double? { decision.numbers.first { $0.name == "generation" }?.value }
-        // A sentence on its memory follows soon, and is another one.
+        // A lazy restore adds a second `restored` entry about memory, which has no generation.
         let restored = decisions.last { $0.kind == .restored && number($0) != nil }
         let begun = fromBeginning ? decisions.last { $0.kind == .restarted } : nil
         // A short job may have ended before anybody looked.

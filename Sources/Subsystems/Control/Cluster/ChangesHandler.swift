@@ -9,7 +9,7 @@ import SubsystemCore
 import SwiftProtobuf
 import Transport
 
-/// Tells pages what they should read again, so that they need not poll.
+/// Tells web pages which data has changed, so that they need not poll.
 struct ChangesHandler: Sendable {
     let replica: Replica
     let hub: ChangeHub
@@ -18,7 +18,7 @@ struct ChangesHandler: Sendable {
     var routes: [Route] { [Route(streaming: .changes, changes)] }
 
     private static let gap = Duration.milliseconds(500)
-    /// Of more changed jobs, none is named.
+    /// If more jobs than this have changed, the message lists none of them.
     private static let jobLimit = 200
 
     /// What a page shows besides jobs.
@@ -43,7 +43,7 @@ struct ChangesHandler: Sendable {
         var last = await shown(replica.state)
         try await replies.send(.with { $0.topics = ["jobs", "services", "nodes", "machines", "audit"] })
         while true {
-            // By a timer, since neither a suspicion nor the loss of the leader changes the state.
+            // This polls, since neither a suspect node nor the loss of the leader changes the state.
             try await Task.sleep(for: Self.gap)
             let changed = subscription.take()
             let state = await replica.state

@@ -17,14 +17,14 @@ struct EventsHandler: Sendable {
         [Route(streaming: .clusterEvents, clusterEvents)]
     }
 
-    /// Events in one message: all that are kept would not fit into a frame.
+    /// The most events in one message; the whole log would not fit into a frame.
     private static let eventsAtOnce = 500
 
     func clusterEvents(_ request: WireClusterEventsRequest, _ replies: Replies<WireClusterEventsReply>) async throws {
         let state = await replica.state
         let kept = state.audit
         var events = Self.events(kept, in: state).filter(request.matches)
-        // Of a node that was removed long ago there may still be entries.
+        // The log may still have entries about a node that was removed long ago.
         if events.isEmpty, !request.node.isEmpty, state.node(NodeID(rawValue: request.node)) == nil {
             throw RPCFailure.noNode(request.node, state)
         }

@@ -65,7 +65,7 @@ struct NodeAdminHandler: Sendable {
         return record
     }
 
-    /// Takes a node out that does not come back by itself; the leader answers.
+    /// Removes a node that will not come back; runs on the leader.
     func remove(_ request: WireNodeRemoveRequest, _ call: RPCCall) async throws -> WireNodeRemoveReply {
         let id = NodeID(rawValue: request.node)
         try await requireOwner(of: id, call)
@@ -117,7 +117,7 @@ struct NodeAdminHandler: Sendable {
         return reply
     }
 
-    /// Lets this node leave; its own agent answers, and ends after that.
+    /// Takes this node out of the cluster; its own agent answers and then exits.
     func leave(_ request: WireNodeLeaveRequest, _ call: RPCCall) async throws -> WireNodeLeaveReply {
         let state = await replica.state
         if state.node(NodeID(rawValue: request.node)) == nil {

@@ -40,7 +40,7 @@ extension NodeHandler {
     }
 
     private func addNodes(of state: ClusterState, to reply: inout WireOverviewReply) async {
-        let told = await toldFacts()
+        let gossiped = await gossipedFacts()
         let suspects = await gossip?.suspects() ?? []
         for record in state.nodes where record.state != .left {
             let isSuspect = record.state == .active && suspects.contains(record.node)
@@ -52,7 +52,7 @@ extension NodeHandler {
             if record.node == node.node {
                 reply.vcpus.used += await controller.use.vcpus.rawValue
                 reply.memoryBytes.used += Double(await resources.reading.memoryUsed.rawValue)
-            } else if !isSuspect, let load = told[record.node]?.load {
+            } else if !isSuspect, let load = gossiped[record.node]?.load {
                 reply.vcpus.used += load.used.rawValue
                 reply.memoryBytes.used += Double(load.memoryUsed.rawValue)
             }

@@ -31,7 +31,7 @@ struct NodeHandler: Sendable {
         reply.ageSeconds = await replica.age(on: node)
         let own = await wireNode()
         let state = await replica.state
-        let told = await toldFacts()
+        let gossiped = await gossipedFacts()
         let viewer = await replica.visibility
         let records = state.nodes.filter { record in
             record.state != .left && record.owner.map { viewer.includes(owner: $0.user, account: $0.account) } != false
@@ -48,10 +48,10 @@ struct NodeHandler: Sendable {
             ? [own]
             : records.map { record in
                 if record.node == node.node { return own }
-                var wire = record.wire(state, told[record.node], now: now())
+                var wire = record.wire(state, gossiped[record.node], now: now())
                 guard let reports, asked.contains(record.node) else { return wire }
                 guard let report = reports[record.node]?.node, !refused.contains(record.node) else {
-                    wire.fallSilent()
+                    wire.markSuspect()
                     return wire
                 }
                 wire.usedVcpus = report.usedVcpus
@@ -69,13 +69,13 @@ struct NodeHandler: Sendable {
     func nodeShow(_ request: WireNodeShowRequest, _ call: RPCCall) async throws -> WireNodeShowReply {
         let viewer = await replica.visibility
         guard request.node.isEmpty || request.node == node.node.rawValue else {
-            // Its agent could not be asked: what the cluster knows has to do.
+            // That node's agent is unreachable, so the answer comes from the replicated state.
             let state = await replica.state
             if let record = state.node(NodeID(rawValue: request.node)) {
                 var reply = WireNodeShowReply()
                 reply.ageSeconds = await replica.age(on: node)
-                reply.node = record.wire(state, await toldFacts()[record.node], now: now())
-                if record.state == .active { reply.node.fallSilent() }
+                reply.node = record.wire(state, await gossipedFacts()[record.node], now: now())
+                if record.state == .active { reply.node.markSuspect() }
                 if let platform = record.platform { reply.node.processor = platform.wire }
                 for job in state.activeJobs(on: record.node) where job.node == record.node && viewer.includes(job) {
                     reply.jobs.append(await summaries.summary(job))
@@ -101,7 +101,7 @@ struct NodeHandler: Sendable {
     }
 
     private func wireNode() async -> WireNode {
-        let jobs = await liveness.held(replica.state.activeJobs(on: node.node).filter { $0.node == node.node })
+        let jobs = await liveness.confirmedRunning(replica.state.activeJobs(on: node.node).filter { $0.node == node.node })
         let statuses = await controller.allRuntimeStatuses
         let use = await controller.use
         let reading = await resources.reading
@@ -130,12 +130,12 @@ struct NodeHandler: Sendable {
         return wire
     }
 
-    /// What gossip has told of the other nodes.
-    func toldFacts() async -> [NodeID: NodeFactsSummary] {
-        var told: [NodeID: NodeFactsSummary] = [:]
+    /// The facts that the other nodes have published by gossip.
+    func gossipedFacts() async -> [NodeID: NodeFactsSummary] {
+        var gossiped: [NodeID: NodeFactsSummary] = [:]
         for member in await gossip?.members() ?? [] where !member.facts.bytes.isEmpty {
-            told[member.node] = try? NodeFactsSummary.decode(member.facts.bytes.span)
+            gossiped[member.node] = try? NodeFactsSummary.decode(member.facts.bytes.span)
         }
-        return told
+        return gossiped
     }
 }

@@ -51,7 +51,6 @@ package actor ResourceMonitor: Service {
 }
 
 extension DeviceSample {
-    /// The device as it travels.
     var wire: WireDevice {
         var device = WireDevice()
         device.index = UInt32(index)
@@ -67,7 +66,6 @@ extension DeviceSample {
 }
 
 extension CapabilityReport {
-    /// The capability as it travels.
     var wire: WireCapability {
         var capability = WireCapability()
         capability.name = name

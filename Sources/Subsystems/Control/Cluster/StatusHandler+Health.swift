@@ -15,31 +15,30 @@ import Transport
 
 // Whether the cluster has a quorum, and which nodes answer.
 extension StatusHandler {
-    /// What other agents said when they were asked how they are.
+    /// The other agents' answers to a status request.
     struct Survey: Sendable {
-        /// By the nodes that were asked.
-        var words: [NodeID: OtherNodes.Word] = [:]
-        /// Nodes that the leader does not hear, by its own word.
+        /// One entry for each node that was asked.
+        var answers: [NodeID: OtherNodes.Word] = [:]
+        /// The nodes that the leader reports as unreachable.
         var unheard: Set<String> = []
 
         /// Whether a node does not answer; nil when it was not asked.
         ///
-        /// One that answers us may all the same be shut out by the others.
+        /// A node that answers this agent may still be rejected by the others.
         func isSilent(_ node: NodeID) -> Bool? {
-            words[node].map { $0.silence != nil || $0.isOutsideGroup || unheard.contains(node.rawValue) }
+            answers[node].map { $0.silence != nil || $0.isOutsideGroup || unheard.contains(node.rawValue) }
         }
 
-        /// Nodes that nobody lets in because their certificates have expired, by name.
+        /// The nodes that are rejected because their certificates have expired, sorted by name.
         var expired: [NodeID] {
-            words.filter { _, word in
-                [word.silence, word.reserve].contains { $0?.reason.code == .certificateExpired }
-                    || word.status?.health.expiringCertificates.isEmpty == false
+            answers.filter { _, answer in
+                [answer.silence, answer.reserve].contains { $0?.reason.code == .certificateExpired }
+                    || answer.status?.health.expiringCertificates.isEmpty == false
             }.keys.sorted()
         }
     }
 
-    /// Asks the other agents how they are: voters first, then nodes that take no jobs although they could, then the
-    /// rest.
+    /// Asks the other agents for their status: voters first, then workers that take no jobs, then the rest.
     func survey(_ state: ClusterState, _ group: ReplicaStatus, for call: RPCCall) async -> Survey {
         guard let others = others?.asked(by: call) else { return Survey() }
         let nodes = state.members.filter { $0.state.isLive && $0.node != node.node && !state.isMeantToBeAway($0.node) }
@@ -48,16 +47,16 @@ extension StatusHandler {
             return record.role == .worker && !record.takesJobs ? 1 : 2
         }
         let asked = nodes.sorted { (rank($0), $0.node) < (rank($1), $1.node) }.map(\.node)
-        var survey = Survey(words: await others.words(of: asked))
+        var survey = Survey(answers: await others.words(of: asked))
         if let leader = group.leader, let name = state.node(withMember: leader.rawValue)?.node,
-            let health = survey.words[name]?.status?.health
+            let health = survey.answers[name]?.status?.health
         {
             survey.unheard = Set(health.silentVoters + health.suspectNodes)
         }
         return survey
     }
 
-    /// Whether the cluster can decide and act, as this agent sees it and as others told.
+    /// The health of the quorum and the nodes, from this agent's view and the survey.
     func health(_ state: ClusterState, _ group: ReplicaStatus, _ survey: Survey) async -> WireClusterHealth {
         let moment = replica.clock()
         var health = WireClusterHealth()
@@ -73,7 +72,7 @@ extension StatusHandler {
             // Without a record, its node has joined again as another member.
             guard let record = state.members.first(where: { $0.member == voter.rawValue }) else { return true }
             if record.state == .lost { return true }
-            // Who was not asked has gossip's word, unless a leader is heard: then a majority answers it.
+            // For a voter outside the survey, gossip decides. A known leader proves that a quorum answers.
             return survey.isSilent(record.node) ?? (group.leader == nil && doubted.contains(record.node))
         }
         health.silentVoters = silent.compactMap { replica.name(of: $0, on: node, state) }.sorted()
@@ -87,16 +86,16 @@ extension StatusHandler {
             }
         }
         let suspects = Set(health.suspectNodes)
-        let there = nodes.filter { $0.state == .active && !suspects.contains($0.node.rawValue) }
-        health.nodesAlive = UInt32(there.count { !$0.isDraining && !$0.isCordoned })
+        let reachable = nodes.filter { $0.state == .active && !suspects.contains($0.node.rawValue) }
+        health.nodesAlive = UInt32(reachable.count { !$0.isDraining && !$0.isCordoned })
         health.lostNodes = nodes.filter { $0.state == .lost }.map(\.node.rawValue)
         health.joiningNodes = nodes.filter { $0.state == .joining }.map(\.node.rawValue)
-        health.drainingNodes = there.filter(\.isDraining).map(\.node.rawValue)
-        health.cordonedNodes = there.filter { $0.isCordoned && !$0.isDraining }.map(\.node.rawValue)
-        let candidates = (there + nodes.filter { $0.state == .joining }).filter { state.access.mayVote($0.node) }
+        health.drainingNodes = reachable.filter(\.isDraining).map(\.node.rawValue)
+        health.cordonedNodes = reachable.filter { $0.isCordoned && !$0.isDraining }.map(\.node.rawValue)
+        let candidates = (reachable + nodes.filter { $0.state == .joining }).filter { state.access.mayVote($0.node) }
         let named = group.membership.voters.filter { state.node(withMember: $0.rawValue) != nil }
         health.futureVoters = Self.futureVoters(candidates, Raft.Membership(voters: named))
-        let away = Set(health.suspectNodes + health.lostNodes)
+        let unreachable = Set(health.suspectNodes + health.lostNodes)
         health.revokedNodes = nodes.filter { record in
             let identity = PeerIdentity.node(
                 cluster: node.cluster,
@@ -106,15 +105,15 @@ extension StatusHandler {
             )
             let revocation = state.revocation(of: .identity(identity.uri))
             let delay = liveness.fencing.raised(to: state.timeout(supposedOf: record)).lossDelay
-            return away.contains(record.node.rawValue)
-                && Self.isShutOut(record, since: revocation?.time, lossDelay: delay, now: now())
+            return unreachable.contains(record.node.rawValue)
+                && Self.isLostToRevocation(record, since: revocation?.time, lossDelay: delay, now: now())
         }.map(\.node.rawValue)
         health.expiringCertificates = expiredCertificates(survey)
         if !group.isLeader, let contact = group.lastLeaderContact {
             let silence = contact.duration(to: moment)
             health.leaderlessSeconds = group.leader == nil ? silence.inSeconds : 0
         }
-        // That of the jobs in danger: the silent nodes' while there is a leader, else this node's.
+        // Report the timeout of the jobs at risk: those of suspect nodes, or without a leader, this node's.
         let endangered = group.leader == nil ? [] : nodes.filter { suspects.contains($0.node.rawValue) }
         let timeout =
             endangered.map(state.timeout(supposedOf:)).max() ?? state.sites[node.site].partitionTimeout.shorter
@@ -123,17 +122,17 @@ extension StatusHandler {
     }
 
     /// Learners that the cluster can use as voters, and that have not answered for long enough yet.
-    static func futureVoters(_ there: [NodeRecord], _ membership: Raft.Membership) -> [String] {
+    static func futureVoters(_ reachable: [NodeRecord], _ membership: Raft.Membership) -> [String] {
         func isVoter(_ record: NodeRecord) -> Bool { membership.isVoter(RaftMemberID(rawValue: record.member)) }
-        let able = there.filter { $0.mayBecomeVoter(in: membership) }
-        guard VoterPlan.wantedCount(at: able.map(\.site)) > membership.voters.count else { return [] }
-        return able.filter { !isVoter($0) }.map(\.node.rawValue)
+        let eligible = reachable.filter { $0.mayBecomeVoter(in: membership) }
+        guard VoterPlan.wantedCount(at: eligible.map(\.site)) > membership.voters.count else { return [] }
+        return eligible.filter { !isVoter($0) }.map(\.node.rawValue)
     }
 
     /// Certificates of agents that have expired; the time is 0 where only their silence is known.
     private func expiredCertificates(_ survey: Survey) -> [WireCertificateExpiry] {
         var expired = survey.expired.map { node -> WireCertificateExpiry in
-            survey.words[node]?.status?.health.expiringCertificates.first { $0.node == node.rawValue }
+            survey.answers[node]?.status?.health.expiringCertificates.first { $0.node == node.rawValue }
                 ?? .with { $0.node = node.rawValue }
         }
         if let own = trust?.tls.certificate, own.renewal(at: now()) == .expired {
@@ -144,11 +143,10 @@ extension StatusHandler {
         return expired
     }
 
-    /// Whether a node that does not answer is silent because its certificate was revoked: as far as the replicated
-    /// state can tell.
+    /// Whether the revocation of its certificate explains why a node is unreachable.
     ///
-    /// One that was lost long after that had been let in again with a new certificate.
-    static func isShutOut(_ record: NodeRecord, since revoked: Timestamp?, lossDelay: Duration, now: Timestamp) -> Bool
+    /// A node that was lost long after the revocation must have rejoined with a new certificate.
+    static func isLostToRevocation(_ record: NodeRecord, since revoked: Timestamp?, lossDelay: Duration, now: Timestamp) -> Bool
     {
         guard let revoked else { return false }
         // Connections end within seconds.

@@ -21,8 +21,8 @@ extension StatusHandler {
         }
         let own = own.filter { !followsFromExpiry($0) }
         var relayed: [Problem] = []
-        for (node, word) in survey.words.sorted(by: { $0.key < $1.key }) {
-            for var problem in word.status?.reportedProblems ?? [] where !followsFromExpiry(problem) {
+        for (node, answer) in survey.answers.sorted(by: { $0.key < $1.key }) {
+            for var problem in answer.status?.reportedProblems ?? [] where !followsFromExpiry(problem) {
                 let code = problem.reason.code
                 // This agent finds blocked drains itself; only 0.4.0 agents report them to their peers.
                 if code == .drainBlocked { continue }
@@ -66,7 +66,7 @@ extension StatusHandler {
 
     /// The caller's visible jobs whose checkpoints keep failing.
     ///
-    /// They are no problems, because one user's program must not make the cluster degraded.
+    /// These are only warnings, because one user's program must not mark the cluster as degraded.
     static func checkpointWarnings(_ state: ClusterState) -> [String] {
         let viewer = state.visibility(for: .present)
         let lines = state.jobs(in: .active).compactMap { job -> String? in

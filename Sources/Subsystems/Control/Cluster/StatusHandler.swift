@@ -47,7 +47,7 @@ struct StatusHandler: Sendable {
         reply.leader = replica.name(of: group.leader, on: node, state) ?? ""
         reply.term = group.term.rawValue
         reply.nodeCount = UInt32(max(1, state.members.count { $0.state != .left }))
-        let held = await liveness.held(jobs)
+        let held = await liveness.confirmedRunning(jobs)
         reply.jobsRunning = UInt32(held.count)
         reply.jobsUnknown = UInt32(jobs.count(where: \.state.mayHaveContainer) - held.count)
         reply.jobsQueued = UInt32(clamping: state.queuedJobCount)

@@ -8,7 +8,7 @@ import SubsystemCore
 import SwiftProtobuf
 
 extension NodeRecord {
-    /// How a node stands, in the word that tables show.
+    /// The node's state as tables show it.
     var shownState: String {
         switch state {
         case .active: isDraining ? "draining" : isCordoned ? "cordoned" : "alive"
@@ -47,7 +47,7 @@ extension NodeRecord {
         return wire
     }
 
-    /// What becomes of each job that is left on a node that is being drained; nothing of other nodes.
+    /// What will happen to each job on a draining node; empty for other nodes.
     func departures(_ cluster: ClusterState, now: Timestamp) -> [WireJobDeparture] {
         guard isDraining else { return [] }
         let plan = MigrationPlan()
@@ -66,8 +66,8 @@ extension NodeRecord {
 }
 
 extension WireNode {
-    /// Its agent does not answer: what it told before of the moment is of the past.
-    mutating func fallSilent() {
+    /// Marks the node as suspect, and clears its outdated measurements.
+    mutating func markSuspect() {
         state = "suspect"
         uptimeSeconds = 0
         usedVcpus = 0

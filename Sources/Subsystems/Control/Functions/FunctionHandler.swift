@@ -44,7 +44,7 @@ struct FunctionHandler: Sendable {
 
     private func applyOnce(_ request: WireFunctionApplyRequest, _ call: RPCCall) async throws -> WireFunctionApplyReply
     {
-        let written = try DocumentShell().function(request.document)
+        let written = try DocumentReader().function(request.document)
         let (specification, account) = try await jobs.checks.admit(written, .submission, call)
         if let folder = specification.files.samples?.first(where: \.unpacks) {
             throw RPCFailure(.invalid, "the sample \(quoted(folder.target)) is a folder; name files in `samples`")

@@ -24,7 +24,7 @@ struct CancelHandler: Sendable {
         let record = try await lookup.ownJob(request.job, call)
         let state = await replica.state
         let own: Duration? = given == nil ? state.ownGrace(of: record) : nil
-        // Agents before version 9 need one, and where they are no job has its own.
+        // Agents before version 9 need an explicit grace period; in their clusters no job has its own.
         let grace: Duration? = own == nil ? given ?? ContainerSetup.standardGrace : nil
         let id = record.id
         _ = try await replica.commit(.job(.requestCancel(job: id, grace: grace, by: call.user, time: now())))

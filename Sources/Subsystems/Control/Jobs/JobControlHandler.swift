@@ -19,31 +19,31 @@ struct JobControlHandler: Sendable {
         [Route(.jobSteer, steer)]
     }
 
-    /// Jobs in one entry of the log, and names in one request.
+    /// The most jobs in one log entry, and the most names in one request.
     private static let batchLimit = 1000
 
-    /// Names or sentences of one kind in a reply.
-    private static let toldLimit = 20
+    /// The most names or messages in each list of a reply.
+    private static let listedLimit = 20
 
     func steer(_ request: WireJobSteerRequest, _ call: RPCCall) async throws -> WireJobSteerReply {
-        let steering = try steering(request, call)
+        let control = try makeControl(request, call)
         let state = await replica.state
         var reply = WireJobSteerReply()
         var jobs: [(id: JobID, name: String)] = []
-        // A workflow has no terms of its own.
+        // A workflow has no scheduling options of its own, so an update applies to its steps.
         func parts(of job: JobRecord) -> [JobRecord] {
-            guard steering.verb == .update, job.flow?.steps != nil || job.flow?.templates != nil else { return [job] }
+            guard control.verb == .update, job.flow?.steps != nil || job.flow?.templates != nil else { return [job] }
             return state.jobs(in: .children(of: job.id)).flatMap(parts) + state.jobs(in: .templates(of: job.id))
         }
-        let all = try await chosen(by: request, call, state).flatMap(parts)
+        let all = try await selectedJobs(by: request, call, state).flatMap(parts)
         for job in all {
             do {
-                try state.check(steering, for: job)
+                try state.check(control, for: job)
                 jobs.append((job.id, job.specification.name))
             } catch {
                 if request.jobs.count == 1, all.count == 1 { throw error }
                 reply.refusedCount += 1
-                guard reply.refusals.count < Self.toldLimit else { continue }
+                guard reply.refusals.count < Self.listedLimit else { continue }
                 let name = "'\(job.specification.name)'"
                 reply.refusals.append(error.message.contains(name) ? error.message : "Job \(name): \(error.message)")
                 var reason = RPCFailure(error).reason
@@ -51,70 +51,70 @@ struct JobControlHandler: Sendable {
                 reply.refusalReasons.append(reason.wire)
             }
         }
-        let changed = try await carryOut(steering, for: jobs.map(\.id))
+        let changed = try await apply(control, for: jobs.map(\.id))
         let names = jobs.filter { changed.contains($0.id) }.map(\.name)
         (reply.changedCount, reply.unchangedCount) = (UInt32(names.count), UInt32(jobs.count - names.count))
-        reply.changed = Array(names.prefix(Self.toldLimit))
-        if steering.verb == .pause || steering.verb == .resume {
+        reply.changed = Array(names.prefix(Self.listedLimit))
+        if control.verb == .pause || control.verb == .resume {
             reply.pending = try await pending(changed.union(jobs.map(\.id)))
         }
         return reply
     }
 
     /// Returns the jobs that have changed.
-    private func carryOut(_ steering: JobControl, for jobs: [JobID]) async throws -> Set<JobID> {
-        let commands = Self.commands(steering, for: jobs)
-        if steering.verb == .release || steering.verb == .resume {
+    private func apply(_ control: JobControl, for jobs: [JobID]) async throws -> Set<JobID> {
+        let commands = Self.commands(control, for: jobs)
+        if control.verb == .release || control.verb == .resume {
             let state = await replica.state
-            await deadlines.withdrawPromises(of: jobs.filter { state.job($0)?.haltWord != nil })
+            await deadlines.withdrawGuarantees(of: jobs.filter { state.job($0)?.haltState != nil })
         }
         let acceptances =
-            switch steering.verb {
+            switch control.verb {
             case .pause:
-                try await deadlines.propose(keepingPromises: commands, else: "Nothing was paused", "Let it run")
+                try await deadlines.propose(keepingGuarantees: commands, else: "Nothing was paused", "Let it run")
             case .update:
-                try await deadlines.propose(keepingPromises: commands, else: "Nothing was updated", "Ask for less")
+                try await deadlines.propose(keepingGuarantees: commands, else: "Nothing was updated", "Ask for less")
             default: try await replica.commit(each: commands)
             }
         return Set(acceptances.flatMap(\.changed))
     }
 
-    private func steering(_ request: WireJobSteerRequest, _ call: RPCCall) throws -> JobControl {
+    private func makeControl(_ request: WireJobSteerRequest, _ call: RPCCall) throws -> JobControl {
         guard let verb = JobControl.Verb(rawValue: request.verb) else {
             throw RPCFailure(.invalid, "say hold, release, pause, resume or update")
         }
-        var steering = JobControl(verb, by: call.user, isAdministrator: call.peer.right == .admin, time: now())
-        guard verb == .update else { return steering }
-        let bare = steering
-        if request.hasPriority { steering.priority = Int(request.priority) }
-        if request.hasAccount { steering.account = AccountID(rawValue: request.account) }
-        if request.hasQueue { steering.queue = QueueID(rawValue: request.queue) }
-        if request.hasReservation { steering.reservation = ReservationID(rawValue: request.reservation) }
+        var control = JobControl(verb, by: call.user, isAdministrator: call.peer.right == .admin, time: now())
+        guard verb == .update else { return control }
+        let unchanged = control
+        if request.hasPriority { control.priority = Int(request.priority) }
+        if request.hasAccount { control.account = AccountID(rawValue: request.account) }
+        if request.hasQueue { control.queue = QueueID(rawValue: request.queue) }
+        if request.hasReservation { control.reservation = ReservationID(rawValue: request.reservation) }
         if request.hasLongestRunSeconds {
-            // No time at all is too short, and not the same as no limit.
-            steering.timeLimit =
+            // Zero means "no limit" in the command, so a requested zero becomes a limit that is too short.
+            control.timeLimit =
                 try Duration(limit: request.longestRunSeconds).map { max($0, .milliseconds(1)) } ?? .zero
         }
-        if request.hasAtOnce { steering.atOnce = Int(request.atOnce) }
-        guard steering != bare else {
+        if request.hasAtOnce { control.atOnce = Int(request.atOnce) }
+        guard control != unchanged else {
             throw RPCFailure(
                 .invalid,
                 "say what to change: --priority, --at-once, --account, --queue, --reservation or --time-limit"
             )
         }
-        return steering
+        return control
     }
 
     /// The jobs that are named, or else all that the caller may act on, as far as they fit the selection.
-    private func chosen(
+    private func selectedJobs(
         by request: WireJobSteerRequest,
         _ call: RPCCall,
         _ state: ClusterState
     ) async throws -> [JobRecord] {
-        let words = JobState.allCases.filter { !$0.isFinal }.map(\.rawValue) + ["held", "paused"]
+        let stateNames = JobState.allCases.filter { !$0.isFinal }.map(\.rawValue) + ["held", "paused"]
         let states = Set(request.states)
-        guard states.isSubset(of: words) else {
-            throw RPCFailure(.invalid, "a state is one of \(words.joined(separator: ", "))")
+        guard states.isSubset(of: stateNames) else {
+            throw RPCFailure(.invalid, "a state is one of \(stateNames.joined(separator: ", "))")
         }
         let isSelection = !request.labels.isEmpty || !states.isEmpty || !request.user.isEmpty
         guard isSelection || !request.jobs.isEmpty, request.jobs.count <= Self.batchLimit else {
@@ -136,13 +136,13 @@ struct JobControlHandler: Sendable {
         jobs = jobs.filter { job in
             job.submitter == owner ?? job.submitter && (request.user.isEmpty || job.submitter.rawValue == request.user)
                 && (states.isEmpty
-                    || !states.isDisjoint(with: [job.state.rawValue, job.shownState.rawValue, job.haltWord ?? ""]))
+                    || !states.isDisjoint(with: [job.state.rawValue, job.shownState.rawValue, job.haltState ?? ""]))
                 && job.specification.labels.has(request.labels) && seen.insert(job.id).inserted
         }
         guard !jobs.isEmpty else {
             throw RPCFailure(.notFound, "no job\(owner == nil ? "" : " of yours") fits; `godwit job list` shows all")
         }
-        // A parent takes its children along.
+        // A command on a parent also applies to its children.
         return jobs.filter { job in job.parent.map { !seen.contains($0) } ?? true }
     }
 
@@ -155,7 +155,7 @@ struct JobControlHandler: Sendable {
                 $0.state.mayHaveContainer && $0.isPaused != ($0.frozen != nil)
             }
             if left.isEmpty || ContinuousClock.now >= end {
-                return left.prefix(Self.toldLimit).map(\.specification.name)
+                return left.prefix(Self.listedLimit).map(\.specification.name)
             }
             open = left.map(\.id)
             try await Task.sleep(for: .milliseconds(20))

@@ -39,14 +39,14 @@ struct JobDetailHandler: Sendable {
             guard [#""env""#, #""files""#, #""notify""#].contains(where: { reply.specificationJson.contains($0) }),
                 !JobSecrets.showsSecrets(of: state.job(JobID(rawValue: reply.job.id)), to: request.peer)
             else { return bytes }
-            let told =
+            let reported =
                 state.job(JobID(rawValue: reply.job.id))?.specification
-                ?? (try? DocumentShell().jobSpecification(
+                ?? (try? DocumentReader().jobSpecification(
                     Array(reply.specificationJson.utf8),
                     name: "",
                     baseFolder: "/"
                 ))
-            reply.specificationJson = told?.withoutValues(JobSecrets.hiddenValue).document.jsonText ?? "{}"
+            reply.specificationJson = reported?.withoutValues(JobSecrets.hiddenValue).document.jsonText ?? "{}"
             return ByteBuffer(message: reply)
         }
         return route
@@ -123,7 +123,7 @@ struct JobDetailHandler: Sendable {
         return reply
     }
 
-    /// Which interval between checkpoints holds, and why.
+    /// Explains the job's checkpoint interval.
     private func checkpointRule(_ record: JobRecord) async -> String {
         guard !record.state.isFinal, record.role.isRunnable else { return "" }
         if let interval = record.specification.checkpoint.interval {
@@ -139,23 +139,24 @@ struct JobDetailHandler: Sendable {
         return record.costInterval(memory: memory, now: now())?.reason ?? ""
     }
 
-    /// The points of a job's history, oldest first, from every node that had it, and the nodes that have some for
-    /// certain and do not answer.
+    /// Collects a job's usage samples from all nodes that ran it, oldest first.
+    ///
+    /// `silent` lists the nodes that are known to have samples and did not answer.
     func samples(of record: JobRecord, for call: RPCCall) async throws -> ([WireSample], silent: [NodeID]) {
         let unwritten = await controller.unwrittenSamples.filter { $0.job == record.id }
-        // What the replica holds back is written before decisions are read.
+        // Reading the history also flushes the replica's buffered writes.
         let places = try await replica.places(of: record, forOutput: false)
-        // A figure has room for some thousand points; the thinned history of a long job has not many more.
+        // A chart shows a few thousand points, and a long job's downsampled history has not many more.
         var samples = (try await store.samples(of: record.id, from: .epoch, limit: 20_000) + unwritten).map(\.wire)
         var silent: [NodeID] = []
         if let others = others?.asked(by: call) {
             let asked = places.nodes.filter { $0 != node.node }
-            let question = WireJobExplainRequest.with { ($0.job.nameOrID, $0.limit) = (record.id.rawValue, 1) }
-            let told = await others.gather(asked) { node in
-                try await others.ask(.jobExplain, question, of: node).samples
+            let nodeRequest = WireJobExplainRequest.with { ($0.job.nameOrID, $0.limit) = (record.id.rawValue, 1) }
+            let reported = await others.gather(asked) { node in
+                try await others.ask(.jobExplain, nodeRequest, of: node).samples
             }
-            samples += told.values.joined()
-            silent = asked.filter { told[$0] == nil && places.certain.contains($0) }.sorted()
+            samples += reported.values.joined()
+            silent = asked.filter { reported[$0] == nil && places.certain.contains($0) }.sorted()
         }
         samples.sort { $0.timeUnixSeconds < $1.timeUnixSeconds }
         var last = -Double.infinity

@@ -22,10 +22,10 @@ struct JobListHandler: Sendable {
         [Route(.jobList, list), Route(streaming: .jobWatch, watch)]
     }
 
-    /// A page fits into a frame.
+    /// Chosen so that a page fits into one RPC frame.
     private static let pageLimits = (jobs: 2000, bytes: 900 << 10)
 
-    /// The live jobs, as far as one answer holds them.
+    /// All active jobs, and as many waiting jobs as fit into one reply.
     static func overview(of state: ClusterState, for viewer: Visibility) -> [JobRecord] {
         let waiting = state.waitingJobs.lazy.filter(viewer.includes).prefix(JobSummaries.unpagedLimit)
         return (state.activeJobs.filter { viewer.includes($0) && $0.role.countsAsJob } + waiting).sorted { $0.sortKey < $1.sortKey }
@@ -35,7 +35,7 @@ struct JobListHandler: Sendable {
         let states = try request.wantedStates()
         let sortKey = try JobOrder.Key(token: request.pageToken)?.sortKey
         let isPaged = request.pageSize > 0
-        // One more tells whether another page follows.
+        // One extra job shows whether another page follows.
         let limit = isPaged ? min(Int(request.pageSize), Self.pageLimits.jobs) + 1 : Int.max
         let array = request.tasksOf.isEmpty ? nil : try await replica.resolve(request.tasksOf).id
         var reply = WireJobListReply()
@@ -43,21 +43,21 @@ struct JobListHandler: Sendable {
         let (state, viewer) = await (replica.state, replica.visibility)
         let own = await controller.allRuntimeStatuses
         let moment = now()
-        // Only of jobs with containers other nodes may know more.
+        // Other nodes are asked only about jobs with containers, which are collected in `placed`.
         var rows = [JobRow]()
         var placed = [JobRecord]()
-        // The next page speaks of what comes after it.
+        // Jobs after this key belong to the next page.
         var end: JobSortKey?
         let wantsEnded = states.contains(where: \.isFinal)
         if isPaged, wantsEnded, state.lastArchived > 0 {
             let found = try await archived(after: sortKey, in: states, of: array, limit: limit)
-            // What has left the state since it was read would be there twice.
+            // A job that was archived after the state was read would be listed twice.
             rows = found.filter { state.job($0.sortKey.id) == nil }
             if found.count == limit { end = found.last?.sortKey }
             reply.nextPageToken = end.map { JobOrder.Key(sortKey: $0).token } ?? ""
         }
         func isWanted(_ job: JobRecord) -> Bool {
-            // An array speaks for its tasks that have no container, and a gang for its members.
+            // An array's row covers its tasks without a container, and a gang's row covers its members.
             states.contains(job.shownState) && job.role.isListed && (array != nil || job.role.countsAsJob)
                 && viewer.includes(job)
                 && (array.map { job.parent == $0 } ?? (!job.role.isSummarizedByParent || job.state.mayHaveContainer || job.isOnHold))
@@ -84,11 +84,11 @@ struct JobListHandler: Sendable {
         let summaries = await summaries.summaries(placed, summaries.statuses(of: placed, for: call))
         rows += placed.indices.map { JobRow(sortKey: placed[$0].sortKey, summary: summaries[$0]) }
         rows.sort { $0.sortKey < $1.sortKey }
-        var room = isPaged ? Self.pageLimits.bytes : Int.max
+        var bytesLeft = isPaged ? Self.pageLimits.bytes : Int.max
         for (rank, row) in rows.enumerated() {
-            room -= 400 + row.summary.message.utf8.count + row.summary.waitsFor.utf8.count
-            room -= row.summary.warnings.joined().utf8.count
-            guard rank == 0 || room >= 0 && rank < limit - 1 else {
+            bytesLeft -= 400 + row.summary.message.utf8.count + row.summary.waitsFor.utf8.count
+            bytesLeft -= row.summary.warnings.joined().utf8.count
+            guard rank == 0 || bytesLeft >= 0 && rank < limit - 1 else {
                 reply.nextPageToken = JobOrder.Key(sortKey: rows[rank - 1].sortKey).token
                 break
             }
@@ -162,7 +162,7 @@ struct JobListHandler: Sendable {
             }
             message.timeUnixSeconds = now().seconds
             try await replies.send(message)
-            // A watched job that has ended has nothing more to tell.
+            // The stream ends with the watched job.
             if id != nil, records.allSatisfy(\.state.isFinal) { return }
             try await Task.sleep(for: interval)
         }

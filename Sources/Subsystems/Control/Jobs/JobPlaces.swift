@@ -2,43 +2,45 @@ import JobModel
 import ClusterState
 import Replication
 
-/// Where a job was, in order: what it wrote and what was measured of it stayed there.
+/// The nodes that a job has run on, in order; its logs and usage samples remain on them.
 ///
-/// Its record names the last node only, and its story the others.
+/// The job's record names only the last node. The others are read from its history.
 struct JobPlaces: Equatable {
-    /// One stay on a node.
+    /// One uninterrupted period on a node.
     struct Stay: Equatable {
         var node: NodeID
         var since: Timestamp
-        /// What the node has of the job from this moment on, and up to this one, is of this stay; nil where the node
-        /// had no other before or after.
+        /// The time range of the node's data that belongs to this stay.
+        ///
+        /// A bound is nil if the job had no earlier or later stay on that node.
         var from: Timestamp?
         var until: Timestamp?
     }
 
     private(set) var stays: [Stay] = []
-    /// Nodes that it moved from or to, or is on: a story also names some that it was only meant for, and some that took
-    /// what it wrote with them.
+    /// The nodes that are known to have data: the current one, and those of migrations.
+    ///
+    /// The history also names nodes on which the job never started, and nodes that were lost with their data.
     private(set) var certain: Set<NodeID> = []
-    /// Nodes that were lost with it: what it wrote there is missing until they are back.
+    /// The nodes that were lost while they ran the job; their logs are missing until they return.
     private(set) var lost: Set<NodeID> = []
     /// Machines that were stopped before their output could be fetched.
     private(set) var unfetched: Set<NodeID> = []
-    /// Each node once, by its last stay.
+    /// The distinct nodes, in the order of their last stays.
     var nodes: [NodeID] {
         var seen: Set<NodeID> = []
         return stays.reversed().map(\.node).filter { seen.insert($0).inserted }.reversed()
     }
 
-    /// In the place of a machine that has gone stands the node that keeps its output.
+    /// A machine that was stopped is replaced by the node that collected its output.
     init(
         of record: JobRecord,
-        story: [Decision],
+        history: [Decision],
         among nodes: some Sequence<NodeID>,
         machines: MachineTable = MachineTable()
     ) {
         let known = Set(nodes).union(machines.all.map(\.name))
-        for decision in story {
+        for decision in history {
             for name in Self.nodes(of: decision) where known.contains(name) {
                 let keeper = machines.keeper(of: name, since: decision.time)
                 if keeper == name { unfetched.insert(name) }
@@ -49,9 +51,9 @@ struct JobPlaces: Equatable {
             }
         }
         if let last = record.node {
-            let moment = record.ended ?? story.last?.time ?? record.submitted
+            let moment = record.ended ?? history.last?.time ?? record.submitted
             // A migration keeps the start time, and may lead to a new machine with the name of an earlier one.
-            let arrival = story.last { $0.kind == .migrated && $0.reason?.node == last }?.time ?? .epoch
+            let arrival = history.last { $0.kind == .migrated && $0.reason?.node == last }?.time ?? .epoch
             let place = machines.keeper(of: last, since: max(record.incarnationStarted ?? moment, arrival)) ?? last
             add(place, since: moment)
             certain.insert(place)
@@ -76,8 +78,9 @@ struct JobPlaces: Equatable {
         if stays.last?.node != node { stays.append(Stay(node: node, since: moment)) }
     }
 
-    /// Parts what a node has of several stays in the middle of the time in which the job was elsewhere, as clocks
-    /// differ a little.
+    /// Divides a node's data between the job's stays on it.
+    ///
+    /// The boundary is the middle of the job's absence, which tolerates clock skew between nodes.
     private mutating func separateStays() {
         for index in stays.indices {
             let node = stays[index].node
@@ -92,13 +95,13 @@ struct JobPlaces: Equatable {
 }
 
 extension Replica {
-    /// Only output outlasts a machine.
+    /// Where to ask for a job's data; from a stopped machine the output is collected, but not the samples.
     nonisolated func places(of record: JobRecord, forOutput: Bool) async throws -> JobPlaces {
-        let story = try await decisions(of: record.id, after: 0, limit: 10_000).map(\.decision)
+        let history = try await decisions(of: record.id, after: 0, limit: 10_000).map(\.decision)
         let state = await self.state
         return JobPlaces(
             of: record,
-            story: story,
+            history: history,
             among: state.nodes.map(\.node),
             machines: forOutput ? state.machines : MachineTable()
         )

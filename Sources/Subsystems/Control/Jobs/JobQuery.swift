@@ -151,7 +151,7 @@ extension ArchiveSearch {
 }
 
 extension JobOrder.Key {
-    /// It means the same to every agent, so a list goes on across a change of leader.
+    /// The page token; any agent can read it, so paging continues across a change of leader.
     var token: String { "\(sortKey.time.rawValue):\(sortKey.id)\(name.isEmpty ? "" : ":\(name)")" }
 
     /// Nil for an empty token.

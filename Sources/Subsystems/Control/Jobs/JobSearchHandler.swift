@@ -20,7 +20,7 @@ struct JobSearchHandler: Sendable {
 
     var routes: [Route] { [Route(.jobSearch, search)] }
 
-    /// A page fits into a frame.
+    /// Chosen so that a page fits into one RPC frame.
     private static let pageLimits = (standard: 50, jobs: 500, bytes: 900 << 10)
 
     private typealias Row = (key: JobOrder.Key, summary: WireJobSummary)
@@ -32,7 +32,7 @@ struct JobSearchHandler: Sendable {
         var reply = WireJobSearchReply()
         reply.ageSeconds = await replica.age(on: node)
         let state = await replica.state
-        // One more tells whether another page follows.
+        // One extra job shows whether another page follows.
         let keys =
             query.isQueue
             ? await head(of: query, in: state, limit: size + 1) : query.firstKeys(in: state, limit: size + 1)
@@ -44,11 +44,11 @@ struct JobSearchHandler: Sendable {
             rows += try await archived(query, limit: size + 1, besides: state)
         }
         if !query.isQueue { rows.sort { query.order.precedes($0.key, $1.key) } }
-        var room = Self.pageLimits.bytes
+        var bytesLeft = Self.pageLimits.bytes
         for (rank, row) in rows.enumerated() {
-            room -= 600 + 2 * (row.summary.message.utf8.count + row.summary.waitsFor.utf8.count)
-            room -= 2 * row.summary.warnings.joined().utf8.count
-            guard rank == 0 || room >= 0 && rank < size else {
+            bytesLeft -= 600 + 2 * (row.summary.message.utf8.count + row.summary.waitsFor.utf8.count)
+            bytesLeft -= 2 * row.summary.warnings.joined().utf8.count
+            guard rank == 0 || bytesLeft >= 0 && rank < size else {
                 reply.nextPageToken = rows[rank - 1].key.token
                 break
             }

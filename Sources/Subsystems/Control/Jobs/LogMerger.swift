@@ -18,7 +18,7 @@ actor LogMerger {
     private var sources: [Source]
     private var merged: [WireLogLine] = []
 
-    /// With a `tail` above 0 only so many of the last lines are sent.
+    /// A positive `tail` sends only that many of the last lines.
     init(sources count: Int, tail: Int, send: @escaping @Sendable ([WireLogLine]) async throws -> Void) {
         sources = Array(repeating: Source(), count: count)
         self.tail = tail

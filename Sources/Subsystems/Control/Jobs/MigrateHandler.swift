@@ -24,7 +24,7 @@ struct MigrateHandler: Sendable {
         let record = try await lookup.ownJob(request.job, call)
         let name = record.specification.name
         try record.requireNoParent()
-        let order = try await beginMove(of: record.id, to: request.to, by: call.user)
+        let order = try await startMigration(of: record.id, to: request.to, by: call.user)
         var reply = WireJobMigrateReply()
         reply.from = order.from.rawValue
         reply.to = order.to.rawValue
@@ -33,56 +33,55 @@ struct MigrateHandler: Sendable {
         _ = try await lookup.wait(for: record.id) { $0.migration?.number != order.number }
         let numbered = try await replica.decisions(of: record.id, after: order.lastDecision, limit: 100)
         let decisions = numbered.map(\.decision)
-        let told = decisions.filter { $0.kind == .migrated }
-        guard let first = told.first else {
+        let migrationEntries = decisions.filter { $0.kind == .migrated }
+        guard let first = migrationEntries.first else {
             let why = decisions.last { $0.kind != .placed }?.sentence ?? "it ended meanwhile"
             throw RPCFailure(.conflict, "'\(name)' was not migrated. \(why)")
         }
-        if !told.contains(where: { $0.numbers.contains { $0.name == "totalSeconds" } }),
+        if !migrationEntries.contains(where: { $0.numbers.contains { $0.name == "totalSeconds" } }),
             let end = decisions.last(where: { $0.kind == .restarted || $0.kind == .failed })
         {
-            // It ran there, and what it still lacked could not be had.
+            // The job resumed on the destination, but the post-copy of its memory failed.
             throw RPCFailure(.unavailable, "The migration of '\(name)' did not succeed. \(end.sentence)")
         }
-        func figure(_ name: String) -> Double? { told.lazy.flatMap(\.numbers).first { $0.name == name }?.value }
-        reply.message = figure("pageWaitSeconds") == nil ? first.sentence : told.map(\.sentence).joined(separator: " ")
-        reply.downtimeSeconds = (figure("downtimeSeconds") ?? 0) + (figure("pageWaitSeconds") ?? 0)
-        reply.totalSeconds = figure("totalSeconds") ?? 0
-        reply.rawBytes = UInt64(max(0, figure("rawBytes") ?? 0))
-        reply.sentBytes = UInt64(max(0, figure("sentBytes") ?? 0))
+        func measurement(_ name: String) -> Double? { migrationEntries.lazy.flatMap(\.numbers).first { $0.name == name }?.value }
+        reply.message = measurement("pageWaitSeconds") == nil ? first.sentence : migrationEntries.map(\.sentence).joined(separator: " ")
+        reply.downtimeSeconds = (measurement("downtimeSeconds") ?? 0) + (measurement("pageWaitSeconds") ?? 0)
+        reply.totalSeconds = measurement("totalSeconds") ?? 0
+        reply.rawBytes = UInt64(max(0, measurement("rawBytes") ?? 0))
+        reply.sentBytes = UInt64(max(0, measurement("sentBytes") ?? 0))
         return reply
     }
 
-    /// A move that was begun.
-    private struct BegunMove {
+    private struct StartedMigration {
         var number: UInt64
         var from: NodeID
         var to: NodeID
-        /// Why there: a sentence.
+        /// Why the destination was chosen.
         var reason: String
-        /// The last decision before it.
+        /// The sequence number of the last history entry before the migration.
         var lastDecision: UInt64
     }
 
     /// Checkpoints that may begin between reading a job and proposing its migration; each is waited for.
     private static let checkpointLimit = 5
 
-    /// Chooses where a job goes, and has its move begun.
+    /// Chooses the destination and starts the migration.
     ///
-    /// Checkpoints come by themselves and take a moment; who wants the job moved need not find one in between.
-    private func beginMove(of job: JobID, to wish: String, by user: UserID) async throws -> BegunMove {
+    /// It waits for periodic checkpoints, so that the user need not time the request between them.
+    private func startMigration(of job: JobID, to requestedNode: String, by user: UserID) async throws -> StartedMigration {
         var checkpointCount = 0
         while true {
             let record = try await lookup.wait(for: job) { $0.state != .checkpointing }
-            let (command, move) = try await plan(record, to: wish, by: user)
+            let (command, started) = try await plan(record, to: requestedNode, by: user)
             do {
-                let refusal = "'\(record.specification.name)' was not migrated to \(move.to)"
+                let refusal = "'\(record.specification.name)' was not migrated to \(started.to)"
                 _ = try await deadlines.propose(
-                    keepingPromises: [command],
+                    keepingGuarantees: [command],
                     else: refusal,
                     "Choose another node with --to"
                 )
-                return move
+                return started
             } catch let refusal as Refusal {
                 checkpointCount += 1
                 guard checkpointCount <= Self.checkpointLimit, let known = await replica.state.job(job),
@@ -92,7 +91,7 @@ struct MigrateHandler: Sendable {
         }
     }
 
-    private func plan(_ record: JobRecord, to wish: String, by user: UserID) async throws -> (Command, BegunMove) {
+    private func plan(_ record: JobRecord, to requestedNode: String, by user: UserID) async throws -> (Command, StartedMigration) {
         let name = record.specification.name
         let state = await replica.state
         if let obstacle = MigrationPlan.obstacle(to: record) {
@@ -111,7 +110,7 @@ struct MigrateHandler: Sendable {
         }
         let choice = plan.choose(
             record,
-            to: wish,
+            to: requestedNode,
             among: NodeView.all(of: state, suspects: doubted, now: now()),
             sites: SiteRanking(for: record, in: state, now: now()),
             now: now()
@@ -123,18 +122,17 @@ struct MigrateHandler: Sendable {
                 "'\(name)' was not migrated: node \(node) takes part in \(plan.limitForNode) migrations already; try again when one has ended"
             )
         }
-        let reason = to.rawValue == wish ? "Asked for by \(user)." : "Asked for by \(user). \(choice.reason)"
+        let reason = to.rawValue == requestedNode ? "Asked for by \(user)." : "Asked for by \(user). \(choice.reason)"
         let order = MigrationOrder(job: record.id, to: to, by: user, reason: reason, time: now())
         let number = (record.lastMigration ?? 0) + 1
         return (
             .migration(.beginMigration(order)),
-            BegunMove(number: number, from: from, to: to, reason: choice.reason, lastDecision: state.lastDecision)
+            StartedMigration(number: number, from: from, to: to, reason: choice.reason, lastDecision: state.lastDecision)
         )
     }
 }
 
 extension Migration {
-    /// The move as it travels.
     var wire: WireJobMigration {
         .with { wire in
             wire.from = source.rawValue
@@ -147,7 +145,6 @@ extension Migration {
 }
 
 extension NodePlatform {
-    /// What containers depend on, as it travels.
     var wire: WireProcessor {
         .with { wire in
             wire.architecture = architecture

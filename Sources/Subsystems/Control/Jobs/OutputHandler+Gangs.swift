@@ -14,7 +14,7 @@ import Waiting
 
 // The merged output of a job on several nodes.
 extension OutputHandler {
-    /// Sends what all members have written in the order of its times, and then, to a follower, lines as they come.
+    /// Sends the logs of all members merged by time; with `follow`, it then streams new lines.
     func sendOutput(ofGang gang: JobRecord, _ request: WireJobLogsRequest, _ call: RPCCall) async throws {
         let members = try await replica.members(of: gang)
         let merger = LogMerger(sources: members.count, tail: Int(request.tailLines)) { lines in
@@ -90,22 +90,22 @@ extension OutputHandler {
         _ call: RPCCall,
         emit: @escaping @Sendable ([WireLogLine]) async throws -> Void
     ) async throws {
-        var question = request
+        var nodeRequest = request
         var position = start
-        question.job.nameOrID = member.id.rawValue
-        question.tailLines = 0
+        nodeRequest.job.nameOrID = member.id.rawValue
+        nodeRequest.tailLines = 0
         while true {
             let sink = MemberSink(of: member, after: position, emit)
             guard place != node.node, let others = others?.asked(by: call) else {
                 return try await sendOwnOutput(
                     of: member,
-                    question,
+                    nodeRequest,
                     RPCCall(request: call.request, deadline: call.deadline, sink: sink)
                 )
             }
             let isLastTry = await replica.state.job(member.id)?.state.isFinal ?? true
             do {
-                return try await others.listen(.jobLogs, question, to: place, until: call.deadline, sink)
+                return try await others.listen(.jobLogs, nodeRequest, to: place, until: call.deadline, sink)
             } catch let failure as RPCFailure where failure.code != .cancelled {
                 // The gang goes on without a node that is lost, and so does its output.
                 guard !isLastTry else { return try await emit([.gap(on: place, at: position.time)]) }

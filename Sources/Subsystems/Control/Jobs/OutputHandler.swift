@@ -45,9 +45,9 @@ struct OutputHandler: Sendable {
         try await sendOutput(of: record, request, RPCCall(request: call.request, deadline: call.deadline, sink: sink))
     }
 
-    /// Sends what a job wrote, one stay after the other.
+    /// Sends a job's log from each node that ran it, in order.
     ///
-    /// What is to be had is sent first; a node that has some for certain and does not answer is told at the end.
+    /// All available lines are sent first. It then throws if a node that is known to have lines did not answer.
     func sendOutput(of record: JobRecord, _ request: WireJobLogsRequest, _ call: RPCCall) async throws {
         if let asking = call.peer.node, !record.isHeld(by: asking), await replica.state.mayUse(.attributedCommands),
             await !replica.votes(asking)
@@ -66,23 +66,23 @@ struct OutputHandler: Sendable {
             return try await sendOwnOutput(of: record, request, call)
         }
         var missing: [(node: NodeID, why: RPCFailure)] = []
-        // All at once: else each of them would hold up what the next ones have.
+        // Probe the nodes concurrently, so that the timeouts of unreachable ones do not add up.
         let silent = await others.silent(among: places.nodes.filter { $0 != node.node })
-        func read(_ place: NodeID, _ question: WireJobLogsRequest, _ sink: any RPCSink) async throws {
+        func read(_ place: NodeID, _ nodeRequest: WireJobLogsRequest, _ sink: any RPCSink) async throws {
             do {
                 if place == node.node {
                     let call = RPCCall(request: call.request, deadline: call.deadline, sink: sink)
-                    try await sendOwnOutput(of: record, question, call)
+                    try await sendOwnOutput(of: record, nodeRequest, call)
                 } else if let silence = silent[place] {
                     throw silence
                 } else {
-                    try await others.listen(.jobLogs, question, to: place, until: call.deadline, sink)
+                    try await others.listen(.jobLogs, nodeRequest, to: place, until: call.deadline, sink)
                 }
             } catch let failure as RPCFailure where failure.code != .cancelled && place != node.node {
                 if places.certain.contains(place) {
                     if !missing.contains(where: { $0.node == place }) { missing.append((place, failure)) }
-                } else if places.lost.contains(place), !question.noStderr {
-                    // As where a log was rotated away: who reads the rest has not failed.
+                } else if places.lost.contains(place), !nodeRequest.noStderr {
+                    // Mark the gap, as for a rotated log. The request does not fail.
                     let line = WireLogLine.gap(
                         on: place,
                         at: places.stays.last { $0.node == place }?.since.seconds ?? 0
@@ -93,20 +93,20 @@ struct OutputHandler: Sendable {
             }
         }
         let sent = SentLines()
-        var question = request
-        question.job.nameOrID = record.id.rawValue
-        question.follow = false
+        var nodeRequest = request
+        nodeRequest.job.nameOrID = record.id.rawValue
+        nodeRequest.follow = false
         if request.tailLines > 0 {
             var lines: [WireLogLine] = []
             for place in places.nodes {
                 let kept = KeptLines()
-                try await read(place, question, kept)
-                // The last node goes on with its own, if asked to follow.
+                try await read(place, nodeRequest, kept)
+                // With `follow`, the last node streams the lines of the current stay below.
                 let earlier = kept.all.filter { line in
-                    !request.follow || place != last.node || !StaySink.isOf(last, line)
+                    !request.follow || place != last.node || !StaySink.contains(last, line)
                 }
                 lines += sent.unsent(earlier, from: place)
-                // Those of one moment stay as they were.
+                // Lines with the same time keep their order.
                 let byTime = lines.enumerated().sorted {
                     ($0.element.timeUnixSeconds, $0.offset) < ($1.element.timeUnixSeconds, $1.offset)
                 }
@@ -117,15 +117,15 @@ struct OutputHandler: Sendable {
             if !lines.isEmpty { try await call.send(.with { $0.lines = lines } as WireJobLogsReply) }
             if request.follow {
                 missing.removeAll { $0.node == last.node }
-                question.follow = true
-                try await read(last.node, question, StaySink(stay: last, sent: sent, sink: call.sink))
+                nodeRequest.follow = true
+                try await read(last.node, nodeRequest, StaySink(stay: last, sent: sent, sink: call.sink))
             }
         } else {
             for stay in places.stays.dropLast() {
-                try await read(stay.node, question, StaySink(stay: stay, sent: sent, sink: call.sink))
+                try await read(stay.node, nodeRequest, StaySink(stay: stay, sent: sent, sink: call.sink))
             }
-            question.follow = request.follow
-            try await read(last.node, question, StaySink(stay: last, sent: sent, sink: call.sink))
+            nodeRequest.follow = request.follow
+            try await read(last.node, nodeRequest, StaySink(stay: last, sent: sent, sink: call.sink))
         }
         if !missing.isEmpty { throw Self.missingOutput(of: record, missing, await replica.state) }
     }
@@ -159,7 +159,7 @@ struct OutputHandler: Sendable {
         }
     }
 
-    /// Says where output is that cannot be had now, and whether it ever can.
+    /// The error that names the nodes with unreadable output, and says whether it is lost for good.
     private static func missingOutput(
         of record: JobRecord,
         _ missing: [(node: NodeID, why: RPCFailure)],
@@ -204,7 +204,7 @@ private struct CheckedSink: RPCSink {
     }
 }
 
-/// Keeps lines of output until it is known how many are wanted; a request bounds them.
+/// Buffers log lines until the tail can be chosen; the request's `tailLines` bounds them.
 private final class KeptLines: RPCSink {
     private let lines = Mutex<[WireLogLine]>([])
     var all: [WireLogLine] { lines.withLock { $0 } }
@@ -221,14 +221,14 @@ private struct StaySink: RPCSink {
     let sent: SentLines
     let sink: any RPCSink
 
-    static func isOf(_ stay: JobPlaces.Stay, _ line: WireLogLine) -> Bool {
+    static func contains(_ stay: JobPlaces.Stay, _ line: WireLogLine) -> Bool {
         line.timeUnixSeconds >= stay.from?.seconds ?? -.infinity
             && line.timeUnixSeconds < stay.until?.seconds ?? .infinity
     }
 
     private func narrowed(_ bytes: ByteBuffer) -> ByteBuffer? {
         guard var reply = try? WireJobLogsReply(serializedBytes: bytes.readableBytesSpan) else { return bytes }
-        let wanted = sent.unsent(reply.lines.filter { Self.isOf(stay, $0) }, from: stay.node)
+        let wanted = sent.unsent(reply.lines.filter { Self.contains(stay, $0) }, from: stay.node)
         if wanted.count == reply.lines.count { return bytes }
         reply.lines = wanted
         guard !reply.lines.isEmpty, let left = try? reply.serializedBytes() as [UInt8] else { return nil }

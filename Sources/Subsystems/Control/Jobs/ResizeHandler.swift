@@ -33,25 +33,25 @@ struct ResizeHandler: Sendable {
                 request.cpuLimitVcpus < 0 ? LimitOverride.CPU.none : .limit(VCPUCount(request.cpuLimitVcpus))
         }
         if request.memoryBytes != 0 { resize.memory = ByteCount(rawValue: max(0, request.memoryBytes)) }
-        // What holds then: without a limit by hand that of the job's document.
+        // Zero removes the override, so that the limit of the job file applies again.
         let memory = resize.memory == .zero ? record.specification.resources.memory : resize.memory
-        try await requireRoom(for: resize, of: record)
+        try await requireCapacity(for: resize, of: record)
         try await requireQuota(for: resize, of: record)
         let refusal = "'\(record.specification.name)' was not resized"
         let acceptance =
-            try await deadlines.propose(keepingPromises: [.job(.requestResize(resize))], else: refusal, "Ask for less")[
+            try await deadlines.propose(keepingGuarantees: [.job(.requestResize(resize))], else: refusal, "Ask for less")[
                 0
             ]
         let (took, problem) = await controller.applyNow(record.id, memory: memory)
         let after = await replica.state.job(record.id) ?? record
         if let problem {
-            let isTakenBack = resize.memory != nil && after.memoryLimit != memory
-            let isPartly = isTakenBack && (resize.allocation != nil || resize.cpuLimit != nil)
+            let isReverted = resize.memory != nil && after.memoryLimit != memory
+            let isPartly = isReverted && (resize.allocation != nil || resize.cpuLimit != nil)
             let limit = after.memoryLimit.map { "its memory limit of \($0)" } ?? "no memory limit"
             throw RPCFailure(
                 .conflict,
                 "'\(record.specification.name)' was not resized\(isPartly ? " in full" : ""): \(problem). "
-                    + (isTakenBack
+                    + (isReverted
                         ? "It keeps \(limit)"
                         : "The new size is kept and tried again whenever the job changes; resize it to what it had to take that back")
             )
@@ -64,9 +64,9 @@ struct ResizeHandler: Sendable {
         return reply
     }
 
-    /// Refuses less memory than the job will have at once.
+    /// Refuses a memory limit below the size of the checkpoint that the job will resume from.
     ///
-    /// It would be killed when it goes on.
+    /// The restored job would be killed for lack of memory (OOM).
     private func requireSavedMemory(for resize: Resize, of record: JobRecord) throws {
         let document = record.specification.resources.memory
         guard let wanted = resize.memory == .zero ? document : resize.memory else { return }
@@ -78,9 +78,9 @@ struct ResizeHandler: Sendable {
                 "'\(name)' is migrating to another node; lower its memory limit when it is there"
             )
         }
-        let isToGoOn = record.state == .suspended || record.resumption != nil
+        let willResume = record.state == .suspended || record.resumption != nil
         let entry = record.resumption.map { record.checkpoint($0.generation) } ?? record.newestGoodCheckpoint
-        guard isToGoOn, let entry, wanted < entry.raw else { return }
+        guard willResume, let entry, wanted < entry.raw else { return }
         throw RPCFailure(
             .conflict,
             "'\(name)' may need more than \(wanted) to resume: checkpoint \(entry.generation) holds \(entry.raw) of memory and files; "
@@ -88,8 +88,8 @@ struct ResizeHandler: Sendable {
         )
     }
 
-    /// Refuses what the job's node does not have; for a job that no node has, what none that may run it has.
-    private func requireRoom(for resize: Resize, of record: JobRecord) async throws {
+    /// Refuses more than the job's node has, or for a job without a node, more than any eligible node has.
+    private func requireCapacity(for resize: Resize, of record: JobRecord) async throws {
         let state = await replica.state
         let settings = controller.settings
         try requireSavedMemory(for: resize, of: record)
@@ -97,21 +97,21 @@ struct ResizeHandler: Sendable {
         var vcpus = (settings.capacity, "the node has")
         let holder = record.state.mayHaveContainer ? record.node : nil
         if holder != node.node {
-            let able = state.nodes.filter {
+            let eligible = state.nodes.filter {
                 $0.state.isLive && (holder == nil || $0.node == holder)
                     && UnschedulableReason.constraint(of: record.specification, on: $0) == nil
                     && (holder != nil || !UnschedulableReason.isRefused(record.specification, by: $0))
             }
-            // Where no node may run it now, there is nothing to hold it against.
-            guard let roomiest = able.max(by: { $0.memory < $1.memory }),
-                let widest = able.max(by: { $0.vcpus < $1.vcpus })
+            // Without an eligible node there is no capacity to compare with.
+            guard let mostMemory = eligible.max(by: { $0.memory < $1.memory }),
+                let mostCPUs = eligible.max(by: { $0.vcpus < $1.vcpus })
             else { return }
-            func words(_ record: NodeRecord) -> String {
+            func subject(_ record: NodeRecord) -> String {
                 if state.isSingleNode { return "the node has" }
-                return able.count == 1
+                return eligible.count == 1
                     ? "node \(record.node) has" : "the largest node that may run it, \(record.node), has"
             }
-            (memory, vcpus) = ((roomiest.memory, words(roomiest)), (widest.vcpus, words(widest)))
+            (memory, vcpus) = ((mostMemory.memory, subject(mostMemory)), (mostCPUs.vcpus, subject(mostCPUs)))
         }
         let name = record.specification.name
         let others = state.activeJobs.filter { $0.id != record.id && $0.state.mayHaveContainer && $0.node == holder }

@@ -31,7 +31,7 @@ extension JobRecord {
         summary.state = shownState.rawValue
     }
 
-    /// To users a parent runs from the start of its first child, as long as one is left.
+    /// The state that users see: a parent is running from the start of its first child to the end of its last.
     var shownState: JobState {
         state == .queued && (role.isAlwaysActive || firstStarted != nil && counts?.left ?? 0 > 0)
             ? .running : state

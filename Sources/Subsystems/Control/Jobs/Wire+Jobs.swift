@@ -26,7 +26,7 @@ extension JobRecord {
         summary.warnings = warnings
         summary.incarnation = incarnation.rawValue
         summary.user = submitter.rawValue
-        addTerms(to: &summary, at: now)
+        addSchedulingOptions(to: &summary, at: now)
         summary.retries = UInt32(retriesUsed)
         summary.checkpointCount = UInt32(goodCheckpoints.count)
         let consumed = status?.consumed ?? ledger.total
@@ -46,7 +46,7 @@ extension JobRecord {
         if let deadline {
             summary.deadlineUnixSeconds = deadline.seconds
             summary.desiredCpuSeconds = (status?.desired ?? .zero).inSeconds
-            // Nobody knows when one that waits, or is suspended or paused, goes on.
+            // The end of a queued, suspended or paused job cannot be predicted.
             let predictedEnd = ended ?? (isUnderWay ? status?.predictedEnd : nil)
             summary.predictedEndUnixSeconds = predictedEnd?.seconds ?? 0
             if let predictedEnd { summary.slackSeconds = (deadline - predictedEnd).inSeconds }
@@ -72,18 +72,17 @@ extension JobRecord {
 
     private func condition(status: JobRuntimeStatus?, deadline: Timestamp, now: Timestamp) -> String {
         if now > deadline, !state.isFinal { return "missed" }
-        // Who cancels a job in time does not wait for it any more.
+        // A job that was cancelled before its deadline has not missed it.
         if state == .cancelled, let ended { return ended <= deadline ? "" : "missed" }
         if let keptDeadline { return keptDeadline ? "met" : "missed" }
         if ended != nil { return "missed" }
         let condition = status?.condition ?? ""
-        // Of one that waits only bad news is known.
+        // A job that is not running can be known to be at risk, but not to be on time.
         return !isUnderWay && condition != "atrisk" ? "" : condition
     }
 }
 
 extension AdmissionSummary {
-    /// The answer as it travels.
     var wire: WireAdmission {
         var admission = WireAdmission()
         admission.verdict =
@@ -103,7 +102,6 @@ extension AdmissionSummary {
 }
 
 extension CatalogEntry {
-    /// The entry as it travels.
     var wire: WireCheckpoint {
         var checkpoint = WireCheckpoint()
         checkpoint.generation = generation.rawValue
@@ -121,7 +119,6 @@ extension CatalogEntry {
 }
 
 extension NumberedDecision {
-    /// The decision as it travels, with the job's name.
     func wire(jobName: String) -> WireDecision {
         var message = WireDecision()
         message.sequence = sequence
@@ -137,7 +134,6 @@ extension NumberedDecision {
 }
 
 extension JobSample {
-    /// The point as it travels.
     var wire: WireSample {
         var sample = WireSample()
         sample.timeUnixSeconds = time.seconds
@@ -151,7 +147,6 @@ extension JobSample {
 }
 
 extension DocumentProblem {
-    /// The problem as it travels.
     var wire: WireDocumentProblem {
         var problem = WireDocumentProblem()
         problem.line = UInt32(place.line)

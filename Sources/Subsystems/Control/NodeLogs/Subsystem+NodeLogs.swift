@@ -12,7 +12,7 @@ extension Subsystem {
     /// Lets administrators read this agent's log without a login on its machine.
     package static func nodeLogs(_ lines: RecentLines, of node: NodeID, replica: Replica) -> Subsystem {
         let route = Route(streaming: .nodeLogs) { request, replies in
-            // The router has passed on what names another node that exists.
+            // The router forwards requests for other nodes, so any other name here is unknown.
             guard request.node.isEmpty || request.node == node.rawValue else {
                 throw RPCFailure.noNode(request.node, await replica.state)
             }

@@ -5,7 +5,7 @@ import Replication
 extension Replica {
     /// How many of a service's oldest live instances are read, and how many of its newest ones.
     private static let instanceLimit = 32
-    /// So that a crash loop does not hide the rest.
+    /// The most events of each instance, so that one in a crash loop does not hide the others.
     private static let eventLimit = 4
 
     /// The last restarts, migrations, warnings and ends of a service's instances; empty for any other job.

@@ -16,7 +16,7 @@ package struct ServiceSources: Sendable {
     package var load: @Sendable () async -> ServiceLoad? = { nil }
     /// Restarts the idle time of a service.
     package var noteActivity: @Sendable (JobID) async -> Void = { _ in }
-    /// Adds the present digest to the reference of an image in a registry, with the means of a service and its owner.
+    /// Pins a registry image to its current digest, using the credentials of the service's owner.
     package var pin: @Sendable (String, JobSpecification, UserID) async throws -> String = { reference, _, _ in
         reference
     }
@@ -43,7 +43,7 @@ struct ServiceHandler: Sendable {
 
     func apply(_ request: WireServiceApplyRequest, _ call: RPCCall, isPlan: Bool) async throws -> WireServiceApplyReply
     {
-        let written = try DocumentShell().service(request.document)
+        let written = try DocumentReader().service(request.document)
         return try await retryingIfStale {
             try await apply(written, call, isPlan: isPlan, allowsInfeasible: request.allowInfeasible)
         }
@@ -92,7 +92,7 @@ struct ServiceHandler: Sendable {
         var submission = jobs.submitter.submission(of: specification, by: owner)
         submission.account = account
         do {
-            if existing == nil { submission = try await jobs.submitter.tied(submission, after: []) }
+            if existing == nil { submission = try await jobs.submitter.resolved(submission, after: []) }
         } catch let refusal as Refusal
             where isPlan && refusal.code == .notFound
         {
@@ -186,7 +186,7 @@ struct ServiceHandler: Sendable {
 
     private func warnings(about specification: JobSpecification, _ state: ClusterState) async -> [String] {
         let size = await jobs.sizeWarning(Work(jobs: [specification]))
-        let ingress = state.lackOfIngress(for: specification.service?.routes ?? [], within: specification.allowedSites)
+        let ingress = state.missingIngressMessage(for: specification.service?.routes ?? [], within: specification.allowedSites)
         return (size.isEmpty ? [] : [size]) + (ingress.map { [$0] } ?? [])
     }
 
@@ -266,11 +266,11 @@ struct ServiceHandler: Sendable {
                 !service.settings.routes.contains($0)
             }
             try requireClaims(added ?? [], of: service.record.submitter, call, state)
-            if let lack = state.job(service.record.id).flatMap(state.lackOfSecret) { throw RPCFailure(.conflict, lack) }
+            if let lack = state.job(service.record.id).flatMap(state.missingSecretMessage) { throw RPCFailure(.conflict, lack) }
         }
         _ = try await replica.commit(command)
         state = await replica.state
-        // One without instances is gone at once.
+        // A removed service without instances leaves the state at once.
         var wire = (state.service(service.record.id) ?? service).wire(in: state)
         if case .remove = request.change { wire.state = "removing" }
         return .with { $0.service = wire }

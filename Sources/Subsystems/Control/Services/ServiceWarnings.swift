@@ -5,7 +5,7 @@ import Replication
 // What a service lacks although its instances may be ready.
 extension ClusterState {
     /// Says that no ingress node serves these routes; nil if one does.
-    func lackOfIngress(for routes: [ServiceRoute], within sites: [SiteID]?) -> String? {
+    func missingIngressMessage(for routes: [ServiceRoute], within sites: [SiteID]?) -> String? {
         guard !routes.isEmpty else { return nil }
         let able = nodes.filter { $0.isIngress && $0.state != .left && $0.isInside(sites) }
         if able.contains(where: { $0.state != .lost }) { return nil }
@@ -15,7 +15,7 @@ extension ClusterState {
     }
 
     /// Says which secret a version of a service needs and its owner lacks; nil if there is none.
-    func lackOfSecret(for version: JobRecord) -> String? {
+    func missingSecretMessage(for version: JobRecord) -> String? {
         version.specification.neededSecrets.first { secrets.secret($0, of: version.submitter) == nil }
             .map { SecretTable.lack(of: $0, owner: version.submitter) }
     }
@@ -23,8 +23,8 @@ extension ClusterState {
     func warnings(about service: ServiceView) -> [String] {
         guard !service.isRemoving else { return [] }
         let lacks = [
-            lackOfIngress(for: service.settings.routes, within: service.allowedSites),
-            lackOfSecret(for: service.record),
+            missingIngressMessage(for: service.settings.routes, within: service.allowedSites),
+            missingSecretMessage(for: service.record),
         ]
         return lacks.compactMap(\.self).map { "Service '\(service.record.specification.name)': \($0)." }
     }

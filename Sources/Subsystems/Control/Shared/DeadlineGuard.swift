@@ -14,20 +14,20 @@ struct DeadlineGuard: Sendable {
 
     /// Proposes commands unless they would make the admitted deadline of another job late.
     func propose(
-        keepingPromises commands: [Command],
+        keepingGuarantees commands: [Command],
         else outcome: String,
         _ remedy: String
     ) async throws -> [Acceptance] {
-        // In turn with admissions, so that none counts on what is about to be taken.
+        // Serialized with admission control, so that no deadline is admitted on capacity that is about to be taken.
         try await controller.submissions.run {
             try await controller.estimator.requireDeadlinesKept(by: commands, outcome: outcome, remedy: remedy)
             return try await replica.commit(each: commands)
         }
     }
 
-    /// Keeps jobs that come back from taking what other deadlines were promised.
-    func withdrawPromises(of returning: [JobID]) async {
-        // One may have ended meanwhile, and a cluster that is being upgraded does not know the command yet.
+    /// Withdraws the guarantees of resumed or restarted jobs, so that they take no capacity from admitted deadlines.
+    func withdrawGuarantees(of returning: [JobID]) async {
+        // A refusal is expected if the job has ended, or if older agents do not know the command.
         for command in await replica.state.withdrawals(ofReturning: returning, now: now()) {
             _ = try? await replica.commit(command)
         }

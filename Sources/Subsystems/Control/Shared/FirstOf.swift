@@ -11,7 +11,7 @@ struct FirstOf<Element> {
         self.precedes = precedes
     }
 
-    /// In their order.
+    /// The kept elements, sorted.
     var elements: [Element] { Array(kept.sorted(by: precedes).prefix(limit)) }
 
     mutating func add(_ element: Element) {

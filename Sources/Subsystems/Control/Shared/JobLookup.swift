@@ -72,7 +72,7 @@ package struct JobLookup: Sendable {
         state.jobs(in: .children(of: range.parent.id)).filter { $0.index.flatMap(range.indices.position(of:)) != nil }
     }
 
-    /// Of a task its index and the array that has it now.
+    /// For a task, its index and its current array, which a restart may have replaced; otherwise the job itself.
     func arrayOrItself(_ record: JobRecord) async throws -> (record: JobRecord, index: Int?) {
         guard record.role.isTask, let (name, index) = splitIndex(record.specification.name) else { return (record, nil) }
         let newest = try await replica.resolve("\(record.submitter)/\(name)")

@@ -15,10 +15,10 @@ package struct JobSecrets: Sendable {
         self.keeper = keeper
     }
 
-    /// What stands in the place of a value for who may not see it, and when no voter can be asked.
+    /// The placeholder for a value that the caller may not see.
     static let (hiddenValue, sealedValue) = ("(hidden)", "(sealed)")
 
-    /// Only the job's owner and administrators, and never a node.
+    /// Whether the caller is the job's owner or an administrator; a node never sees the values.
     static func showsSecrets(of record: JobRecord?, to caller: PeerIdentity) -> Bool {
         guard case .user(_, let user, let right) = caller else { return false }
         return right == .admin || right == .submit && user == record?.submitter
@@ -44,7 +44,7 @@ package struct JobSecrets: Sendable {
             ?? record.specification.withoutValues(Self.sealedValue, andParts: record.hasSealedParts)
     }
 
-    /// Refuses a repeated submission with other values, which the state cannot tell when they are sealed.
+    /// Refuses a repeated submission with other values, which the state cannot compare once they are encrypted.
     func requireSameValues(_ specification: JobSpecification, as job: JobID) async throws {
         guard let record = await replica.state.job(job) else { return }
         let known = try await unsealed(record)

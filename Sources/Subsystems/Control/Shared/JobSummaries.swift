@@ -34,7 +34,7 @@ package struct JobSummaries: Sendable {
         self.now = now
     }
 
-    /// Waiting jobs in an answer that has no pages: as many as there could be when no answer had any.
+    /// The most waiting jobs in a reply without paging; releases without paging allowed no more jobs than this.
     static let unpagedLimit = 1000
     /// Arrays in one answer that get a wait reason; each costs a look at every node.
     private static let explainedArrayLimit = 64
@@ -42,7 +42,7 @@ package struct JobSummaries: Sendable {
     func summary(_ record: JobRecord) async -> WireJobSummary {
         let status = await status(of: record)
         var summary = await summaries([record], status.map { [record.id: $0] } ?? [:])[0]
-        // Only the first of a long line have it in their records.
+        // Only jobs near the head of the queue have a wait reason in their records.
         if summary.hasEstimate, record.awaitsFirstPlacement, record.role.isRunnable,
             await replica.state.waitingJobCount > 1 || record.role.isSummarizedByParent,
             let wait = await controller.estimator.reasons(for: [record.id])[0]
@@ -53,7 +53,7 @@ package struct JobSummaries: Sendable {
         return summary
     }
 
-    /// What this node knows of a job beyond its record, or what an owned node tells that runs it.
+    /// A job's runtime status, from this node or from the user-owned node that runs it.
     func status(of record: JobRecord) async -> JobRuntimeStatus? {
         if !record.role.isGang, let own = await controller.runtimeStatus(of: record.id) { return own }
         guard node.owner == nil, record.state.mayHaveContainer, let holder = record.node,
@@ -66,24 +66,24 @@ package struct JobSummaries: Sendable {
     /// What lists and watches show of jobs, in their order.
     func summaries(_ records: [JobRecord], _ statuses: [JobID: JobRuntimeStatus]) async -> [WireJobSummary] {
         let moment = now()
-        var placed = records.thoseWithContainers
+        var placed = records.withContainers
         let state = await replica.state
-        let members = placed.filter(\.role.isGang).flatMap { state.members(of: $0.id).thoseWithContainers }
+        let members = placed.filter(\.role.isGang).flatMap { state.members(of: $0.id).withContainers }
         placed += members
-        var unsure = await liveness.unsure(of: placed)
-        var held = await liveness.heldUp(placed)
+        var unknown = await liveness.unknownStateMessages(of: placed)
+        var blocked = await liveness.blockedMessages(placed)
         for member in members {
             guard let gang = member.parent else { continue }
-            unsure[gang] = unsure[gang] ?? unsure[member.id].map { "\(member.specification.name): \($0)" }
-            held[gang] = held[gang] ?? held[member.id].map { "\(member.specification.name): \($0)" }
+            unknown[gang] = unknown[gang] ?? unknown[member.id].map { "\(member.specification.name): \($0)" }
+            blocked[gang] = blocked[gang] ?? blocked[member.id].map { "\(member.specification.name): \($0)" }
         }
         let suspects = await liveness.suspects(holding: placed)
         var rows = records.map { JobRow($0, status: statuses[$0.id], now: moment) }
         await addEstimates(to: &rows)
         return rows.map { row in
             var summary = row.summary
-            if let reason = held[row.sortKey.id] { summary.waitsFor = reason }
-            guard let reason = unsure[row.sortKey.id] else {
+            if let reason = blocked[row.sortKey.id] { summary.waitsFor = reason }
+            guard let reason = unknown[row.sortKey.id] else {
                 let isPlaced = JobState(rawValue: summary.state)?.mayHaveContainer == true
                 summary.nodeSuspect = isPlaced && suspects.contains(NodeID(rawValue: summary.node))
                 return summary
@@ -100,10 +100,10 @@ package struct JobSummaries: Sendable {
         }
     }
 
-    /// What is known of jobs beyond their records, here and on the nodes that have them.
+    /// The runtime statuses of jobs, gathered from the nodes that run them.
     func statuses(of records: [JobRecord], for call: RPCCall) async -> [JobID: JobRuntimeStatus] {
         let state = await replica.state
-        let gangs = records.thoseWithContainers.filter(\.role.isGang).map { (id: $0.id, members: state.members(of: $0.id)) }
+        let gangs = records.withContainers.filter(\.role.isGang).map { (id: $0.id, members: state.members(of: $0.id)) }
         var found = await containerStatuses(of: records + gangs.flatMap(\.members), for: call)
         for (id, members) in gangs { found[id] = JobRuntimeStatus(of: members, found) }
         return found
@@ -111,23 +111,23 @@ package struct JobSummaries: Sendable {
 
     private func containerStatuses(of records: [JobRecord], for call: RPCCall) async -> [JobID: JobRuntimeStatus] {
         let own = await controller.allRuntimeStatuses
-        let elsewhere = records.thoseWithContainers.filter { $0.node != nil && $0.node != node.node }
+        let elsewhere = records.withContainers.filter { $0.node != nil && $0.node != node.node }
         guard let others = others?.asked(by: call), !elsewhere.isEmpty else { return own }
         let reports = await others.reports(of: Set(elsewhere.compactMap(\.node)).sorted())
         let state = await replica.state
-        let believed = reports.flatMap { name, report in
+        let trusted = reports.flatMap { name, report in
             report.jobs.filter { state.node(name)?.owner == nil || state.job(JobID(rawValue: $0.id))?.node == name }
         }
-        let told = Dictionary(believed.map { ($0.id, $0) }) { first, _ in first }
-        return elsewhere.reduce(into: own) { $0[$1.id] = told[$1.id.rawValue].map(JobRuntimeStatus.init) }
+        let reported = Dictionary(trusted.map { ($0.id, $0) }) { first, _ in first }
+        return elsewhere.reduce(into: own) { $0[$1.id] = reported[$1.id.rawValue].map(JobRuntimeStatus.init) }
     }
 
     /// Adds the estimates of queued jobs, and the wait reasons of the first arrays of which no task runs.
     func addEstimates(to rows: inout [JobRow]) async {
-        let waiting = rows.indices.filter { rows[$0].standsInLine }
+        let waiting = rows.indices.filter { rows[$0].isInQueue }
         guard !waiting.isEmpty else { return }
         // Without a leader nothing starts, whatever capacity is free.
-        if let cause = await liveness.leaderlessness() {
+        if let cause = await liveness.noLeaderMessage() {
             for index in waiting where !rows[index].summary.waitsFor.isEmpty {
                 rows[index].summary.waitsFor = "Waits for a leader. \(cause)"
                 rows[index].summary.waitReason = Reason(.awaitingLeader).wire
@@ -160,29 +160,29 @@ package struct JobSummaries: Sendable {
     }
 }
 
-/// What a list keeps of a job: a record is large, and to copy it takes as long as to sum it up.
+/// One job of a list; it holds no record, because copying one costs as much as summarizing it.
 struct JobRow {
     let sortKey: JobSortKey
     var summary: WireJobSummary
-    var standsInLine = false
+    var isInQueue = false
     var isArray = false
 }
 
 extension JobRow {
-    /// With all that can be said without asking the job's node or the queue.
+    /// Fills in everything that needs neither the job's node nor the scheduler.
     init(_ record: JobRecord, status: JobRuntimeStatus?, now: Timestamp) {
         self.init(sortKey: record.sortKey, summary: record.wireSummary(status: status, now: now))
         guard record.state == .queued else { return }
-        if record.shownState == .queued { summary.waitsFor = record.haltSentence ?? record.message }
+        if record.shownState == .queued { summary.waitsFor = record.haltMessage ?? record.message }
         if let reason = record.waitReason { summary.waitReason = reason.wire }
         isArray = record.tasks != nil
-        standsInLine = record.assignment == nil && !record.isOnHold
+        isInQueue = record.assignment == nil && !record.isOnHold
     }
 }
 
 extension [JobRecord] {
-    /// By their indices: `filter` would copy each record, which is large, only to look at it.
-    var thoseWithContainers: Self { indices.filter { self[$0].state.mayHaveContainer }.map { self[$0] } }
+    /// The jobs that may have containers; it filters indices, because `filter` would copy each large record.
+    var withContainers: Self { indices.filter { self[$0].state.mayHaveContainer }.map { self[$0] } }
 }
 
 extension [JobRecord] {

@@ -35,7 +35,7 @@ package struct Liveness: Sendable {
         self.now = now
     }
 
-    /// Since when a job's site is cut off and what the job does meanwhile, from either side; empty when it is not.
+    /// Describes the partition of a job's site and its effect on the job; empty if there is no partition.
     func cutOff(_ record: JobRecord) async -> String {
         let state = await replica.state
         let group = await replica.status
@@ -43,7 +43,7 @@ package struct Liveness: Sendable {
         if let since = state.sites[site].cutOffSince {
             return CutOff(site, since: since, state, fencing).sentence(for: record)
         }
-        // No entry reaches the side that is cut off, and it cannot tell whether there is a leader beyond the cut.
+        // The partitioned site gets no log entries, and cannot tell whether the other side has a leader.
         guard site == node.site, group.leader == nil, state.knownSites.count > 1,
             let silence = group.lastLeaderContact?.duration(to: replica.clock()),
             silence >= SitePlan.silenceLimit(fencing)
@@ -52,8 +52,8 @@ package struct Liveness: Sendable {
         return "\(sentence) So it seems to node \(node.node), which hears no leader."
     }
 
-    /// Those of these jobs whose start, or what was asked of them, waits for a silent node; each with the reason.
-    func heldUp(_ records: [JobRecord]) async -> [JobID: String] {
+    /// A message for each job whose start or pending request waits for an unreachable node.
+    func blockedMessages(_ records: [JobRecord]) async -> [JobID: String] {
         func isBusy(_ record: JobRecord) -> Bool {
             record.state.mayHaveContainer && (record.state != .running || record.request != nil)
         }
@@ -80,14 +80,14 @@ package struct Liveness: Sendable {
         return suspects
     }
 
-    /// Says so while this agent hears no leader, for longer than an election takes.
-    func leaderlessness() async -> String? {
+    /// A message if this agent has heard no leader for longer than an election takes; otherwise nil.
+    func noLeaderMessage() async -> String? {
         let status = await replica.status
         guard !status.isAlone, status.leader == nil, !status.hearsLeader(at: replica.clock()) else { return nil }
         return "The cluster has lost its quorum, or node \(node.node) is cut off from it; see `godwit status`."
     }
 
-    /// Those of these other nodes that do not answer: who leads knows it of itself, the rest from gossip.
+    /// The unreachable nodes among these; the leader judges by its own contacts, and other agents by gossip.
     private func silent(among holders: Set<NodeID>) async -> Set<NodeID> {
         let contacts = await leader?.lastContacts(with: holders) ?? [:]
         guard !contacts.isEmpty else { return await gossip?.suspects().intersection(holders) ?? [] }
@@ -106,12 +106,11 @@ package struct Liveness: Sendable {
         return isSilent(since: contact, at: replica.clock())
     }
 
-    /// Those of these jobs whose containers do not run as far as this node can tell, and who runs them now it cannot
-    /// know; each with the reason.
+    /// A message for each job whose state is unknown because of a partition.
     ///
     /// A node that hears no leader for the partition timeout freezes its jobs, and so does one that the leader does not
     /// hear.
-    func unsure(of records: [JobRecord]) async -> [JobID: String] {
+    func unknownStateMessages(of records: [JobRecord]) async -> [JobID: String] {
         let state = await replica.state
         let status = await replica.status
         let moment = replica.clock()
@@ -145,13 +144,13 @@ package struct Liveness: Sendable {
                     "Node \(holder) has not answered for \(silence.text), so it should have frozen the job."
             }
         }
-        guard !reasons.isEmpty, let cause = await leaderlessness() else { return reasons }
+        guard !reasons.isEmpty, let cause = await noLeaderMessage() else { return reasons }
         return reasons.mapValues { "\($0) \(cause)" }
     }
 
-    /// Those of these jobs that have a container, as far as this node knows.
-    func held(_ jobs: [JobRecord]) async -> [JobRecord] {
-        let unsure = await unsure(of: jobs)
-        return jobs.filter { $0.state.mayHaveContainer && unsure[$0.id] == nil }
+    /// The jobs that have a container, without those whose state is unknown.
+    func confirmedRunning(_ jobs: [JobRecord]) async -> [JobRecord] {
+        let unknown = await unknownStateMessages(of: jobs)
+        return jobs.filter { $0.state.mayHaveContainer && unknown[$0.id] == nil }
     }
 }

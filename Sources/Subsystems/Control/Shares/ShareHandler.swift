@@ -126,7 +126,7 @@ struct ShareHandler: Sendable {
         let name = NodeID(rawValue: request.node)
         let before = await replica.state.node(name)
         try await change { state in
-            guard rooms(state)[name] != nil else { throw RPCFailure.noNode(request.node, state) }
+            guard capacities(state)[name] != nil else { throw RPCFailure.noNode(request.node, state) }
             let labels = try state.shares.labels(of: name).setting(
                 request.labels,
                 removing: request.removeLabels,
@@ -151,14 +151,14 @@ struct ShareHandler: Sendable {
                 return .unreserve(ReservationID(rawValue: request.reservation.name), by: call.user, time: now())
             }
             var new = try Reservation(request.reservation)
-            let rooms = rooms(state)
+            let capacities = capacities(state)
             if request.allNodes {
-                let chosen = rooms.filter { $1.labels.has(request.labels) }.keys
+                let chosen = capacities.filter { $1.labels.has(request.labels) }.keys
                 new.nodes = Set(new.nodes + chosen).sorted()
             }
             for name in new.nodes {
-                guard let room = rooms[name] else { throw RPCFailure.noNode(name.rawValue, state) }
-                try state.shares.requireRoom(for: new, on: name, of: room.amounts)
+                guard let capacity = capacities[name] else { throw RPCFailure.noNode(name.rawValue, state) }
+                try state.shares.requireRoom(for: new, on: name, of: capacity.amounts)
             }
             if !request.force { try requireNoDeadline(in: new, state) }
             return .reserve(new, by: call.user, time: now())
@@ -191,7 +191,7 @@ struct ShareHandler: Sendable {
     private func requireNoDeadline(in new: Reservation, _ state: ClusterState) throws {
         for job in state.activeJobs + state.waitingDeadlineJobs
         where job.hasAdmittedDeadline && job.metDeadline == nil {
-            // One that waits may need any node that it is allowed on.
+            // A waiting job may need any node that its constraints allow.
             let places =
                 job.state != .queued || job.assignment != nil
                 ? ([job] + state.members(of: job.id)).flatMap(\.occupiedNodes)
@@ -210,27 +210,27 @@ struct ShareHandler: Sendable {
         }
     }
 
-    /// One at a time, and not beside the admission of a deadline: each builds on what the one before has set.
+    /// Commits a change, serialized with other changes and admission control, since each reads the previous result.
     private func change(_ command: @escaping @Sendable (ClusterState) throws -> ShareCommand) async throws {
         try await controller.submissions.run { _ = try await replica.commit(.share(command(replica.state))) }
     }
 
     private func shares() async -> WireSharesReply {
         let state = await replica.state
-        return WireSharesReply(state, rooms: Array(rooms(state).values), at: now())
+        return WireSharesReply(state, capacities: Array(capacities(state).values), at: now())
     }
 
-    private func rooms(_ state: ClusterState) -> [NodeID: NodeRoom] {
-        var rooms: [NodeID: NodeRoom] = [:]
+    private func capacities(_ state: ClusterState) -> [NodeID: LabeledCapacity] {
+        var capacities: [NodeID: LabeledCapacity] = [:]
         for record in state.members where record.state != .left {
-            rooms[record.node] = NodeRoom(record.vcpus, record.memory, record.deviceCount, record.allLabels)
+            capacities[record.node] = LabeledCapacity(record.vcpus, record.memory, record.deviceCount, record.allLabels)
         }
-        return rooms
+        return capacities
     }
 }
 
-/// What a node has for jobs, and what it is called by.
-struct NodeRoom {
+/// A node's capacity for jobs, and its labels.
+struct LabeledCapacity {
     let amounts: Amounts
     let labels: [Label]
 

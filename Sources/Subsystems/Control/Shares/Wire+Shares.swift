@@ -6,7 +6,7 @@ import Transport
 
 // MARK: Requests
 
-/// A number of a request; nil for a negative one, which takes a limit away.
+/// Checks a number from a request; returns nil for a negative one, which removes a limit.
 private func bounded(_ number: Double, atMost most: Double) throws -> Double? {
     guard number <= most else { throw RPCFailure(.invalid, "\(number) is too large; write less") }
     return number < 0 ? nil : number
@@ -92,7 +92,7 @@ extension [Label] {
 // MARK: Replies
 
 extension WireSharesReply {
-    init(_ state: ClusterState, rooms: [NodeRoom], at time: Timestamp) {
+    init(_ state: ClusterState, capacities: [LabeledCapacity], at time: Timestamp) {
         self.init()
         let shares = state.shares
         let ledger = state.usage
@@ -107,7 +107,7 @@ extension WireSharesReply {
         for job in state.activeJobs where job.role.countsAsJob { count(job) }
         for job in state.waitingJobs { count(job) }
 
-        let capacity = rooms.reduce(Amounts.zero) { $0 + $1.amounts }
+        let capacity = capacities.reduce(Amounts.zero) { $0 + $1.amounts }
         let all = Set(shares.accounts.map(\.name) + ledger.accounts + waiting.keys).sorted().map(shares.rules)
         let used = all.map { ledger.used(by: $0.name, at: time) }
         let weights = all.reduce(0) { $0 + ($1.name == ShareAccount.standard ? 0 : $1.weight) }
@@ -123,7 +123,7 @@ extension WireSharesReply {
         }
         queues = shares.queues.map { queue in
             var wire = queue.wire
-            wire.nodeCount = UInt32(rooms.count { queue.isServed(by: $0.labels) })
+            wire.nodeCount = UInt32(capacities.count { queue.isServed(by: $0.labels) })
             (wire.runningJobs, wire.waitingJobs) = counts[queue.name] ?? (0, 0)
             return wire
         }
@@ -184,14 +184,14 @@ extension Reservation {
 
 extension JobRecord {
     /// `held` or `paused`; nil when it is neither.
-    var haltWord: String? {
+    var haltState: String? {
         if isPaused { return "paused" }
         return hold != nil || (lock != nil && !state.mayHaveContainer && !state.isFinal) ? "held" : nil
     }
 
-    /// Who has halted it, and how it goes on.
-    var haltSentence: String? {
-        if let lockMessage, state != .stopping, haltWord != nil { return lockMessage }
+    /// Says who held or paused the job, and how to let it continue.
+    var haltMessage: String? {
+        if let lockMessage, state != .stopping, haltState != nil { return lockMessage }
         guard let halt = pause ?? hold, state != .stopping else { return nil }
 
         let name = specification.name.contains("[") ? "'\(specification.name)'" : specification.name
@@ -203,18 +203,18 @@ extension JobRecord {
             : "Held by \(halt.by); `godwit job release \(name)` releases it."
     }
 
-    func addTerms(to summary: inout WireJobSummary, at time: Timestamp) {
-        if let haltWord, let haltSentence {
-            summary.halt = haltWord
-            summary.message = haltSentence
+    func addSchedulingOptions(to summary: inout WireJobSummary, at time: Timestamp) {
+        if let haltState, let haltMessage {
+            summary.halt = haltState
+            summary.message = haltMessage
         }
         guard specification.hasSchedulingKeys else { return }
-        let terms = specification.scheduling
-        summary.account = terms.account?.rawValue ?? ""
-        summary.queue = terms.queue?.rawValue ?? ""
-        summary.reservation = terms.reservation?.rawValue ?? ""
-        summary.priority = Int32(clamping: terms.priority)
-        guard let limit = terms.timeLimit else { return }
+        let options = specification.scheduling
+        summary.account = options.account?.rawValue ?? ""
+        summary.queue = options.queue?.rawValue ?? ""
+        summary.reservation = options.reservation?.rawValue ?? ""
+        summary.priority = Int32(clamping: options.priority)
+        guard let limit = options.timeLimit else { return }
         summary.longestRunSeconds = limit.inSeconds
         summary.runSeconds = runTime(at: time).inSeconds
     }

@@ -175,7 +175,7 @@ package struct AdmissionChain: Sendable {
         }
     }
 
-    /// The job of a checkpoint, without the names that may be of another user or cluster.
+    /// The submission for an imported checkpoint, without the account, queue and addresses of its origin.
     func imported(_ job: JobSpecification, as id: JobID, at time: Timestamp, _ call: RPCCall) async throws -> Submission
     {
         var plain = job
@@ -197,8 +197,8 @@ package struct AdmissionChain: Sendable {
 
     /// Applies submissions to a copy of the state, and throws what `submit` would.
     ///
-    /// A name that is in use is only told, in the sentence that is returned: `job edit` plans a job beside the one that
-    /// it replaces, and other systems' files get a free name when they are submitted.
+    /// A name that is in use is no error, and only yields the returned remark: `job edit` plans a job beside the one
+    /// that it replaces, and other systems' files get a free name when they are submitted.
     func dryRun(_ submissions: [Submission], mayBeSubmitted: Bool) async throws -> String {
         var all: [Submission] = []
         for submission in submissions {

@@ -10,15 +10,15 @@ import YAML
 struct Work {
     var workflow: String?
     var jobs: [JobSpecification]
-    /// Of the workflow.
+    /// The workflow's schedule.
     var schedule: JobSpecification.Schedule?
 
-    /// The job, where it has nothing to do with others.
+    /// The only job, unless it has a workflow, an array, a schedule, dependencies or a delayed start.
     var single: JobSpecification? { workflow == nil ? jobs.first { !$0.hasFlow } : nil }
 }
 
-/// Reads documents that users wrote: bytes in, valid values or every problem out.
-struct DocumentShell: Sendable {
+/// Parses users' job files, and reports all of their problems at once.
+struct DocumentReader: Sendable {
     /// Reads a job document; relative paths in it start at `baseFolder`.
     ///
     /// - Throws: `DocumentProblems`.

@@ -15,12 +15,12 @@ struct FlowSubmitter: Sendable {
     let metrics: AgentMetrics
     let now: @Sendable () -> Timestamp
 
-    /// Makes all durable or none, and returns the first.
+    /// Commits the submissions atomically, and returns the record of the first.
     func submit(_ submissions: [Submission]) async throws -> JobRecord? {
         var all: [Submission] = []
         for submission in submissions { all.append(try await secrets.sealed(submission)) }
-        let isTied = all.contains { $0.flow?.schedule != nil || $0.flow?.awaited != nil }
-        if isTied, let raise = await replica.state.versionRaise(for: .extendedDependencies) { _ = try await replica.commit(raise) }
+        let hasScheduleOrDependencies = all.contains { $0.flow?.schedule != nil || $0.flow?.awaited != nil }
+        if hasScheduleOrDependencies, let raise = await replica.state.versionRaise(for: .extendedDependencies) { _ = try await replica.commit(raise) }
         let acceptance = try await replica.commit(.flow(.submitTogether(first: all[0], others: Array(all.dropFirst()))))
         if acceptance.submitted == all[0].id { metrics.jobsSubmitted.increment(by: all.count) }
         if let id = acceptance.submitted { return try await replica.job(id) }
@@ -65,7 +65,7 @@ struct FlowSubmitter: Sendable {
         all[0].specification.schedule = schedule
         all[0].flow?.steps = nil
         all[0].flow?.templates = jobs.map(\.id)
-        all[0] = try await tied(all[0], after: [])
+        all[0] = try await resolved(all[0], after: [])
         all[0].admission = AdmissionSummary(verdict: .bestEffort, reason: "\(size) \(all[0].admission?.reason ?? "")")
         for position in all.indices.dropFirst() {
             let own = all[position].specification.name
@@ -76,10 +76,10 @@ struct FlowSubmitter: Sendable {
         return all
     }
 
-    /// Adds what the state cannot find out: the ends of archived jobs, and the first turn.
+    /// Adds what the state machine cannot look up: dependencies on archived jobs, and a schedule's first run.
     ///
-    /// `earlier` are submitted with it; `before` is what it awaited when it ran last.
-    func tied(
+    /// `earlier` are the jobs before it in the same submission. For a restart, `before` has its previous dependencies.
+    func resolved(
         _ submission: Submission,
         after earlier: [Submission],
         before: [DependencyStatus]? = nil,
@@ -101,7 +101,7 @@ struct FlowSubmitter: Sendable {
                 awaited.append(known)
             } else {
                 do {
-                    awaited.append(try await bound(reference, on: dependency.on, for: submission.submitter))
+                    awaited.append(try await resolveDependency(reference, on: dependency.on, for: submission.submitter))
                 } catch let refusal as Refusal {
                     throw Refusal(
                         refusal.code,
@@ -117,8 +117,8 @@ struct FlowSubmitter: Sendable {
             sentences.append("It runs after \(names)\(awaited.count > 5 ? " and others" : "").")
         }
         if let schedule = job.schedule {
-            let (turns, sentence) = try ScheduleController.turns(of: schedule, at: submission.time)
-            result.flow?.schedule = turns
+            let (status, sentence) = try ScheduleController.initialStatus(of: schedule, at: submission.time)
+            result.flow?.schedule = status
             sentences.append(sentence)
             if let last = try await lastRun(before: submission), last > 0 {
                 result.flow?.schedule?.last = last
@@ -144,7 +144,7 @@ struct FlowSubmitter: Sendable {
         return result
     }
 
-    /// The newest run of the schedule that this one succeeds by its name and owner.
+    /// The last run number of an earlier schedule with the same name and owner.
     private func lastRun(before submission: Submission) async throws -> Int? {
         do {
             return try await replica.resolve("\(submission.submitter)/\(submission.specification.name)").flow?.schedule?
@@ -152,7 +152,7 @@ struct FlowSubmitter: Sendable {
         } catch is Refusal { return nil }
     }
 
-    private func bound(
+    private func resolveDependency(
         _ reference: String,
         on condition: JobSpecification.Dependency.Condition,
         for owner: UserID
@@ -160,7 +160,7 @@ struct FlowSubmitter: Sendable {
         // When an administrator restarts a job, the name means what it means to the job's owner.
         let viewer = Viewer(user: owner, seesAll: Viewer.present.seesAll)
         let found = try await replica.resolve(reference, for: viewer)
-        // A mistyped name such as `a` is the beginning of some identity.
+        // A mistyped name such as `a` may match the prefix of some job's ID.
         let whole = String(reference.prefix { $0 != "[" })
         let isNumber = JobNumber(whole) != nil && !found.id.rawValue.hasPrefix(whole) || Int(whole) ?? 0 == found.number
         guard found.specification.name.prefix(while: { $0 != "[" }) == whole || whole.count >= 12 || isNumber else {

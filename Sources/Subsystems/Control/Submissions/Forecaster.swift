@@ -16,7 +16,7 @@ struct Forecaster: Sendable {
     let controller: NodeController
     let gossip: GossipService?
 
-    /// The same to who asks and to who submits, but that one who asks can wait for a better estimate.
+    /// The forecast for `job plan` and `job submit`; `isThorough` takes longer for a better estimate.
     func forecast(
         for job: JobSpecification,
         by user: UserID,
@@ -24,12 +24,12 @@ struct Forecaster: Sendable {
         isThorough: Bool = false
     ) async -> SubmissionForecast {
         let suspects = await gossip?.suspects() ?? []
-        let prospect = await dryRun(of: job, by: user, suspects: suspects, isThorough: isThorough)
+        let trial = await dryRun(of: job, by: user, suspects: suspects, isThorough: isThorough)
         let state = await replica.state
-        // One that waits is judged as on the node that it may get when others have ended.
-        let place = (prospect.start?.node ?? prospect.laterNode).flatMap(state.node)
-        let admission = await controller.admission(of: job, on: place, beside: prospect.competitors, at: moment)
-        var forecast = SubmissionForecast(admission, prospect)
+        // A job that must wait is judged on the node that it is expected to get later.
+        let place = (trial.start?.node ?? trial.laterNode).flatMap(state.node)
+        let admission = await controller.admission(of: job, on: place, beside: trial.competitors, at: moment)
+        var forecast = SubmissionForecast(admission, trial)
         // A job that waits can only get this node, so its files are checked here.
         if state.isStandalone { forecast.node = place?.node }
         return await controller.estimator.completed(forecast, for: job, by: user)

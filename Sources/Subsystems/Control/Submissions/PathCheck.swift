@@ -16,7 +16,7 @@ import Transport
 /// earlier release and a machine that is still to be started may all have it.
 struct PathCheck: Sendable {
     /// A path without which a job cannot start.
-    struct Lack {
+    struct MissingPath {
         var path: String
         /// The node that lacks it; nil if several were asked.
         var node: NodeID?
@@ -38,7 +38,7 @@ struct PathCheck: Sendable {
     var route: Route { Route(.pathCheck, answer) }
 
     /// `place` is the node that the job will start on, if that is known.
-    func lack(of job: JobSpecification, on place: NodeID?) async -> Lack? {
+    func missingPath(of job: JobSpecification, on place: NodeID?) async -> MissingPath? {
         guard !job.pathsOnNode.isEmpty else { return nil }
         let state = await replica.state
         // Owned nodes are not told which paths jobs use, and one of them may have these.
@@ -53,9 +53,9 @@ struct PathCheck: Sendable {
         // A node gets an image from any other. Usually one of the first two has it, and the rest need not be asked.
         let likely = [[node], active.filter { $0 == place }]
         let image = Array(job.pathsOnNode.dropLast(mounts.count))
-        if let lack = await lack(of: image, among: likely + [active.filter { $0 != place }]) { return lack }
-        if let place { return await lack(of: mounts, among: [[place]]) }
-        return await lack(of: mounts, among: [[node], active])
+        if let absent = await missingPath(of: image, among: likely + [active.filter { $0 != place }]) { return absent }
+        if let place { return await missingPath(of: mounts, among: [[place]]) }
+        return await missingPath(of: mounts, among: [[node], active])
     }
 
     /// Whether a job may end up on a node that cannot be asked now.
@@ -68,8 +68,8 @@ struct PathCheck: Sendable {
             || state.members.contains { [.joining, .lost].contains($0.state) }
     }
 
-    /// Asks one group of nodes after the other, and stops at the first doubt that all lack the same path.
-    private func lack(of paths: [String], among groups: [[NodeID]]) async -> Lack? {
+    /// Asks one group of nodes after the other, and returns a path only if every node reports it as missing.
+    private func missingPath(of paths: [String], among groups: [[NodeID]]) async -> MissingPath? {
         let nodes = Array(groups.joined())
         guard !paths.isEmpty, nodes.count <= OtherNodes.limit else { return nil }
         var missing: String?
@@ -83,7 +83,7 @@ struct PathCheck: Sendable {
                 missing = answer
             }
         }
-        return missing.map { Lack(path: $0, node: nodes.count == 1 ? nodes[0] : nil) }
+        return missing.map { MissingPath(path: $0, node: nodes.count == 1 ? nodes[0] : nil) }
     }
 
     private func firstMissing(of paths: [String], on other: NodeID) async -> String? {

@@ -36,13 +36,13 @@ struct RestartHandler: Sendable {
         if record.role.isTemplate { throw record.templateRefusal }
         if let range { _ = try record.positions(ofTasks: range.indices) }
         let name = record.specification.name
-        let given = request.hasDocument ? try DocumentShell().work(request.document).jobs : []
+        let given = request.hasDocument ? try DocumentReader().work(request.document).jobs : []
         let indices = range?.indices ?? index.map(TaskIndices.init(index:))
         let restart = Restart(onlyFailed: request.onlyFailed, indices: indices, given: given, call: call)
         var result = JobRecord?.none
-        var followers = [Submission]()
+        var dependents = [Submission]()
         if record.role == .workflow {
-            result = try await submitter.submit(again(workflow: record, restart))
+            result = try await submitter.submit(resubmission(workflow: record, restart))
         } else if record.state.isFinal {
             guard !request.onlyFailed || record.state != .completed && record.role != .schedule else {
                 let what =
@@ -50,18 +50,18 @@ struct RestartHandler: Sendable {
                 throw RPCFailure(.conflict, "'\(name)' \(what); without --failed it runs again as a whole")
             }
             if record.flow?.templates != nil {
-                result = try await submitter.submit(again(scheduledWorkflow: record, restart))
+                result = try await submitter.submit(resubmission(scheduledWorkflow: record, restart))
             } else {
-                let job = try await again(record, after: [], restart)
-                followers = try await self.followers(of: record, [job], tasks: job.flow?.tasks, restart)
-                result = try await submitter.submit([job] + followers)
+                let job = try await resubmission(record, after: [], restart)
+                dependents = try await self.dependents(of: record, [job], tasks: job.flow?.tasks, restart)
+                result = try await submitter.submit([job] + dependents)
             }
         } else if var tasks = record.tasks {
             _ = try await checks.admit(record.specification, .restart(of: record.submitter, checksShares: false), call)
             let positions = try indices.map { try record.positions(ofTasks: $0) }
             _ = try tasks.restart(onlyFailed: request.onlyFailed, positions: positions, as: record.id)
             // First, so that nothing is restarted when one of them cannot be.
-            followers = try await self.followers(of: record, [], tasks: tasks, restart)
+            dependents = try await self.dependents(of: record, [], tasks: tasks, restart)
             let command = FlowCommand.restartTasks(
                 job: record.id,
                 index: index,
@@ -71,16 +71,16 @@ struct RestartHandler: Sendable {
                 range: range?.indices
             )
             _ = try await replica.commit(.flow(command))
-            await deadlines.withdrawPromises(of: [record.id])
-            if !followers.isEmpty { _ = try await submitter.submit(followers) }
+            await deadlines.withdrawGuarantees(of: [record.id])
+            if !dependents.isEmpty { _ = try await submitter.submit(dependents) }
         } else {
             throw RPCFailure(.conflict, "'\(name)' has not ended; end it first with `godwit job cancel '\(name)'`")
         }
         if !record.state.isFinal { result = try await replica.job(record.id) }
         var message = result?.message ?? ""
-        if !followers.isEmpty {
-            let names = followers.prefix(5).map(\.specification.name).joined(separator: ", ")
-            message += " Restarted to follow it: \(names)\(followers.count > 5 ? " and others" : "")."
+        if !dependents.isEmpty {
+            let names = dependents.prefix(5).map(\.specification.name).joined(separator: ", ")
+            message += " Restarted to follow it: \(names)\(dependents.count > 5 ? " and others" : "")."
         }
         return .with { ($0.id, $0.name, $0.message) = (result?.id.rawValue ?? "", name, message) }
     }
@@ -101,13 +101,13 @@ struct RestartHandler: Sendable {
         let given: [JobSpecification]
         let call: RPCCall
 
-        /// For a job that runs again because one that it waits for does: all of it.
-        var ofFollower: Restart { Restart(onlyFailed: false, indices: nil, given: given, call: call) }
+        /// The options for a dependent job, which is restarted as a whole.
+        var forDependent: Restart { Restart(onlyFailed: false, indices: nil, given: given, call: call) }
     }
 
-    /// What a restart runs again, so that the jobs that wait for it can be told.
+    /// The jobs that are being restarted, by which their dependents are found.
     private struct Restarted {
-        /// By name; of an array, its tasks as they are after the restart.
+        /// The jobs by name; an array has its task table after the restart.
         private var jobs: [String: (indices: TaskIndices?, tasks: TaskTable?)] = [:]
 
         mutating func add(_ job: JobSpecification, tasks: TaskTable?) { jobs[job.name] = (job.array?.indices, tasks) }
@@ -127,8 +127,8 @@ struct RestartHandler: Sendable {
         return job.parent == workflow.id ? job : try await replica.resolve(step.job.rawValue)
     }
 
-    /// The ended jobs of a workflow that wait for a restarted one, also through others, as new jobs.
-    private func followers(
+    /// New submissions for the ended steps that depend on a restarted job, directly or indirectly.
+    private func dependents(
         of record: JobRecord,
         _ earlier: [Submission],
         tasks: TaskTable?,
@@ -142,18 +142,18 @@ struct RestartHandler: Sendable {
         for step in steps.drop(while: { $0.name != record.specification.name }).dropFirst() where step.end != nil {
             let job = try await job(of: step, in: workflow)
             guard job.state.isFinal, restarted.precedes(job) else { continue }
-            var follower = try await again(job, after: all, restart.ofFollower)
+            var dependent = try await resubmission(job, after: all, restart.forDependent)
             // A live array is not among the submissions, and the state looks at it when this one is submitted.
-            for (position, awaited) in (follower.flow?.awaited ?? []).enumerated() where restarted.contains(awaited) {
-                follower.flow?.awaited?[position].end = nil
+            for (position, awaited) in (dependent.flow?.awaited ?? []).enumerated() where restarted.contains(awaited) {
+                dependent.flow?.awaited?[position].end = nil
             }
-            all.append(follower)
+            all.append(dependent)
             restarted.add(job.specification, tasks: nil)
         }
         return Array(all.dropFirst(earlier.count))
     }
 
-    private func again(workflow record: JobRecord, _ restart: Restart) async throws -> [Submission] {
+    private func resubmission(workflow record: JobRecord, _ restart: Restart) async throws -> [Submission] {
         var steps = record.flow?.steps ?? []
         var all = [Submission]()
         var restarted = Restarted()
@@ -168,7 +168,7 @@ struct RestartHandler: Sendable {
             let isKept = restart.onlyFailed && job.state == .completed && !follows
             if !isKept {
                 // An array that has failed by itself repeats only its failed tasks, unless its input changes.
-                let new = try await again(job, after: all, follows ? restart.ofFollower : restart)
+                let new = try await resubmission(job, after: all, follows ? restart.forDependent : restart)
                 // It would be skipped again, and what came after it has no reason to run twice.
                 let isBroken = new.flow?.awaited?.contains(where: \.isBroken) == true
                 if restart.onlyFailed, step.isSkipped, !follows, isBroken { continue }
@@ -191,16 +191,16 @@ struct RestartHandler: Sendable {
         return all
     }
 
-    private func again(scheduledWorkflow record: JobRecord, _ restart: Restart) async throws -> [Submission] {
+    private func resubmission(scheduledWorkflow record: JobRecord, _ restart: Restart) async throws -> [Submission] {
         guard let schedule = record.specification.schedule else { return [] }
         var all: [Submission] = []
         for id in record.flow?.templates ?? [] {
-            all.append(try await again(replica.resolve(id.rawValue), after: all, restart))
+            all.append(try await resubmission(replica.resolve(id.rawValue), after: all, restart))
         }
         return try await submitter.workflow(record.specification.name, of: all, on: schedule)
     }
 
-    private func again(_ record: JobRecord, after earlier: [Submission], _ restart: Restart) async throws -> Submission
+    private func resubmission(_ record: JobRecord, after earlier: [Submission], _ restart: Restart) async throws -> Submission
     {
         var job = record.specification
         let name = job.name.prefix { $0 != "[" }
@@ -227,7 +227,7 @@ struct RestartHandler: Sendable {
             job.scheduling.reservation = nil
         }
         var result = submitter.submission(of: job, by: record.submitter)
-        // What the owner may do now counts; an administrator gives the job no more than it had.
+        // The owner's current rights apply. A restart by an administrator does not widen them.
         let isOwn = record.submitter == restart.call.user
         let admitted = try await checks.admit(job, .restart(of: record.submitter, checksShares: isOwn), restart.call)
         result.specification = admitted.job
@@ -247,6 +247,6 @@ struct RestartHandler: Sendable {
             _ = try tasks.restart(onlyFailed: restart.onlyFailed, positions: positions, as: result.id)
             result.flow?.tasks = tasks
         }
-        return try await submitter.tied(result, after: earlier, before: record.flow?.awaited)
+        return try await submitter.resolved(result, after: earlier, before: record.flow?.awaited)
     }
 }

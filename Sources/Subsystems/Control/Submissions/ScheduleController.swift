@@ -27,8 +27,8 @@ struct ScheduleController: LeaderController {
             + expired.map { .propose(.flow(.expire(job: $0.id, time: view.now))) }
     }
 
-    /// Where a new schedule stands, and a sentence with its first turns.
-    static func turns(of schedule: JobSpecification.Schedule, at now: Timestamp) throws -> (ScheduleStatus, String) {
+    /// The status of a new schedule, and a message that lists its first runs.
+    static func initialStatus(of schedule: JobSpecification.Schedule, at now: Timestamp) throws -> (ScheduleStatus, String) {
         let rules = schedule.zone.flatMap(zone)
         if let name = schedule.zone, rules == nil {
             let remedy =
@@ -58,7 +58,7 @@ struct ScheduleController: LeaderController {
 
     private static func zone(_ name: String) -> ZoneRules? {
         if name == "UTC" { return ZoneRules() }
-        // No way out of the folder, and no `localtime`, which differs from leader to leader.
+        // Refuse path traversal, and `localtime`, which differs from leader to leader.
         guard name.first?.isUppercase == true, name.allSatisfy({ $0.isLetter || $0.isNumber || "/_+-".contains($0) })
         else { return nil }
         return (try? FileSystem.read("\(folder)/\(name)")).flatMap(ZoneRules.init(file:))

@@ -16,7 +16,7 @@ extension SubmitHandler {
     func submit(_ work: Work, _ request: WireJobSubmitRequest, _ call: RPCCall) async throws -> WireJobSubmitReply {
         let key = request.idempotencyKey
         var dryRun: DryRun?
-        // A repetition is not judged anew: its turns may be over, and its names may mean other jobs.
+        // A retried request is not checked again: its runs may be over, and its names may now mean other jobs.
         var record = try await replica.job(submittedBy: call.user, withKey: key)
         if let record {
             var job = work.jobs[0].withoutValues()
@@ -31,7 +31,7 @@ extension SubmitHandler {
             }
             if work.workflow == nil { try await secrets.requireSameValues(work.jobs[0], as: record.id) }
         } else {
-            // An array's deadline may be admitted, so it takes its turn with the others.
+            // An array's deadline may be admitted, so it is serialized with the other admissions.
             (record, dryRun) =
                 work.jobs[0].array == nil || work.jobs[0].objective == nil
                 ? try await submit(new: work, request, call)
@@ -91,7 +91,7 @@ extension SubmitHandler {
         }
     }
 
-    /// About the first job that is larger than every node; empty when none is.
+    /// A warning about the first job that is larger than every node; empty if there is none.
     func sizeWarning(_ work: Work) async -> String {
         let state = await replica.state
         return work.jobs.compactMap { controller.sizeWarning($0, state) }.first ?? ""
@@ -104,7 +104,7 @@ extension SubmitHandler {
             let admitted = try await checks.admit(job, entry, call)
             var submission = submitter.submission(of: admitted.job, by: call.user)
             submission.account = admitted.account
-            all.append(try await submitter.tied(submission, after: all, mayPromise: work.workflow == nil))
+            all.append(try await submitter.resolved(submission, after: all, mayPromise: work.workflow == nil))
         }
         guard let name = work.workflow else { return all }
         if let schedule = work.schedule { return try await submitter.workflow(name, of: all, on: schedule) }
@@ -125,12 +125,12 @@ extension SubmitHandler {
             if let impossible = await controller.reasonItCannotRun(job) {
                 return (.noEligibleNode, "'\(job.name)' can never run here: \(impossible).")
             }
-            // What runs later may need what is made meanwhile; and the search is root's.
+            // A dependent job's paths may be created later. The check runs as root, so confined users get none.
             guard searches, submission.account == nil, job.after == nil, ContinuousClock.now < searchEnd,
                 checked.insert(job.pathsOnNode).inserted
             else { continue }
-            if let lack = await paths.lack(of: job, on: nil) {
-                return (.missingPath, lack.message(for: "'\(job.name)'"))
+            if let absent = await paths.missingPath(of: job, on: nil) {
+                return (.missingPath, absent.message(for: "'\(job.name)'"))
             }
         }
         return nil

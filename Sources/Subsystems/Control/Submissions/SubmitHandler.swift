@@ -31,14 +31,14 @@ struct SubmitHandler: Sendable {
     }
 
     func submit(_ request: WireJobSubmitRequest, _ call: RPCCall) async throws -> WireJobSubmitReply {
-        let work = try DocumentShell().work(request.document)
+        let work = try DocumentReader().work(request.document)
         guard let job = work.single else { return try await submit(work, request, call) }
         let (specification, account) = try await checks.admit(job, .submission, call)
         if let impossible = await controller.reasonItCannotRun(specification) {
             throw RPCFailure.neverRuns(specification.name, on: node.node, impossible)
         }
         let token = try await checks.token(hash: request.tokenHash, call)
-        // A job without an objective is promised nothing, so nobody needs to see it first, and many share one write.
+        // A job without an objective gets no guarantee, so it need not be serialized, and many share one write.
         var reply =
             specification.objective == nil
             ? try await submit(specification, request, by: call.user, as: account, token: token)
@@ -48,7 +48,7 @@ struct SubmitHandler: Sendable {
         // Programs of earlier releases do not ask for a refusal, and expect only this node to be checked.
         let isUnchecked = request.refuseMissing ? request.allowInfeasible : reply.node == node.node.rawValue
         if account == nil, isUnchecked, !reply.node.isEmpty {
-            reply.missing = await paths.lack(of: specification, on: NodeID(rawValue: reply.node))?.path ?? ""
+            reply.missing = await paths.missingPath(of: specification, on: NodeID(rawValue: reply.node))?.path ?? ""
         }
         return reply
     }
@@ -61,22 +61,22 @@ struct SubmitHandler: Sendable {
         as account: UnixUser?,
         token: UserKey?
     ) async throws -> WireJobSubmitReply {
-        if let reply = try await repetition(of: specification, key: request.idempotencyKey, by: user) { return reply }
+        if let reply = try await replyToRetry(of: specification, key: request.idempotencyKey, by: user) { return reply }
         let moment = now()
         let forecast = await forecaster.forecast(for: specification, by: user, at: moment)
         var admission = forecast.admission
-        // A repetition is not judged against the job that it made itself.
+        // A retried request must not be refused because of the job that its first attempt created.
         let isRepeated = await replica.state.job(submittedBy: user, withKey: request.idempotencyKey) != nil
         if admission.verdict == .infeasible, specification.objective == nil {
-            // It was promised nothing, and may wait for a node that is still to come.
+            // A job without a deadline may wait for a node that joins later.
             admission.verdict = .bestEffort
         }
         if !request.allowInfeasible, !isRepeated {
             let isInfeasible = admission.verdict == .infeasible
-            // The search is root's, and would tell of folders that an account cannot enter.
+            // The path check runs as root, and would reveal folders that the job's Unix user cannot enter.
             let searches = request.refuseMissing && account == nil
-            let lack = isInfeasible || !searches ? nil : await lack(specification, on: forecast.node)
-            if let reason = isInfeasible ? forecast.refusal : lack {
+            let absent = isInfeasible || !searches ? nil : await missingPathMessage(specification, on: forecast.node)
+            if let reason = isInfeasible ? forecast.refusal : absent {
                 let cause = forecast.isLate ? Reason(.deadlineTooEarly) : forecast.obstacle?.reason
                 let missing = Reason(.missingPath, node: forecast.node)
                 throw RPCFailure.infeasible(specification.name, cause: isInfeasible ? cause : missing, reason)
@@ -94,7 +94,7 @@ struct SubmitHandler: Sendable {
         )
         submission.waitReason = forecast.obstacle?.reason
         submission.token = token
-        // Submission and first start are one write to the disk when there is room at once.
+        // If capacity is free, the submission and the start share one write to the disk.
         var commands: [Command] = [.job(.submit(try await secrets.sealed(submission)))]
         if let start = forecast.dryRun.start, !forecast.dryRun.needsPass {
             commands.append(.job(.assign(job: submission.id, node: start.node, reason: start.reason, time: moment)))
@@ -118,7 +118,7 @@ struct SubmitHandler: Sendable {
             // A node with a full disk is assigned the job at once, and does not start it.
             let assigned = forecast.obstacle?.reason.code == .diskFull ? nil : record.assignedNode
             reply.node = (assigned ?? record.node)?.rawValue ?? ""
-            // What keeps it from running stands first in what was said of it.
+            // The admission message of a waiting job begins with its wait reason.
             if reply.node.isEmpty, forecast.isWaiting || !forecast.dryRun.needsPass {
                 reply.waitsFor = forecast.isWaiting ? admission.reason : record.message
                 if let reason = submission.waitReason ?? record.waitReason { reply.waitReason = reason.wire }
@@ -136,7 +136,7 @@ struct SubmitHandler: Sendable {
     }
 
     func plan(_ request: WireJobPlanRequest, _ call: RPCCall) async throws -> WireJobPlanReply {
-        let work = try DocumentShell().work(request.document)
+        let work = try DocumentReader().work(request.document)
         guard let job = work.single else { return try await plan(work, call) }
         let maySubmit = (try? call.require(.submit)) != nil
         let (specification, account) = try await checks.admit(job, maySubmit ? .submission : .preview, call)
@@ -157,10 +157,10 @@ struct SubmitHandler: Sendable {
         reply.name = specification.name
         reply.node = forecast.node?.rawValue ?? ""
         if let estimate = forecast.dryRun.estimate { reply.estimate = estimate.wire }
-        // Who may submit nothing learns nothing of this node's files.
-        if maySubmit, account == nil, let lack = await lack(specification, on: forecast.node) {
+        // A user without the submit role must learn nothing about the nodes' files.
+        if maySubmit, account == nil, let absent = await missingPathMessage(specification, on: forecast.node) {
             admission.verdict = .infeasible
-            admission.reason = lack
+            admission.reason = absent
         }
         admission.reason += remark
         reply.admission = admission.wire
@@ -169,12 +169,12 @@ struct SubmitHandler: Sendable {
     }
 
     /// Says which path the job needs and cannot get.
-    private func lack(_ specification: JobSpecification, on place: NodeID?) async -> String? {
-        await paths.lack(of: specification, on: place)?.message(for: "the job")
+    private func missingPathMessage(_ specification: JobSpecification, on place: NodeID?) async -> String? {
+        await paths.missingPath(of: specification, on: place)?.message(for: "the job")
     }
 
-    /// The answer to a submission that repeats one whose job has ended; the state may not know that any more.
-    func repetition(
+    /// The reply to a retried submission whose job has ended, and may already be archived.
+    func replyToRetry(
         of specification: JobSpecification,
         key: String,
         by user: UserID

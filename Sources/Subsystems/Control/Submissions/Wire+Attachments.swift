@@ -3,7 +3,7 @@ import ControlMessages
 import Transport
 
 extension WireDocument {
-    /// What came with it, by need and path; throws `RPCFailure` for what no job could hold.
+    /// The document's attachments by purpose and path; throws `RPCFailure` for an invalid one.
     func attachments() throws -> [JobSpecification.Need: [String: FileAttachment]] {
         var all: [JobSpecification.Need: [String: FileAttachment]] = [:]
         for sent in enclosures {

@@ -23,7 +23,7 @@ struct AuthorityHandler: Sendable {
         ]
     }
 
-    /// Trusts an authority besides those in the agents' identity files.
+    /// Trusts a CA in addition to those in the agents' identity files.
     func addAuthority(_ request: WireAuthorityAddRequest, _ call: RPCCall) async throws -> WireAuthorityAddReply {
         let certificates: [Certificate]
         do {
@@ -69,8 +69,10 @@ struct AuthorityHandler: Sendable {
         return reply
     }
 
-    /// A node is without a connection for a moment when its way changes, but asks for its right to run every second.
-    private func nodes(livingOn authority: String) async throws -> [NodeID] {
+    /// The connected nodes whose certificates come from this CA.
+    ///
+    /// It waits briefly: a node is disconnected while its route changes, but renews its lease every second.
+    private func nodes(certifiedBy authority: String) async throws -> [NodeID] {
         guard let trust, await replica.state.nodes.count > 1 else { return [] }
         var nodes: [NodeID] = []
         try await waitUntil(within: .seconds(3), every: .milliseconds(100)) {
@@ -80,7 +82,7 @@ struct AuthorityHandler: Sendable {
         return nodes
     }
 
-    /// Trusts an authority no longer; the leader answers.
+    /// Stops trusting a CA; runs on the leader.
     func removeAuthority(
         _ request: WireAuthorityRemoveRequest,
         _ call: RPCCall
@@ -104,7 +106,7 @@ struct AuthorityHandler: Sendable {
                         : "no CA that was added begins with \(digits); `godwit ca trust list` shows them"
             )
         }
-        let nodes = request.force ? [] : try await nodes(livingOn: authority.fingerprint)
+        let nodes = request.force ? [] : try await nodes(certifiedBy: authority.fingerprint)
         if let objection = TrustView.objection(
             toRemoving: authority.fingerprint,
             own: trust?.tls.bundle.ownAuthority?.fingerprintDigits,
@@ -115,7 +117,7 @@ struct AuthorityHandler: Sendable {
         }
         var reply = WireAuthorityRemoveReply()
         reply.authority = try wire(authority)
-        // A full list must not keep an authority from going.
+        // A full revocation list must not prevent the removal of a CA.
         if authority.site != nil, await replica.state.revocations.count < TrustRecords.revocationLimit {
             let removal = ClusterState::Revocation(.authority(authority.fingerprint), by: call.user, time: now())
             _ = try await replica.commit(.trust(.revoke(removal)))
@@ -124,7 +126,7 @@ struct AuthorityHandler: Sendable {
         return reply
     }
 
-    /// Whom the agents trust: those in this agent's file first.
+    /// Lists the trusted CAs, beginning with those in this agent's identity file.
     func authorities(_ request: WireAuthorityListRequest, _ call: RPCCall) async throws -> WireAuthorityListReply {
         let added = await replica.state.authorities
         var reply = WireAuthorityListReply()

@@ -49,7 +49,7 @@ struct RevocationHandler: Sendable {
         reply.revocation = wire(revocation)
         reply.warnings = warnings
         if voter == nil { reply.warnings += await replica.state.revocationWarnings }
-        // After the revocation, so that the user adds no more. The role is no part of the name.
+        // Hold jobs only after the revocation, so that the user cannot add more. The role is not part of the URI.
         if case .user(let cluster, let owner, _) = try? PeerIdentity(uri: request.identity, organizationalUnit: "read"),
             cluster == call.peer.cluster, await replica.state.mayUse(.jobControl)
         {
@@ -91,8 +91,7 @@ struct RevocationHandler: Sendable {
         return lines
     }
 
-    /// Takes the vote of a node that is about to be shut out, so that no quorum counts on a vote that nobody listens
-    /// to.
+    /// Demotes a voter before its certificate is revoked, so that the quorum does not depend on it.
     ///
     /// - Throws: `RPCFailure` when the others cannot decide without that vote, unless that is what is wanted.
     func takeVote(of node: NodeID, isForced: Bool) async throws {
@@ -131,7 +130,7 @@ struct RevocationHandler: Sendable {
         }
         let jobs = await replica.state.jobs(in: .live).filter { $0.submitter == owner }
         let ids = Set(jobs.map(\.id))
-        // A parent takes its children along.
+        // A command on a parent also applies to its children.
         let waiting = jobs.filter { !$0.state.mayHaveContainer && $0.parent.map(ids.contains) != true }
         let hold = JobControl(.hold, by: call.user, isAdministrator: true, time: now())
         // It is refused when all of them have begun or ended meanwhile.
