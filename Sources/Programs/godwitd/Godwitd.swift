@@ -4,9 +4,7 @@ import ArgumentParser
 import ClusterModel
 import FileJournal
 
-/// The agent's command line.
-///
-/// Everything it does lives in the `Agent` target; here are the words only.
+/// The agent's command line; the commands are implemented in the `Agent` module.
 @main
 struct Godwitd: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -82,7 +80,7 @@ struct RunCommand: AsyncParsableCommand {
     var join: [String] = []
 
     func run() async throws {
-        // An address stands in the same place, with the same checks, wherever it is written.
+        // `--join` becomes a setting, so that it gets the same checks as the configuration file.
         let joining = join.isEmpty ? [] : ["cluster.join=\(join.joined(separator: ","))"]
         try await AgentProgram.exitOnFailure {
             try await AgentProgram.run(configurationPath: config, settings: settings + joining)

@@ -15,13 +15,13 @@ final class LoopQueue<Element: Sendable>: Sendable {
     private let state = Mutex(State())
     private let receiver: NIOLoopBoundBox<([Element]) -> Void>
 
-    /// `receive` is called on the loop, and must answer every element, also after the connection has ended.
+    /// `receive` is called on the loop, and must handle every element, even after the connection has closed.
     init(_ eventLoop: any EventLoop, receive: @escaping ([Element]) -> Void) {
         self.eventLoop = eventLoop
         receiver = NIOLoopBoundBox(receive, eventLoop: eventLoop)
     }
 
-    /// Replaces what receives; on the loop.
+    /// Replaces the receiver; must be called on the loop.
     func redirect(_ receive: @escaping ([Element]) -> Void) { receiver.value = receive }
 
     /// Hands an element to the loop.

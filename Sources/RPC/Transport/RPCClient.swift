@@ -6,7 +6,7 @@ import Synchronization
 package import TLS
 package import WireFormat
 
-/// How an RPC client behaves.
+/// The settings of an RPC client.
 package struct RPCClientConfiguration: Sendable {
     package var limits: RPCLimits
     /// Name and version for people: `godwit 1.0.0`.
@@ -15,8 +15,7 @@ package struct RPCClientConfiguration: Sendable {
     package var versions: ClosedRange<ProtocolVersion>
     /// Time for the TCP connection.
     package var connectTimeout: TimeAmount
-    /// While calls are open, an agent that is silent for so long is asked whether it is there; after as long again it
-    /// is given up.
+    /// The keepalive interval while calls are open: a silent agent is pinged after one, and given up after two.
     package var lifeCheckInterval: TimeAmount
 
     package init(
@@ -40,7 +39,7 @@ package struct RPCClientConfiguration: Sendable {
 package final class RPCClient: Sendable {
     /// The agent, by its certificate.
     package let peer: PeerIdentity
-    /// What the agent's certificate says besides.
+    /// A summary of the agent's certificate.
     package let certificate: CertificateSummary?
     /// The agent's software: `godwitd 1.0.0`.
     package let agentSoftware: String
@@ -87,7 +86,8 @@ package final class RPCClient: Sendable {
         if !isClosed.load(ordering: .acquiring) { channel.close(promise: nil) }
     }
 
-    /// Makes and closes a channel to nobody, for a spare thread: the first of a process costs a millisecond of types.
+    /// Creates and closes an unconnected channel on a spare thread; a process's first channel takes a millisecond to
+    /// set up its types.
     package static func warmUp(on group: any EventLoopGroup) {
         var ends: [Int32] = [-1, -1]
         guard unsafe socketpair(AF_UNIX, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0, &ends) == 0 else {
@@ -119,7 +119,7 @@ package final class RPCClient: Sendable {
         return try await connect(over: connecting, place: place, tls: tls, configuration: configuration)
     }
 
-    /// The same over a channel that somebody else connects; `place` names its other end in messages.
+    /// Connects over a channel that the caller provides; `place` names the peer in messages.
     package static func connect(
         over connecting: EventLoopFuture<any Channel>,
         place: String,
@@ -346,7 +346,7 @@ package final class RPCClient: Sendable {
         isClosed.store(true, ordering: .releasing)
     }
 
-    /// A number that no open call has: it would have to stay open for four billion others.
+    /// The next stream ID; it collides only with a call that stays open during four billion others.
     private func takeStream() -> UInt32 {
         while true {
             let stream = nextStream.wrappingAdd(1, ordering: .relaxed).oldValue

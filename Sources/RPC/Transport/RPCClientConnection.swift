@@ -439,7 +439,7 @@ final class RPCClientConnection: ChannelInboundHandler {
         if let next = calls.values.compactMap(\.deadline).min() { wakeUp(at: next) }
     }
 
-    /// Asks an agent that has been silent whether it is there, and gives up when it stays silent.
+    /// Pings a silent agent, and closes the connection if it stays silent.
     ///
     /// Only while calls are open: an idle connection wakes nobody.
     private func watchLife() {

@@ -6,14 +6,14 @@ import SwiftProtobuf
 ///
 /// What a handler throws reaches the caller as it is.
 package struct RPCFailure: Error, Sendable, Equatable, CustomStringConvertible {
-    /// What a program can tell apart; the same cases as `Failure.Code` in `rpc.proto`.
+    /// The machine-readable cause; the same cases as `Failure.Code` in `rpc.proto`.
     package enum Code: Int, Sendable, CaseIterable {
         /// The request itself is wrong.
         case invalid = 1
         case notFound = 2
         /// Not possible in the present state.
         case conflict = 3
-        /// The certificate does not carry the right.
+        /// The caller lacks permission.
         case forbidden = 4
         /// Try again, perhaps elsewhere.
         case unavailable = 5
@@ -51,9 +51,9 @@ package struct RPCFailure: Error, Sendable, Equatable, CustomStringConvertible {
     package var reason: Reason
     /// Every problem of a document, when the code is `invalid`.
     package var problems: [DocumentProblem]
-    /// The call was not begun: asking again, or another agent, does no harm.
+    /// Whether the call certainly had no effect, so that it is safe to retry.
     ///
-    /// False says nothing: the call may have been carried out.
+    /// If false, the call may or may not have been executed.
     package var wasNotBegun: Bool
 
     package init(

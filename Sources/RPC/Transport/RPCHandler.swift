@@ -4,7 +4,7 @@ package import SwiftProtobuf
 import Synchronization
 package import TLS
 
-/// What an agent does with calls.
+/// Handles the calls that an RPC server receives.
 package protocol RPCHandler: Sendable {
     /// Answers a call: `reply` once, or `send` many times; returning ends the stream.
     ///
@@ -18,9 +18,9 @@ package protocol RPCHandler: Sendable {
     ///   with it.
     func answerAtOnce(_ request: RPCRequest) -> ByteBuffer?
 
-    /// Whether what `answerAtOnce` gave may wait a tenth of a second for others that leave with it.
+    /// Whether the reply of `answerAtOnce` may be deferred and batched with others.
     ///
-    /// For receipts that nobody waits for: a packet of its own costs both sides more than what is in it.
+    /// This suits acknowledgements that nobody waits for, where a separate packet would be mostly overhead.
     func mayWait(_ request: RPCRequest) -> Bool
 }
 
@@ -37,11 +37,11 @@ package struct RPCRequest: Sendable {
     package let method: WireMethod
     /// The request message.
     package let payload: ByteBuffer
-    /// Who asks, by its certificate; it belongs to our cluster.
+    /// The caller, according to its certificate; it belongs to our cluster.
     package let peer: PeerIdentity
-    /// What its certificate says besides; nil when somebody else passed the request on.
+    /// A summary of the caller's certificate; nil for a forwarded request.
     package let certificate: CertificateSummary?
-    /// The IP address of who asks, for the audit; empty when it is not known.
+    /// The caller's IP address, for the audit log; empty if unknown.
     package let address: String
 
     package init(
@@ -72,7 +72,7 @@ package struct RPCRequest: Sendable {
         }
     }
 
-    /// Checks that the caller has the right, and says who could give it.
+    /// Throws unless the caller has the role; the message says who can grant it.
     package func require(_ right: UserRight) throws {
         guard let own = peer.right, own.satisfies(right) else {
             let whose = peer.node == nil ? "" : ", which no node has"
@@ -86,14 +86,12 @@ package struct RPCRequest: Sendable {
     }
 }
 
-/// Where the answer to a call goes.
-///
-/// A connection is one; whoever passes calls on between agents, or runs a handler without a network, may be another.
+/// The destination of a call's replies: a connection, a forwarding agent, or a buffer in memory.
 package protocol RPCSink: Sendable {
     /// Takes the one answer of a unary call.
     func reply(_ bytes: ByteBuffer)
 
-    /// Takes one message of a streamed answer; returns when its reader has room for it.
+    /// Sends one streamed reply, with backpressure.
     ///
     /// - Throws: `CancellationError` when nobody reads any more.
     func send(_ bytes: ByteBuffer) async throws
@@ -128,7 +126,7 @@ package final class RPCCall: Sendable {
     package var method: WireMethod { request.method }
     /// The request message.
     package var payload: ByteBuffer { request.payload }
-    /// Who asks, by its certificate; it belongs to our cluster.
+    /// The caller, according to its certificate; it belongs to our cluster.
     package var peer: PeerIdentity { request.peer }
 
     /// Reads the request message; throws `RPCFailure` with code `invalid`.
@@ -136,7 +134,7 @@ package final class RPCCall: Sendable {
         try request.decode(type)
     }
 
-    /// Checks that the caller has the right; throws `RPCFailure` with code `forbidden`.
+    /// Throws `RPCFailure` with code `forbidden` unless the caller has the role.
     package func require(_ right: UserRight) throws { try request.require(right) }
 
     /// Gives the one answer of a unary call.
@@ -189,12 +187,12 @@ enum ServerEvent: Sendable {
     case send(stream: UInt32, ByteBuffer, CheckedContinuation<Void, any Error>)
     /// The handler's task was cancelled; what it waits for is refused.
     case stopSending(stream: UInt32)
-    /// The handler takes so much more of what the caller sends.
+    /// The handler grants the caller more flow-control credit.
     case credit(stream: UInt32, bytes: Int)
     case finished(stream: UInt32, RPCFailure?)
     /// The server stops: no new streams; close when the open ones are done.
     case drain
-    /// The peer is sent away, with the reason.
+    /// Disconnects the peer with a reason.
     case disconnect(RPCFailure)
     /// The server stops now.
     case abort

@@ -2,7 +2,7 @@ package import NIO
 import TLS
 import WireFormat
 
-/// The bounds of one side of its connections.
+/// The resource limits of a client's or server's connections.
 ///
 /// Everything that a peer can make this side hold is bounded here.
 package struct RPCLimits: Sendable {
@@ -17,7 +17,7 @@ package struct RPCLimits: Sendable {
     package var maximumRequestBytesInProgress: Int
     /// Answers that wait for one slow reader, in bytes; beyond, the connection is closed.
     package var maximumHeldBytes: Int
-    /// The same three bounds for a connection of a node, which carries the calls of many users.
+    /// The stream limit for a node's connection, which carries the calls of many users.
     package var maximumStreamsPerNodeConnection: Int
     /// See `maximumRequestBytesInProgress`.
     package var maximumNodeRequestBytesInProgress: Int
@@ -38,7 +38,7 @@ package struct RPCLimits: Sendable {
     /// A connection without open streams and without frames for so long is closed.
     package var idleTimeout: TimeAmount
 
-    /// What an agent offers.
+    /// The limits of an agent's server.
     package static let agent = RPCLimits(
         // A document of 1 MiB and its envelope.
         maximumFrameBytes: (1 << 20) + (16 << 10),
@@ -67,7 +67,7 @@ package struct RPCLimits: Sendable {
 }
 
 extension RPCLimits {
-    /// The bounds as they hold for a connection of this peer.
+    /// The limits that apply to this peer's connection.
     func fitting(_ peer: PeerIdentity) -> RPCLimits {
         var limits = self
         if peer.isVisitor {
@@ -85,16 +85,15 @@ extension RPCLimits {
     }
 }
 
-/// The largest first frame; a peer that was not believed yet gets no more room.
+/// The largest first frame, which limits what a peer can send before it is accepted.
 let helloPayloadLimit = 4096
 /// Credit never adds up to more than the largest window anybody may ask for, in bytes.
 let creditLimit = 64 << 20
 /// How long a refused peer may take to read why.
 let lingerTime = TimeAmount.seconds(1)
-/// How long an answer that nobody waits for waits for others to leave with: until the sign of life that an agent with
-/// open calls asks for every two seconds, and a little more.
+/// How long a deferred reply may wait: a little longer than the caller's keepalive interval of two seconds.
 let deferralLimit = TimeAmount.milliseconds(2250)
-/// How many of them leave together: fewer than callers let be unanswered.
+/// The batch size of deferred replies; less than the callers' limit on requests in flight.
 let deferredAnswerLimit = 8
 /// Frames gathered beyond this are handed to TLS without waiting for the end of the burst, in bytes.
 let gatherLimit = 256 << 10

@@ -5,17 +5,17 @@ import Synchronization
 package import TLS
 package import WireFormat
 
-/// What a server tells whoever runs it; for logs and metrics.
+/// A server event, for logs and metrics.
 package enum RPCServerEvent: Sendable {
-    /// A peer was believed and has said hello.
+    /// A peer was authenticated and has sent its hello.
     case opened(PeerIdentity, address: String)
-    /// A peer was sent away, and why.
+    /// A peer was rejected, with the reason.
     case refused(address: String, String)
     /// The server ended a connection that it had accepted, and why; not reported when the peer ends it.
     case closed(address: String, String)
 }
 
-/// How an RPC server behaves.
+/// The settings of an RPC server.
 package struct RPCServerConfiguration: Sendable {
     package var limits: RPCLimits
     /// Name and version for people: `godwit 1.0.0`.
@@ -48,7 +48,7 @@ package struct RPCServerConfiguration: Sendable {
 
 /// Figures of a server at one moment.
 package struct RPCServerStatistics: Sendable, Equatable {
-    /// Connections that are open, believed or not yet.
+    /// Open connections, authenticated or not.
     package var connectionCount = 0
     /// Those of them that have not finished their handshake.
     package var handshakeCount = 0
@@ -61,7 +61,7 @@ package struct RPCServerStatistics: Sendable, Equatable {
 /// `start` returns when it listens; `shutdown` lets open calls finish. One server can listen on several addresses.
 package final class RPCServer: Sendable {
     package let configuration: RPCServerConfiguration
-    /// Only certificates of this cluster are believed.
+    /// Only certificates of this cluster are accepted.
     package let cluster: ClusterID
     let handler: any RPCHandler
     private let tls: TLSContext
@@ -71,7 +71,7 @@ package final class RPCServer: Sendable {
         var channel: any Channel
         var queue: LoopQueue<ServerEvent>?
         var isHandshaking = true
-        /// What the peer showed; nil before it has, and for one that is nobody.
+        /// The peer's certificate; nil before the handshake, or if it names no identity.
         var certificate: CertificateSummary?
     }
 
@@ -244,7 +244,7 @@ package final class RPCServer: Sendable {
         state.withLock { $0.connections.values.compactMap(\.certificate) }
     }
 
-    /// Why a peer is sent away whose certificate was good when it connected.
+    /// The failure for a peer whose certificate was valid when it connected, but is no longer trusted.
     package static let noLongerTrusted = RPCFailure(
         .forbidden,
         "the certificate of this connection was revoked or has expired: an administrator can issue a new one with `godwit ca issue`"

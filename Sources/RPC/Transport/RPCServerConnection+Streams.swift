@@ -9,16 +9,17 @@ extension RPCServerConnection {
     /// A call that is not answered at once.
     struct Stream {
         var task: Task<Void, Never>?
-        /// Bytes that the caller takes; a message may be sent while this is above zero and may make it negative.
+        /// Flow-control credit in bytes; a message may be sent while this is positive, and may make it negative.
         var credit: Int
         var deadline: NIODeadline?
         var request: RPCRequest
         var requestByteCount: Int
         var waiting: [(bytes: ByteBuffer, sent: CheckedContinuation<Void, any Error>?)] = []
-        /// The last frame was sent, or the caller wants none; the entry stays until the handler has returned, so that
-        /// the bound on streams bounds the work as well.
+        /// Whether no more frames are sent.
+        ///
+        /// The entry stays until the handler returns, so that the stream limit also limits running handlers.
         var isSilent = false
-        /// What the handler ended with while messages were still waiting.
+        /// The handler's result, held until the queued messages are sent.
         var ending: RPCFailure??
     }
 
@@ -152,7 +153,7 @@ extension RPCServerConnection {
         resumeReading()
     }
 
-    /// Answers those who still wait for a connection that is gone.
+    /// Resumes the tasks that still wait on a closed connection.
     static func answerAfterEnd(_ events: [ServerEvent]) {
         for case .send(_, _, let sent) in events { sent.resume(throwing: CancellationError()) }
     }

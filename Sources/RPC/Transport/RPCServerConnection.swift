@@ -23,18 +23,18 @@ final class RPCServerConnection: ChannelDuplexHandler {
     }
 
     let server: RPCServer
-    /// Those of the server until the peer is known, then those that hold for it.
+    /// The server's limits until the peer is known, and then the peer's.
     var limits: RPCLimits
     var state = State.handshaking
     var certificate: CertificateSummary?
     private var reader = FrameReader(payloadLimit: helloPayloadLimit)
     var streams: [UInt32: Stream] = [:]
-    /// Of those streams that go both ways, until they fall silent.
+    /// The inboxes of open bidirectional streams.
     var inboxes: [UInt32: Inbox] = [:]
     var allowsBothWays = false
     var outbound = ByteBuffer()
     private var forOutbound = ReusedBuffer()
-    /// Answers that wait for others to leave with.
+    /// Deferred replies that wait to be sent in one batch.
     private var deferred = (frames: ByteBuffer(), count: 0)
     private var deferralTimer: Scheduled<Void>?
     var queue: LoopQueue<ServerEvent>?
@@ -149,7 +149,7 @@ final class RPCServerConnection: ChannelDuplexHandler {
         receiveFrames(context)
     }
 
-    /// Takes in what has arrived, as long as the peer takes the answers: one read can hold a thousand requests.
+    /// Processes received frames only while the peer reads the replies, since one read can hold a thousand requests.
     private func receiveFrames(_ context: ChannelHandlerContext) {
         do {
             while context.channel.isWritable, let (header, payload) = try reader.next() {
@@ -173,7 +173,7 @@ final class RPCServerConnection: ChannelDuplexHandler {
         context.fireChannelReadComplete()
     }
 
-    /// Reads no more from a peer that does not take what it asked for.
+    /// Applies backpressure to a peer that does not read its replies.
     ///
     /// Messages that wait for credit do not count: the credit they wait for has to be read.
     func read(context: ChannelHandlerContext) {

@@ -38,7 +38,7 @@ package struct RPCStream<Reply: Message>: AsyncSequence, Sendable {
     package func makeAsyncIterator() -> AsyncIterator { AsyncIterator(bytes: bytes.makeAsyncIterator()) }
 }
 
-/// A streamed answer whose messages nobody reads here, because they are passed on; otherwise like `RPCStream`.
+/// A stream of encoded replies, for forwarding; otherwise like `RPCStream`.
 package struct RPCByteStream: AsyncSequence, Sendable {
     package typealias Element = ByteBuffer
     private let lease: RPCStreamLease

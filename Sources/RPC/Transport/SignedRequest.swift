@@ -61,7 +61,8 @@ package struct SignedRequest: Sendable {
         return payload
     }
 
-    /// Nothing else that the same key signs begins so: TLS 1.3 begins with 64 spaces, DER with 0x30.
+    /// The signed prefix, which separates requests from other uses of the key: TLS 1.3 begins with 64 spaces, DER with
+    /// 0x30.
     private static func head(_ cluster: ClusterID, _ method: WireMethod, _ time: Timestamp, _ nonce: UInt64) -> [UInt8]
     {
         Array("godwit request 1\n\(cluster)\n\(method.rawValue)\n\(time.rawValue)\n\(nonce)\n".utf8)

@@ -10,7 +10,7 @@ import Secrets
 import Storage
 import Transport
 
-// `godwitd recover`: for when a majority of voters was lost for good.
+// `godwitd recover`: recovery from a permanent loss of quorum.
 extension AgentProgram {
     /// Makes this node's log a new cluster of one.
     ///
@@ -133,7 +133,7 @@ extension AgentProgram {
         }
     }
 
-    /// `20261121T210414Z`: a moment as names of folders have it.
+    /// Formats a time for a folder name: `20261121T210414Z`.
     private static func stamp(_ time: Timestamp) -> String {
         time.description.prefix { $0 != "." }.filter { $0 != "-" && $0 != ":" } + "Z"
     }

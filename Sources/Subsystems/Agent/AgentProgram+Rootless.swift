@@ -39,7 +39,7 @@ extension AgentProgram {
         }
     }
 
-    /// Tries what the agent may do; for an ordinary user it takes the rows that concern only root out of `result`.
+    /// Probes the node's features; for an ordinary user it removes the root-only rows from `result`.
     static func features(_ configuration: AgentConfiguration, _ result: inout NodeProbe.Result) async -> Features {
         var features = Features()
         var noNamespace = result.capabilities.first { $0.name == UserNamespace.capabilityName && !$0.isPresent }?.detail
@@ -148,7 +148,7 @@ extension NodeFeature {
     /// Its name in `godwitd doctor`.
     var reportName: String { "feature." + rawValue }
 
-    /// Those that a probe has not found.
+    /// The features that a probe has not found.
     static func missing(in reports: [CapabilityReport]) -> Set<NodeFeature> {
         Set(allCases.filter { feature in reports.contains { $0.name == feature.reportName && !$0.isPresent } })
     }

@@ -18,7 +18,7 @@ import Storage
 import TLS
 import Telemetry
 
-// `godwitd run`: opens what the machine has, and runs the assembled agent on it.
+// `godwitd run`: opens the machine's resources, and runs the assembled agent.
 extension AgentProgram {
     /// Runs the agent until it is told to stop.
     ///
@@ -106,7 +106,7 @@ extension AgentProgram {
         logger.notice("agent.stopped")
     }
 
-    /// An agent alone stores new forms at once, so its way back from an upgrade is a copy that is made here.
+    /// Opens the store; a single node writes new formats at once, so a copy is made here for rolling back an upgrade.
     private static func openStore(_ configuration: AgentConfiguration, logger: Logger) async throws -> StateStore {
         let (store, stored) = try await StateStore.open(folder: configuration.folders.state + "/state")
         if let objection = ClusterTraces(configuration).objection(toStartingWith: stored) {

@@ -18,7 +18,7 @@ import Secrets
 import Sites
 import Transport
 
-// What the configuration means to each part of the agent.
+// Derives the settings of each part of the agent from the configuration.
 extension AgentProgram {
     static func assemblySettings(
         _ configuration: AgentConfiguration,
@@ -142,7 +142,7 @@ extension AgentProgram {
         return address.with(port: port)
     }
 
-    /// Where other sites may try to dial this agent; which of them leads here only they can find out.
+    /// The addresses that other sites may dial; only they can find out which one works.
     static func linkAddresses(
         _ configuration: AgentConfiguration,
         advertised: PeerAddress,

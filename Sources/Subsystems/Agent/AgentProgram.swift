@@ -130,7 +130,7 @@ package enum AgentProgram {
         }
     }
 
-    /// That of this process, by name.
+    /// This process's environment variables.
     static var environment: [String: String] {
         var environment: [String: String] = [:]
         for entry in ProcessRunner.environment {

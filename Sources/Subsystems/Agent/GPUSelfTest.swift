@@ -11,7 +11,7 @@ struct GPUSelfTest {
     static let caveat =
         "Godwit's GPU checkpoints have never run on a real GPU in its own tests. This test uses no container, so try a job too."
 
-    /// What this machine does not offer, which is no failure.
+    /// A feature that this machine lacks; it does not count as a failure.
     private struct Skipped: Error {
         var reason: String
         init(_ reason: String) { self.reason = reason }

@@ -70,7 +70,7 @@ struct NodeSetup {
         try AgentProgram.readConfiguration(path: file, role: role, settings: settings, environment: [:])
     }
 
-    /// What keeps a node apart from others on its machine, but for its port.
+    /// The settings, other than the port, that separate a node from others on the same machine.
     private static func places(in folder: String, name: String) -> [String] {
         let isLocal = Privileges.current.isRoot || FileSystem.networkType(at: folder) == nil
         let data = isLocal ? folder : "\(UserFolders.local)/\(name)"

@@ -10,10 +10,9 @@ import ServiceLifecycle
 import Storage
 import Transport
 
-/// Hands the cluster over to another agent before this one stops, so that nobody has to wait for an election.
+/// Transfers leadership before this agent stops, which avoids an election.
 ///
-/// It stops before all others that need the network: who is to lead next answers through the server that is about to
-/// close.
+/// It stops before the other network services, because the next leader replies through this agent's server.
 struct LeadershipService: Service {
     let replica: Replica
 
@@ -32,7 +31,7 @@ struct ControlServerService: Service {
     func run() async throws {
         try? await gracefulShutdown()
         await server.shutdown(grace: grace)
-        // No answer of another member arrives any more, so what stops next must not wait long for one.
+        // No replies from other members arrive any more, so the services that stop next must not wait long for them.
         await replica.hurry()
     }
 }
@@ -65,7 +64,7 @@ struct MaintenanceService: Service {
         await replica.saveLastSnapshot()
     }
 
-    /// Forgets jobs whose time is over, with all that is left of them, and thins the history.
+    /// Deletes expired jobs with their remaining data, and thins the history.
     func pass(sweeps: Bool = true) async {
         do {
             if await replica.status.isLeader, await mayPrune() {
@@ -83,7 +82,7 @@ struct MaintenanceService: Service {
         }
     }
 
-    /// An entry that changes nothing must not wake a cluster that rests.
+    /// Whether pruning could change anything; a useless entry must not wake a quiescent cluster.
     private func mayPrune() async -> Bool {
         let state = await replica.state
         guard state.count(of: .live) == 0 else { return true }
@@ -108,7 +107,7 @@ struct MaintenanceService: Service {
         return (try? await replica.forgotten(among: [job]))?.isEmpty == true
     }
 
-    /// Forgets archived jobs, few in one write: the log waits for each.
+    /// Deletes expired jobs from the archive in small batches, because each write delays the log.
     private func expire() async throws {
         let state = await replica.state
         let oldest = state.lastArchived + 1 - min(state.lastArchived, UInt64(archivedJobs))
@@ -130,7 +129,7 @@ struct MaintenanceService: Service {
         // Listed before the state is read: a job that comes meanwhile is known by then.
         let kept = try await host.archivedJobs().filter { !unknown.contains($0) }
         let state = await replica.state
-        // Those that are still to be fetched are not forgotten.
+        // Jobs that are still to be fetched into the archive must not be mistaken for deleted ones.
         guard try await replica.archiveGaps().isEmpty else { return }
         for job in try await replica.forgotten(among: kept.filter { state.job($0) == nil }) { await forget(job) }
     }
@@ -142,13 +141,13 @@ struct MaintenanceService: Service {
     }
 }
 
-/// Tells systemd that the agent is ready, alive and stopping, and how it is in a sentence.
+/// Sends readiness, watchdog, status and stopping notifications to systemd.
 struct NotifierService: Service {
     /// nil when no service manager listens.
     private let send: (@Sendable (ServiceNotifier.Message) -> Void)?
     private let watchdogInterval: Duration?
     private let status: @Sendable () async -> String
-    /// How often the sentence is looked at.
+    /// How often the status line is refreshed.
     private let period: Duration
 
     init(_ notifier: ServiceNotifier?, logger: Logger, status: @escaping @Sendable () async -> String) {
@@ -183,11 +182,10 @@ struct NotifierService: Service {
         send(.stopping)
     }
 
-    /// While the agent looks for its cluster, until it is cancelled.
+    /// Reports to systemd while the agent looks for its cluster, until cancelled.
     ///
-    /// It is ready after one `period` at the latest: other machines may take for ever, and whoever starts the service,
-    /// as the package does, must not wait for them. One `period`, so that nodes that are restarted one after the other
-    /// are back before the next one goes.
+    /// It reports readiness after one `period` at the latest, because whoever starts the service must not wait for
+    /// other machines. That one `period` lets a node rejoin during a rolling restart before the next one stops.
     func tellWaiting() async {
         send?(.status(await status()))
         try? await Task.sleep(for: period)

@@ -191,7 +191,7 @@ struct SystemAgent: Sendable {
                 ?? place
         }
         if try await enter(telling: notifier) {
-            // One without a name is called by all that reflection finds in it, which is slow and not for a log.
+            // An unnamed service would be described by reflection, which is slow and unfit for a log.
             let named = (services + [shutdown, notifier]).map {
                 ServiceGroupConfiguration.ServiceConfiguration(service: $0, serviceName: "\(type(of: $0))")
             }
@@ -267,7 +267,7 @@ struct SystemAgent: Sendable {
     private func enter(telling notifier: NotifierService) async throws -> Bool {
         if base.isAlone { return true }
         let waiting = Task(name: "service.notify") { await notifier.tellWaiting() }
-        // One whose certificate has expired is let in as soon as it has the next.
+        // An agent with an expired certificate is admitted as soon as it has a new one.
         let trusting = Task(name: "cluster.trust") { await assembly.trust?.watch() }
         defer {
             waiting.cancel()

@@ -5,13 +5,12 @@ package import Replication
 package import TLS
 import Transport
 
-/// Renews the certificates of nodes, on an agent that an administrator gave an issuer.
+/// Renews nodes' certificates, on an agent that has an issuing CA.
 ///
-/// It signs for whom the connection has shown and for nobody else: the same node, site, role and lifetime, a new key.
-/// The files are read for each request, so that an issuer can be exchanged under a running agent, and their modes are
-/// checked each time.
+/// It signs only for the authenticated caller: the same node, site, role and lifetime, with a new key. The CA's files
+/// are read and their modes checked for each request, so they can be replaced while the agent runs.
 package struct CertificateIssuer: Sendable {
-    /// Of the agent that signs.
+    /// The node that signs.
     package let node: NodeID
     /// Where `ca.crt` and `ca.key` are.
     package let folder: String
@@ -36,7 +35,7 @@ package struct CertificateIssuer: Sendable {
         self.now = now
     }
 
-    /// Before so much of its life is over a certificate is not renewed; nodes ask half-way.
+    /// The fraction of a certificate's lifetime before which renewal is refused; nodes ask at one half.
     private static let earliest = 0.4
 
     /// The next certificate and those above it, in PEM.
@@ -69,7 +68,8 @@ package struct CertificateIssuer: Sendable {
         let signed: (pem: [UInt8], certificate: Certificate)
         do {
             let authority = try CertificateAuthority.load(from: folder)
-            // Else a site could turn its own word into the cluster's, which outlasts the trust in that site.
+            // Otherwise a site could exchange its own certificate for the cluster's, which would outlast the trust in
+            // that site.
             if let site = revocations.site(of: certificate.authority),
                 authority.root.fingerprintDigits != certificate.authority
             {
@@ -129,7 +129,7 @@ package struct CertificateIssuer: Sendable {
         return nil
     }
 
-    /// Puts it into the audit before anybody has the certificate.
+    /// Writes the renewal to the audit log before the certificate is returned.
     private func tell(_ asking: NodeID, _ certificate: Certificate) async throws {
         let sentence =
             "Renewed the certificate of node \(asking) until \(certificate.notAfter) (serial \(certificate.serial))."

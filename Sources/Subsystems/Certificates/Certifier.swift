@@ -24,10 +24,10 @@ package struct Certifier: Sendable {
     let now: @Sendable () -> Timestamp
     /// Nil on a network in memory, where no machine gets a certificate.
     package var tls: ReloadableTLSContext?
-    /// That of `identity.issuer`; nil on most agents.
+    /// The folder of `identity.issuer`; nil on most agents.
     package var issuerFolder: String?
 
-    /// That of an agent without certificates.
+    /// Creates the certifier of an agent without certificates.
     package init(
         facts: OwnNode,
         replica: Replica,
@@ -79,7 +79,7 @@ package struct Certifier: Sendable {
             order.token = token
             return try await ask(order, near: site)
         case .invitee(_, let id):
-            // The ID is no secret, so the word of the agent that passed this on is not enough.
+            // The ID is not secret, so the forwarding agent's assertion is not enough.
             guard (try? SignedRequest(call.request)?.signer(judgedBy: signer)) == call.peer else {
                 throw RPCFailure(.forbidden, "the request is not signed with a known invitation", wasNotBegun: true)
             }

@@ -1,28 +1,26 @@
 import ClusterModel
 import TLS
 
-/// When a node asks for its next certificate, and whom: values in, decisions out, no clock and no chance of its own.
+/// Decides when a node renews its certificate, and at which issuer; it does no I/O.
 ///
-/// It is time half-way through the certificate's life, for each node a little later than for another, so that nodes
-/// whose certificates were made together do not ask together. What fails is tried again with growing pauses, each time
-/// at the next issuer.
+/// Renewal is due halfway through the lifetime, plus jitter, so that nodes that were set up together do not renew
+/// together. Failures are retried with exponential backoff, each time at the next issuer.
 struct RenewalPlan: Sendable, Equatable {
     /// What to do now.
     enum Step: Sendable, Equatable {
         case wait(until: Timestamp)
         case ask(NodeID)
-        /// It is time, and no agent has an issuer.
+        /// Renewal is due, but no agent has an issuer.
         case nobody
     }
 
-    /// Nodes ask spread over so much of the certificate's life after its half.
+    /// The range of the jitter, as a fraction of the certificate's lifetime.
     static let spread = 0.05
-    /// The first pause after a failure, and the longest.
     static let backoff = Backoff(first: .seconds(60), maximum: .seconds(3600))
 
-    /// This node's place among the others, 0..<1; drawn once.
+    /// This node's jitter in 0..<1; drawn once.
     let share: Double
-    /// Attempts that failed since the last one that did not.
+    /// Consecutive failed attempts.
     private(set) var failureCount = 0
     private var pausedUntil: Timestamp?
 
@@ -44,10 +42,9 @@ struct RenewalPlan: Sendable, Equatable {
         return .ask(issuers.sorted()[(first + failureCount) % issuers.count])
     }
 
-    /// Takes note that an attempt failed; `chance` is in 0..<1.
+    /// Records a failed attempt; `chance` is a random number in 0..<1.
     ///
-    /// The pause doubles from a minute to an hour, half of it drawn, but is never more than an eighth of the time that
-    /// is left.
+    /// Half of the delay is jitter, and it never exceeds an eighth of the certificate's remaining lifetime.
     mutating func failed(_ certificate: CertificateSummary, now: Timestamp, chance: Double) {
         let left = max(.seconds(8), certificate.notAfter - now)
         failureCount += 1

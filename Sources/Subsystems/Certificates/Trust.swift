@@ -4,7 +4,7 @@ import ControlMessages
 import SwiftProtobuf
 import TLS
 
-/// Whom the cluster trusts and whom it refuses, as of one entry of its log.
+/// The cluster's trusted CAs and revocations as of one log entry.
 struct Trust: Equatable {
     /// An authority besides those in identity files.
     struct Authority: Equatable {

@@ -11,8 +11,7 @@ import Synchronization
 package import TLS
 package import Transport
 
-/// Brings what the cluster decided about certificates to where they are checked, and takes over a renewed identity
-/// file.
+/// Applies the replicated CAs, revocations and keys to TLS, and reloads a renewed identity file.
 package actor TrustService: Service {
     nonisolated let replica: Replica
     package nonisolated let tls: ReloadableTLSContext
@@ -23,7 +22,7 @@ package actor TrustService: Service {
     private let hub: ChangeHub?
     package let logger: Logger
     let now: @Sendable () -> Timestamp
-    /// A revocation is in force everywhere after so long, on open connections too.
+    /// The time within which a revocation takes effect, also on open connections.
     let period: Duration = .seconds(1)
 
     private var inForce = Trust()
@@ -32,13 +31,13 @@ package actor TrustService: Service {
     private var records: [NodeRecord] = []
     /// The users whose keys the handshakes know, and when the first of those keys expires.
     private var bound: (users: UserTable, until: Timestamp?) = (UserTable(), nil)
-    /// Those of the jobs that have containers, and whether the handshakes have yet to learn of a change.
+    /// The tokens of jobs that have containers, and whether TLS has yet to learn of a change.
     private var jobTokens: (all: [JobID: UserKey], hasChanged: Bool) = ([:], false)
-    /// Those whose keys the handshakes know.
+    /// The invitations whose keys TLS accepts.
     private var invitations = InvitationTable()
     /// The last entry that was applied at the last pass.
     private var applied: LogIndex = 0
-    /// What another agent has told, which counts until the log has come as far.
+    /// The trust settings from another agent, which apply until the local log reaches their index.
     private var told: (trust: Trust, index: LogIndex, isOfSeed: Bool)?
     /// All fingerprints that were trusted at the last pass, those of the file too.
     private let trusted = Mutex<Set<String>>([])
@@ -68,14 +67,14 @@ package actor TrustService: Service {
     /// Reconciles until the task is cancelled.
     package func watch() async {
         await withDiscardingTaskGroup { group in
-            // By itself: an agent that does not answer must not hold up a revocation.
+            // A separate task, so that an unresponsive agent cannot delay a revocation.
             group.addTask(name: "trust.ask") {
                 for turn in 0... {
                     await self.ask(turn: turn)
                     do { try await self.replica.idleBackoff.wait(self.period, minding: .cluster) } catch { return }
                 }
             }
-            // Files and the clock tell nobody that they have changed.
+            // Changed files and expiry send no event, so they are polled.
             group.addTask(name: "trust.glance") {
                 while (try? await Ticker.wait(self.period)) != nil { await self.glance() }
             }
@@ -111,7 +110,7 @@ package actor TrustService: Service {
         if await replica.users != bound.users || jobTokens.hasChanged || hasOtherInvitations { await reconcile() }
     }
 
-    /// Tells the handshakes whose keys are registered; true when that is news.
+    /// Gives TLS the registered keys; returns whether they have changed.
     private func bind(_ users: UserTable) -> Bool {
         guard users != bound.users || hasKeyExpired || jobTokens.hasChanged else { return false }
         jobTokens.hasChanged = false
@@ -133,15 +132,16 @@ package actor TrustService: Service {
         return true
     }
 
-    /// Takes over what has changed, and ends connections that would not be let in any more.
+    /// Applies changes, and closes the connections that would now be refused.
     package func reconcile() async {
         let (state, applied) = await replica.stateForTrust(settled: told?.index ?? 0)
-        // Of two passes at once the older one must not have the last word.
+        // Of two concurrent passes, the older must not overwrite the newer.
         guard applied >= self.applied else { return }
         self.applied = applied
         takeOverIdentity()
         if let word = told {
-            // A seed need not vote, so its word ends when the log knows this node, whatever index it has named.
+            // A seed may not be a voter, so its answer is dropped once the log knows this node, whatever index it
+            // named.
             let isKnown = tls.identity.node.flatMap(state.node)?.member == replica.member.rawValue
             if word.index <= applied || word.isOfSeed && isKnown { told = nil }
         }
@@ -160,7 +160,7 @@ package actor TrustService: Service {
         server.disconnect(expiredAt: now())
     }
 
-    /// Tells the handshakes of which site each node is; true when that is news.
+    /// Gives TLS the site of each node; returns whether that has changed.
     private func bind(_ records: [NodeRecord]) -> Bool {
         defer { self.records = records }
         guard records != self.records else { return false }
@@ -197,7 +197,7 @@ package actor TrustService: Service {
                 }
             }
             let bounds = added.compactMap { authority in authority.site.map { (authority.fingerprint, $0) } }
-            // The bounds first: nobody is let in before they hold.
+            // The restrictions are set first, so that no peer is admitted without them.
             tls.revocations.bind(
                 authorities: Dictionary(bounds) { first, _ in first },
                 removed: trust.removed.subtracting(added.map(\.fingerprint))
@@ -221,7 +221,7 @@ package actor TrustService: Service {
         logger.notice("trust.connections.ended", metadata: ["count": "\(ended)"])
     }
 
-    /// Says whether the file had another one.
+    /// Reloads the identity file, and returns whether it has changed.
     @discardableResult
     private func takeOverIdentity() -> Bool {
         do {
@@ -235,7 +235,7 @@ package actor TrustService: Service {
     }
 }
 
-/// What the control plane tells about authorities: those of this agent, and who is connected by which.
+/// The CAs of this agent and of its connected peers, for the control plane.
 package struct TrustView: Sendable {
     package let tls: ReloadableTLSContext
     /// Certificates of those who are connected to this agent.
@@ -263,10 +263,9 @@ package struct TrustView: Sendable {
         return Set(nodes).sorted()
     }
 
-    /// Why the trust in an authority must stay; nil when it may go.
+    /// Why a CA cannot be removed; nil if it can.
     ///
-    /// `own` is the fingerprint of the authority that this agent lives on, `nodes` are those that live on the one in
-    /// question.
+    /// `own` is the fingerprint of this agent's CA, and `nodes` are the nodes that depend on the CA in question.
     package static func objection(
         toRemoving fingerprint: String,
         own: String?,
@@ -284,7 +283,7 @@ package struct TrustView: Sendable {
     }
 }
 
-/// The server, known to those who are made before it.
+/// A reference to the RPC server, for parts that are created before it.
 package final class LateServer: Sendable {
     private let server = Mutex<RPCServer?>(nil)
 
@@ -317,6 +316,6 @@ package final class LateServer: Sendable {
         server.disconnect { $0.notAfter < moment && $0.identity.node == nil }
     }
 
-    /// Those of everybody who is connected.
+    /// The certificates of all connected peers.
     package var certificates: [CertificateSummary] { server.withLock { $0 }?.certificates ?? [] }
 }

@@ -10,10 +10,10 @@ import Replication
 import SwiftProtobuf
 import Transport
 
-/// Whom an agent asks about authorities when it hears no leader.
+/// Fetches the trusted CAs from other agents while no leader is heard.
 ///
-/// The log says who is trusted, and comes only from a leader who is. The way out of that circle is the word of a voter,
-/// who could write the log anyway, or for a newcomer that of the agent which its administrator told it to join.
+/// The log lists the trusted CAs, but is accepted only from a trusted leader. To break that cycle an agent trusts a
+/// voter, which could write the log anyway. A new node trusts the seed that its administrator configured.
 package struct TrustSources: Sendable {
     private let seeds: [PeerAddress]
     private let directory: PeerDirectory
@@ -27,7 +27,7 @@ package struct TrustSources: Sendable {
         self.link = link
     }
 
-    /// Asks the one whose turn it is for what came after an index; nil when it knows no more, or does not answer.
+    /// Asks the next source in rotation for changes after an index; nil if it has none or does not answer.
     func ask(turn: Int, after index: LogIndex, _ status: ReplicaStatus) async -> WireTrustFetchReply? {
         let voters = status.membership.voters.filter { $0 != status.member }.compactMap(directory.node(of:)).sorted()
         let request = WireTrustFetchRequest.with { $0.index = index }
@@ -47,7 +47,7 @@ package struct TrustSources: Sendable {
         return reply
     }
 
-    /// Answers the same question of others, with what is committed only.
+    /// Answers other agents' requests, from committed state only.
     static func route(_ replica: Replica) -> Route {
         Route(.trustFetch) { request, _ in
             let (state, applied) = await replica.stateForTrust(settled: .max)

@@ -9,7 +9,7 @@ import Synchronization
 package import TLS
 import Transport
 
-// What other agents ask of this one.
+// Handlers for requests from other agents.
 extension ClusterNode: PeerDelegate {
     package func receive(_ messages: [[UInt8]], from member: RaftMemberID) {
         let decoded = messages.compactMap { bytes -> Raft.Message? in
@@ -43,7 +43,7 @@ extension ClusterNode: PeerDelegate {
             throw RPCFailure(.forbidden, "only a node can join a cluster")
         }
         guard await replica.isUpToDate() else { throw RPCFailure(.unavailable, "this agent does not lead; try again") }
-        // The number of a voter that has just left still has its vote.
+        // The member ID of a voter that has just left still has its vote.
         if await replica.status.membership.contains(request.member),
             await replica.state.node(node)?.member != request.member.rawValue
         {
@@ -52,7 +52,7 @@ extension ClusterNode: PeerDelegate {
                 "member \(request.member) is another node; remove the state folder of node \(node) and join again"
             )
         }
-        // The state would give privacy up for such a node, and must go on doing so for recorded logs.
+        // The state would turn privacy off for such a node, and must keep doing so when it replays recorded logs.
         if !StateFeature.privacy.exists(in: request.speaks), await request.speaks >= replica.state.version,
             await replica.state.access.isClosed(.privacy)
         {
@@ -62,7 +62,8 @@ extension ClusterNode: PeerDelegate {
                     + "\(productVersion) there"
             )
         }
-        // A newcomer's silence counts from now, not from the beginning of the reign: over a long line it asks late.
+        // A new node's silence counts from now, not from the start of the term: over a slow link its first request is
+        // late.
         if await replica.state.node(node)?.state.isLive != true { _ = await leadership.renew(node) }
         // The newcomer needs this node's record, which a full disk may have kept back.
         if await replica.state.node(facts.node) == nil { await register() }
@@ -124,7 +125,7 @@ extension ClusterNode: PeerDelegate {
         if let refusal = try await replica.propose(command).refusal { throw RPCFailure(refusal) }
     }
 
-    /// Makes it a learner, together with all others that wait for that; another change may be under way for a moment.
+    /// Adds a learner, in one change with all others that are joining; retries while another change is in progress.
     private func makeMember(_ member: RaftMemberID) async throws {
         view.withLock { _ = $0.entering.insert(member) }
         defer { view.withLock { _ = $0.entering.remove(member) } }

@@ -11,8 +11,10 @@ import ServiceLifecycle
 import Synchronization
 import Transport
 
-/// What makes this agent one of many: it answers the other agents, lets new ones in while it leads, keeps its own right
-/// to run containers alive, and knows who leads and where everybody is.
+/// This agent's membership in the cluster.
+///
+/// It answers the other agents, admits new nodes while it leads, renews its own lease, and tracks the leader and the
+/// other nodes' addresses.
 package final class ClusterNode: CallRouting, Service {
     let facts: OwnNode
     private let seeds: [PeerAddress]
@@ -34,27 +36,26 @@ package final class ClusterNode: CallRouting, Service {
     let inboxEntry: AsyncStream<[Raft.Message]>.Continuation
     let view = Mutex(View())
 
-    /// What other agents are told at once, without asking the replica.
+    /// Cached status, so that other agents can be answered without waiting for the replica.
     struct View {
         var standing: PeerRuntimeStatus?
         var isAlone = true
         var obstacle: String?
-        /// Whether the first other member is being taken in: from before that on, this one's right to run must end some
-        /// day.
+        /// Whether a second member is being admitted; this node's lease must become finite before that happens.
         var isTakingIn = false
         var isRegistering = false
         /// Members that are to become learners.
         var entering: Set<RaftMemberID> = []
         /// Set on a gateway that chooses its own address.
         var gatewayAddress: GatewayAddress?
-        /// What the directory was told last.
+        /// The values last written to the directory.
         var learned: (nodes: [NodeRecord], membership: Raft.Membership)?
         var left = Derived<NodeRecord, [(NodeID, RaftMemberID)]>()
         /// Nodes that left, whose members are out of the group.
         var departed: [NodeID: RaftMemberID] = [:]
     }
 
-    /// Deliveries that may wait to be taken in; Raft repeats what is dropped.
+    /// The limit on queued Raft deliveries; Raft retransmits what is dropped.
     private static let inboxLimit = 4096
 
     package init(
@@ -114,14 +115,14 @@ package final class ClusterNode: CallRouting, Service {
         if let better { changeAddress(to: better) }
     }
 
-    /// That address; nil until the agent listens.
+    /// The advertised address; nil until the agent listens.
     package var advertised: PeerAddress? { directory.ownAddress }
     private var address: String { advertised?.text() ?? "" }
 
-    /// Becomes a member, or finds the cluster again, and catches up; gives up waiting after a while, since what runs
-    /// here has to be looked after in any case.
+    /// Joins or rejoins the cluster, and catches up with its log.
     ///
-    /// A newcomer never gives up: it does not know yet who was revoked.
+    /// A member stops waiting after `limit`, because its containers need supervision in any case. A new node never
+    /// stops waiting, because it does not know the revocations yet.
     package func enter(within limit: Duration) async throws {
         let isNewcomer = await replica.state.node(facts.node)?.member != replica.member.rawValue
         try await join()
@@ -133,7 +134,7 @@ package final class ClusterNode: CallRouting, Service {
         while isNewcomer || replica.clock() < deadline {
             if await replica.waitUntilReady(for: .milliseconds(500)) {
                 await learn()
-                // The lowest, since a busy log runs ahead and a new leader may cut it.
+                // Keeps the lowest index, since a busy log keeps growing and a new leader may truncate it.
                 end = [end, await leadersEnd()].compactMap(\.self).min()
                 if let end, await replica.waitUntilReady(for: .milliseconds(500), through: end) {
                     await look()
@@ -165,13 +166,13 @@ package final class ClusterNode: CallRouting, Service {
         + "(`cluster.advertise`); if its log says that the leader's certificate is refused, append the ca.crt of "
         + "the leader's CA to its identity file"
 
-    /// How far the leader's log goes; Raft tells a follower only how much of what it has already is committed.
+    /// The leader's last log index; Raft tells a follower only how much of its own log is committed.
     private func leadersEnd() async -> LogIndex? {
         let status = await replica.status
         if status.isLeader { return status.lastIndex }
         guard let leader = status.leader.flatMap(directory.node(of:)) else { return nil }
         if let end = try? await peers.renewRightToRun(from: leader, timeout: .seconds(2)) { return end }
-        // After a recovery nobody gets that right for a while.
+        // After a recovery no leases are granted for a while.
         guard await replica.state.isSettling else { return nil }
         return try? await peers.ping(leader, timeout: .seconds(2)).applied
     }
@@ -216,7 +217,7 @@ package final class ClusterNode: CallRouting, Service {
         }
     }
 
-    /// Takes in what others send; runs from before the join on.
+    /// Feeds incoming Raft messages to the replica; it starts before the join.
     package func takeIn() async {
         if let follower { return await follower.follow(into: replica) { await self.learn() } }
         let announcer = AddressAnnouncer(seeds: seeds, replica: replica, directory: directory, peers: peers)
@@ -231,7 +232,7 @@ package final class ClusterNode: CallRouting, Service {
     }
 
     package func run() async throws {
-        // An owned node is known only from the state, and a job may have ended on it before the next look.
+        // An owned node is known only from the state, and a job may end on it before the next periodic pass.
         let subscription = hub.subscribe(toAll: true)
         defer { subscription.end() }
         Task(name: "cluster.changes") {
@@ -248,17 +249,16 @@ package final class ClusterNode: CallRouting, Service {
         inboxEntry.finish()
     }
 
-    /// One look at the group: learns addresses, tells others how things stand, and asks for the right to run.
+    /// One reconcile pass: updates the directory and the cached status, and renews the lease.
     ///
-    /// - Returns: whether the leader knows that the next look may wait while it is calm.
+    /// - Returns: whether the leader knows that the next pass may be delayed while the cluster is idle.
     @discardableResult
     func look() async -> Bool {
         let status = await replica.status
         await learn()
         await tell(status)
         guard await !replica.state.isSettling else {
-            // A node of before a recovery may still run what the log says is ours: nobody has a right until that is
-            // over.
+            // A node from before a recovery may still run our jobs, so no lease is valid until its lease has expired.
             fence.note(isAlone: false, applied: status.applied)
             return false
         }
@@ -301,7 +301,7 @@ package final class ClusterNode: CallRouting, Service {
         }
     }
 
-    /// By how much the next look may come later than usual.
+    /// By how much the next lease request may be delayed.
     private func pause(under leader: NodeID?) async -> Duration {
         let idleBackoff = replica.idleBackoff
         let state = await replica.state
@@ -311,21 +311,21 @@ package final class ClusterNode: CallRouting, Service {
         return fence.configuration.pause(askingEvery: idleBackoff.period)
     }
 
-    /// Tells the fence the time of this node's site; gives the revision that may be confirmed to the leader, or 0.
+    /// Gives the fence this site's partition timeout; returns the revision to confirm to the leader, or 0.
     private func keepToSite() async -> UInt64 {
         let state = await replica.state
         let timeout = state.timeout(keptBy: facts.node, member: replica.member.rawValue, at: facts.site)
         return fence.keep(to: timeout) ? state.sites.revision : 0
     }
 
-    /// Tells the directory which member is which node; first before the port opens, or any node could be any member.
+    /// Updates the directory from the state; it must run before the port opens, or any node could claim any member ID.
     package func learn() async {
         let voters = await replica.status.membership
         // A member keeps the lineage of its start or its join: its state has none until the first snapshot is applied.
         if follower != nil, let lineage = await replica.lineage { directory.lineage = lineage }
         // Until a node that leaves is out of the group, its vote is needed.
         let known = await replica.state.nodes
-        // After every change, and mostly nothing is new; the same list as before is found to be so at once.
+        // This runs after every change, but comparing an unchanged list is cheap.
         view.withLock { view in
             guard view.learned.map({ $0.nodes != known || $0.membership != voters }) ?? true else { return }
             view.learned = (known, voters)
@@ -379,7 +379,7 @@ package final class ClusterNode: CallRouting, Service {
         directory.ownAddress = nil
     }
 
-    /// What this node has, when the cluster does not know it so: after a join, a move, or having been declared lost.
+    /// The registration to propose if the node's record is out of date, as after a join, a new address or a loss.
     private func dueRegistration() async -> NodeRegistration? {
         await reviewAddress()
         guard fence.mayRun, follower == nil || follower?.uplink() != nil else { return nil }

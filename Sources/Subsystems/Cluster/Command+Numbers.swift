@@ -2,13 +2,13 @@ import ClusterState
 import JobModel
 
 extension Command {
-    /// Whether all its numbers are such as a machine can measure.
+    /// Whether all numbers in the command are in a plausible range.
     ///
     /// Every member adds up and converts what a command says, and an overflow would stop them all at the same entry.
     /// This goes by the types, so that it covers new commands too.
     var hasPlausibleNumbers: Bool {
         if case .node(.registerNode(let told)) = self {
-            // These are texts of labels.
+            // These numbers are encoded in labels.
             let record = NodeRecord(told)
             guard (0...1_000_000).contains(record.containerLimit), (0...1 << 55).contains(record.disk?.rawValue ?? 0)
             else { return false }

@@ -11,27 +11,25 @@ import ServiceLifecycle
 import Synchronization
 import Transport
 
-/// How a node goes for good: by itself when an administrator tells its agent to, or because it was removed while it was
-/// away.
+/// Handles a node's permanent departure: it leaves on request, or learns that it was removed while it was down.
 ///
-/// Either way the agent ends, and its next start is refused until somebody says that the machine is to be used again: a
-/// node that left and came back with its old log would be a stranger with a member's name.
+/// In both cases the agent exits, and refuses to start until an administrator allows it. A node that came back with its
+/// old log would pose as a member that no longer exists.
 package final class DepartureService: Service {
     private let node: NodeID
     private let replica: Replica
     private let directory: PeerDirectory
     private let peers: any PeerLink
-    /// Nil for an agent that seals nothing.
+    /// Nil for an agent without encryption keys.
     private let keys: OwnKeys?
     /// Closes the connections to a node that has left.
     private let forget: @Sendable (NodeID) async -> Void
     private let logger: Logger
     private let now: @Sendable () -> Timestamp
     private let period: Duration = .seconds(1)
-    /// Without a leader for so long, the agent asks others whether it was removed.
+    /// After this long without a leader, the agent asks others whether it was removed.
     private let silenceLimit: Duration = .seconds(10)
-    /// Looks until a node that left is forgotten: answers that are on their way from it, of its own leaving, must come
-    /// through.
+    /// Passes before the connections to a departed node are closed, so that its last replies still arrive.
     private let looksUntilForgotten = 30
     /// How long an agent that leaves waits until the others go on without it.
     private let timeout: Duration
@@ -39,7 +37,7 @@ package final class DepartureService: Service {
     private struct State {
         var reason: String?
         var stop: (@Sendable () -> Void)?
-        /// How often a member was seen to have left.
+        /// In how many passes each member was seen as departed.
         var departed: [RaftMemberID: Int] = [:]
         var lastQuestion: ContinuousClock.Instant?
         var left = Derived<NodeRecord, [NodeRecord]>()
@@ -68,7 +66,7 @@ package final class DepartureService: Service {
     /// Why the agent ends for good; nil when it does not.
     package var reason: String? { state.withLock(\.reason) }
 
-    /// Says what ends the agent.
+    /// Sets the function that stops the agent.
     package func onEnd(_ stop: @escaping @Sendable () -> Void) {
         let isOver = state.withLock { state in
             state.stop = stop
@@ -79,8 +77,7 @@ package final class DepartureService: Service {
 
     // MARK: Leaving
 
-    /// Takes this node out of the cluster: it hands over the lead, its record says that it left, and the others go on
-    /// without its vote.
+    /// Takes this node out of the cluster: transfers leadership, marks it as left, and waits until its vote is removed.
     ///
     /// The agent itself ends with `end`, when whoever asked has the answer.
     ///
@@ -125,7 +122,7 @@ package final class DepartureService: Service {
         }
         logger.notice("node.leaving", metadata: ["by": "\(user)"])
         guard await isOut(of: others) else {
-            // Ending now could cost the others their quorum; `look` ends the agent when they need its vote no more.
+            // Exiting now could cost the others their quorum; a later pass stops the agent once its vote is not needed.
             logger.warning("node.leaving.unconfirmed", metadata: ["waited": "\(timeout.text)"])
             throw RPCFailure(
                 .unavailable,
@@ -159,7 +156,7 @@ package final class DepartureService: Service {
         }
     }
 
-    /// Whether another one of these members can open the secrets that would else go with this node; sees to it if not.
+    /// Whether another of these members can decrypt the cluster's secrets; if not, proposes key shares for them.
     private func bequeath(to members: [RaftMemberID]) async -> Bool {
         let state = await replica.state
         guard let keys, state.sealingKey(of: replica.member.rawValue) != nil else { return true }
@@ -199,8 +196,7 @@ package final class DepartureService: Service {
 
     // MARK: Being removed, and others that leave
 
-    /// Begins what an agent does among others, unless its node was removed: what waits for a leader then would wait for
-    /// ever.
+    /// Runs the agent's startup, unless its node was removed, in which case waiting for a leader would never end.
     ///
     /// - Returns: whether it was done; else ``reason`` says why not, and the replica is closed.
     package func begin(_ body: @escaping @Sendable () async throws -> Void) async throws -> Bool {
@@ -268,7 +264,7 @@ package final class DepartureService: Service {
     }
 }
 
-/// What tells the next start that this machine's node has left its cluster.
+/// A marker file that tells the next start that this node has left its cluster.
 package struct DepartureMark {
     /// The folder of the agent's state.
     package let folder: String
@@ -278,7 +274,7 @@ package struct DepartureMark {
     }
     private var path: String { "\(folder)/left" }
 
-    /// The sentence that was left there; nil when the node has not left.
+    /// The reason in the marker; nil if the node has not left.
     var sentence: String? { try? FileSystem.readText(path) }
 
     /// Why the agent does not start, and what to do; nil when it may.
@@ -289,7 +285,7 @@ package struct DepartureMark {
         }
     }
 
-    /// Puts the state of the old member aside and leaves the mark; what an earlier departure put aside goes.
+    /// Moves the old member's state aside, replacing that of an earlier departure, and writes the marker.
     package func leave(_ sentence: String, now: Timestamp) throws {
         try FileSystem.writeAtomically("\(sentence) That was at \(now).\n", to: path, mode: 0o600)
         let (state, aside) = ("\(folder)/state", "\(folder)/state.left")

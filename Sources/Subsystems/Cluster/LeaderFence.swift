@@ -5,17 +5,15 @@ package import Logging
 import Raft
 import Synchronization
 
-/// Keeps this node's right to run containers alive by asking the leader for it, and writes its end where the shims see
-/// it.
+/// Tracks this node's lease from the leader, and writes its expiry to the file that the shims read.
 ///
-/// A cluster of one has nobody who could run a job a second time, so its right does not end.
+/// A single node has an unlimited lease, because no other node could start its jobs a second time.
 package final class LeaderFence: Fence {
     private struct State {
         var authority: NodeAuthority
-        /// Whether this member is the whole group, as of the last look.
+        /// Whether this was the only member at the last pass.
         var isAlone: Bool
-        /// Until when the shims let containers run, as far as this agent knows: its own word, or that of the agent
-        /// before it.
+        /// The expiry that the shims know, written by this process or the previous one.
         var promised: ContinuousClock.Instant
         var problem: String?
     }
@@ -26,7 +24,7 @@ package final class LeaderFence: Fence {
     let configuration: FencingConfiguration
     private let clock: @Sendable () -> ContinuousClock.Instant
 
-    /// `clock` is the one by which the leader is asked.
+    /// `clock` must be the one that times the lease requests.
     package init(
         _ configuration: FencingConfiguration,
         lease: LeaseFile,
@@ -38,7 +36,7 @@ package final class LeaderFence: Fence {
         self.lease = lease
         self.logger = logger
         self.clock = clock
-        // What an agent before this one promised stands: containers go on while this one finds its cluster again.
+        // The previous process's lease stays valid, so containers keep running while this one rejoins.
         let found = try? lease.read()
         var promised = clock()
         if case .until(let nanoseconds)? = found {
@@ -58,7 +56,7 @@ package final class LeaderFence: Fence {
 
     package var isUnlimited: Bool { state.withLock { $0.isAlone } }
 
-    /// Keeps to the time of this node's site; false while containers have been promised more than that.
+    /// Applies this site's partition timeout; false while the written lease is still longer than that.
     @discardableResult
     func keep(to timeout: Duration) -> Bool {
         state.withLock { state in
@@ -67,7 +65,7 @@ package final class LeaderFence: Fence {
         }
     }
 
-    /// Takes note of how things stand in the group; a leader's answer comes with the time at which it was asked for.
+    /// Records the group's status; a lease from the leader comes with the time at which it was requested.
     func note(isAlone: Bool, applied: LogIndex, answer: (index: LogIndex, sent: ContinuousClock.Instant)? = nil) {
         let wasAlone = state.withLock { state in
             defer { state.isAlone = isAlone }
@@ -78,7 +76,7 @@ package final class LeaderFence: Fence {
         write(newlyJoined: wasAlone && !isAlone)
     }
 
-    /// Writes the end of the right to run; one that is not alone any more has a whole timeout to hear from a leader.
+    /// Writes the lease's expiry; a node that has just stopped being alone gets a full timeout to reach a leader.
     private func write(newlyJoined: Bool) {
         let problem: String? = state.withLock { state in
             do {

@@ -2,7 +2,7 @@ import ClusterModel
 import LinuxSystem
 import Synchronization
 
-/// How long this node may run containers, where the shims read it: the fence that holds when the agent does not.
+/// The file from which the shims read this node's lease, so that fencing works without the agent.
 ///
 /// A shim freezes its container when the lease has expired, whether the agent is stopped, hangs or is gone. So whoever
 /// extends it promises that nobody else starts the node's jobs before that end. The end is counted by the clock that
@@ -10,11 +10,11 @@ import Synchronization
 package final class LeaseFile: Sendable {
     /// What the file says.
     enum Lease: Sendable, Equatable {
-        /// Containers need nobody's word: the node is a cluster of its own.
+        /// The lease never expires, because the node is a cluster of its own.
         case unlimited
         /// In nanoseconds of `BootClock`; containers are frozen then.
         case until(nanoseconds: Int64)
-        /// Left over from before the machine was restarted: for containers, it has ended.
+        /// Written before the last reboot, and so expired.
         case otherBoot
     }
 
@@ -25,15 +25,15 @@ package final class LeaseFile: Sendable {
     /// `path` is the file that the node's shims read.
     package init(path: String) { self.path = path }
 
-    /// Lets containers run until this moment; one that is no later than what has been promised changes nothing.
+    /// Extends the lease to this moment; an earlier moment changes nothing.
     ///
-    /// Two system calls' worth of work on a file in memory, so once a second is no burden, and a full file system does
-    /// not keep it from being extended once it has been twice.
+    /// It costs two system calls on a file in memory, so it can run once a second. After the first two extensions it
+    /// works even on a full file system.
     func extend(
         until moment: ContinuousClock.Instant,
         by clock: () -> ContinuousClock.Instant = { .now }
     ) throws(SystemError) {
-        // In this order: an agent that stands still between the two promises less, not more.
+        // The clocks are read in this order, so that a stall between them shortens the lease and never extends it.
         let now = BootClock.nanoseconds()
         try extend(untilNanoseconds: now + clock().duration(to: moment).nanoseconds)
     }
@@ -47,7 +47,7 @@ package final class LeaseFile: Sendable {
         }
     }
 
-    /// Takes a promise back to an earlier moment; shims see that within five seconds.
+    /// Shortens the lease; the shims notice within five seconds.
     func shorten(to moment: ContinuousClock.Instant, by clock: () -> ContinuousClock.Instant) throws(SystemError) {
         written.withLock { $0 = nil }
         try extend(until: moment, by: clock)
@@ -56,13 +56,13 @@ package final class LeaseFile: Sendable {
     /// Lets containers run whatever happens: for a cluster of one.
     func setUnlimited() throws(SystemError) {
         try written.withLock { written throws(SystemError) in
-            // Asked at every look, and to read is far cheaper.
+            // This runs at every pass, and reading is far cheaper than writing.
             if (try? read()) != .unlimited { try FileSystem.replace(path, with: "none\n") }
             written = nil
         }
     }
 
-    /// What stands in the file, whoever wrote it; nil when there is none, or none that a shim would understand.
+    /// The lease in the file; nil if the file is missing, or a shim could not parse it.
     func read() throws(SystemError) -> Lease? {
         let text: String
         do throws(SystemError) { text = try FileSystem.readLine(path) } catch {
@@ -75,6 +75,6 @@ package final class LeaseFile: Sendable {
         return words[1] == Self.boot ? .until(nanoseconds: end) : .otherBoot
     }
 
-    /// As the shims name it, which have no other way either where /proc does not show the boot.
+    /// The boot ID, with the same placeholder as the shims use where /proc does not show it.
     private static var boot: String { Machine.bootID.isEmpty ? "-" : Machine.bootID }
 }

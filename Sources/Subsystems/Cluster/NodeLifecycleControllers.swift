@@ -16,7 +16,7 @@ struct AnnouncementController: LeaderController {
     }
 }
 
-/// Declares nodes lost whose right to run is over, so that their jobs go on elsewhere.
+/// Declares nodes lost whose lease has expired, so that their jobs are rescheduled.
 struct LossController: LeaderController {
     let name = "node.lost"
 

@@ -12,9 +12,9 @@ package struct NodeOffer: Sendable {
     /// The devices as they are now, which take the place of `gpus`; nil where nothing watches them.
     package var gpuDevices: @Sendable () -> [GPUDevice]? = { nil }
     var takesJobs: Bool
-    /// What containers with an address of their own get here.
+    /// The network of containers that have their own address.
     package var network: NodeNetwork?
-    /// What the memory of containers depends on here.
+    /// The platform properties that checkpoints from this node depend on.
     package var platform: NodePlatform?
     /// Whether there is room on the disk for another container now.
     package var hasRoom: @Sendable () -> Bool = { true }
@@ -22,7 +22,7 @@ package struct NodeOffer: Sendable {
     package var mayVote: Bool
     /// Whether the node renews the certificates of others.
     package var isIssuer = false
-    /// Labels that come and go: that there is no room for copies of checkpoints.
+    /// Transient labels, such as the one for lacking space for checkpoint copies.
     package var passingLabels: @Sendable () -> [Label] = { [] }
 
     package init(
@@ -49,13 +49,13 @@ package struct NodeOffer: Sendable {
         self.passingLabels = passingLabels
     }
 
-    /// What of it the others see as labels, by key.
+    /// The offer as node labels, sorted by key.
     func labels(isFull: Bool) -> [Label] {
         passingLabels() + (isFull ? [UnschedulableReason.fullDiskLabel] : [])
             + Self.labels(isIssuer: isIssuer, mayVote: mayVote)
     }
 
-    /// Labels that stay.
+    /// The permanent labels.
     package static func labels(isIssuer: Bool, mayVote: Bool) -> [Label] {
         (isIssuer ? [NodeRecord.issuerLabel] : []) + (mayVote ? [] : [noVote])
     }

@@ -5,7 +5,7 @@ import Replication
 package import Secrets
 
 extension Subsystem {
-    /// Makes this agent one of many: joining, voting, the right to run, and leaving.
+    /// Cluster membership: joining, voters, leases and leaving.
     package static func cluster(
         _ node: ClusterNode,
         departure: DepartureService,

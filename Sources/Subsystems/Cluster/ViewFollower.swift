@@ -12,14 +12,14 @@ import SwiftProtobuf
 import Synchronization
 import Transport
 
-/// An owned node's part: keeps its replica in step with the view that the leader sends, and hands commands over.
+/// Keeps an owned node's replica in step with the view that the leader sends, and forwards its commands.
 package final class ViewFollower: ViewSource {
     private struct State {
         /// The node that sends the view now.
         var leader: NodeID?
-        /// Why none does.
+        /// Why no node sends the view.
         var problem: String?
-        /// What has come of the next update.
+        /// The bytes of the next update received so far.
         var parts: [UInt8] = []
     }
 

@@ -22,7 +22,7 @@ package final class ViewServer: Sendable {
         var awaited: LogIndex = 0
     }
 
-    /// Between two updates that change nothing; they tell that there is a leader, and how far the log is.
+    /// The interval of empty updates, which show that there is a leader and report the log index.
     private static let heartbeat = Duration.milliseconds(500)
     private static let partBytes = 512 << 10
     private static let commandBytes = 256 << 10
@@ -94,7 +94,7 @@ package final class ViewServer: Sendable {
         }
     }
 
-    /// Ends an earlier stream to the node; one that begins anew again and again does so once a second.
+    /// Replaces an earlier stream to the node; a node may reconnect at most once a second.
     private func subscribe(_ node: NodeID) async throws -> ChangeHub.Subscription {
         let subscription = hub.subscribe(toAll: true)
         let began = feeds.withLock { feeds in
@@ -158,7 +158,7 @@ package final class ViewServer: Sendable {
         return reply
     }
 
-    /// What may enter the log of a node's command.
+    /// Decodes and authorizes a node's command.
     private func command(_ bytes: Data, of node: NodeID, at site: SiteID) async throws(Refusal) -> Command {
         guard bytes.count <= Self.commandBytes, let command = try? StateCoding.decode(Command.self, from: Array(bytes))
         else { throw Refusal(.invalid, "The leader cannot read what node \(node) proposes; upgrade the older one.") }

@@ -16,7 +16,7 @@ struct VoterController: LeaderController {
     private var timing: TimingPlan
     /// Since when members have answered without a break, as this leader saw it.
     private var seen: [RaftMemberID: ContinuousClock.Instant] = [:]
-    /// A member that has not answered Raft for so long does not answer: four heartbeats of a learner.
+    /// A member counts as unresponsive after this long, which is four heartbeats of a learner.
     private let answerLimit: Duration = .seconds(2)
 
     /// Nothing is accepted during a handover, so one that fails is not tried again at once.
@@ -65,14 +65,14 @@ struct VoterController: LeaderController {
                 )
             )
         }
-        // Nothing can be sealed for a node before it has told its key.
+        // Secrets cannot be encrypted for a node until it has registered its key.
         let told = state.membersWithSealingKey
         for index in members.indices where state.sealsSecrets && !told.contains(members[index].member) {
             members[index].isCaughtUp = false
         }
         seen = seen.filter { number, _ in status.membership.contains(number) }
         var advice = plan.next(members, leader: status.member.rawValue)
-        // A leader keeps its vote, so one that may not vote makes way for another, which then takes the vote away.
+        // A leader does not demote itself, so one that may not vote transfers leadership, and its successor demotes it.
         if !state.access.mayVote(view.node), let heir = plan.successor(among: members, leader: status.member.rawValue) {
             if heir.isVoter { return handOver(to: heir, at: moment) }
             advice.step = .promote([heir.member])
@@ -126,7 +126,8 @@ struct VoterController: LeaderController {
             seen[member] = nil
             // Its node has joined again with an empty state, so this member never answers again.
             if record == nil { return .left }
-            // Who has been heard well after a revocation has a new certificate; connections end within seconds of one.
+            // A member that is heard well after a revocation has a new certificate, since old connections end within
+            // seconds.
             let revoked = record.flatMap { view.state.revocation(of: .identity(identity(of: $0).uri))?.time }
             let isRevoked = revoked.map { silence + .seconds(5) >= view.now - $0 } ?? false
             return isRevoked ? .revoked : .silent(silence)

@@ -6,13 +6,13 @@ import Raft
 import Replication
 import Synchronization
 
-/// Finds out whether a member votes that acts as a leader or a candidate, although this agent's log gives it no vote.
+/// Verifies a member that acts as leader or candidate although this agent's log does not list it as a voter.
 ///
 /// Either the log is behind or the member lies, and the voters that the log does know can tell which.
 final class VoterWitnesses: Sendable {
-    /// How long their word holds; a log that is still behind by then asks again.
+    /// How long a confirmation is valid; if the log still lags then, the voters are asked again.
     private static let life: Duration = .seconds(10)
-    /// Between two questions about one member.
+    /// The interval between two queries about one member.
     private static let pause: Duration = .milliseconds(200)
 
     private struct State {
@@ -35,7 +35,7 @@ final class VoterWitnesses: Sendable {
         self.logger = logger
     }
 
-    /// Believes those who voted when this agent joined.
+    /// Trusts the voters named in the join reply.
     func joined(_ answer: JoinAnswer) {
         let voters = answer.members.filter(\.isVoter)
         state.withLock { $0.atJoin = (voters.map(\.node), answer.index) }
@@ -46,7 +46,7 @@ final class VoterWitnesses: Sendable {
         state.withLock { $0.vouched[member] }.map { replica.clock() < $0 } ?? false
     }
 
-    /// Begins to ask about a member; Raft repeats what was not taken meanwhile.
+    /// Starts verifying a member; Raft retransmits the messages that are dropped meanwhile.
     func ask(about member: RaftMemberID) {
         guard let node = directory.node(of: member), state.withLock({ $0.asking.insert(node).inserted }) else { return }
         Task(name: "cluster.witnesses") {
@@ -87,7 +87,7 @@ final class VoterWitnesses: Sendable {
                 if standing.voters.isEmpty || standing.voters.contains(member) { return true }
                 isDenied = true
             }
-            // Nobody can tell. Where any node may vote, a majority that is left must still be able to elect.
+            // No voter has confirmed it. If any node may vote, a surviving quorum must still be able to elect a leader.
             return !isDenied && allowed.isEmpty
         }
     }

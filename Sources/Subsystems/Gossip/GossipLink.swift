@@ -5,9 +5,9 @@ import SWIM
 import Synchronization
 import Transport
 
-/// What carries sealed datagrams: a UDP port, or its twin in memory.
+/// The transport of encrypted datagrams: a UDP port, or an in-memory one in tests.
 protocol GossipLink: Sendable {
-    /// Begins to hand over what arrives, on the event loop of the shell; called once.
+    /// Starts delivering incoming datagrams on the shell's event loop; called once.
     func start(_ receive: @escaping @Sendable (_ bytes: [UInt8], _ source: MemberEndpoint) -> Void)
 
     /// Sends one datagram; it may get lost. Never waits.
@@ -17,7 +17,7 @@ protocol GossipLink: Sendable {
     func close() async
 }
 
-/// What carries probes and exchanges over streams: calls to other agents over mutual TLS, or their twin in memory.
+/// The reliable transport for probes and state exchanges: calls over mutual TLS, or in-memory ones in tests.
 ///
 /// A failure of any kind is thrown. The shell gives up and cancels the task when the time that the pool allows is over.
 protocol GossipStreams: Sendable {
@@ -39,13 +39,13 @@ final class GossipPort: GossipLink {
     private let socket: GossipSocket
     private let receiver: Receiver
 
-    /// Who takes what arrives; what comes before the shell has started is dropped.
+    /// The receive callbacks; datagrams that arrive before a shell has started are dropped.
     private final class Receiver: Sendable {
         /// By the tag of the pool.
         let receive = Mutex<[UInt32: @Sendable ([UInt8], MemberEndpoint) -> Void]>([:])
     }
 
-    /// The port as one pool beside the common one uses it.
+    /// A named pool's share of the port.
     private final class Lane: GossipLink {
         private let port: GossipPort
         private let tag: UInt32
@@ -89,7 +89,7 @@ final class GossipPort: GossipLink {
                 logger.warning("gossip.socket.failed", metadata: ["reason": "\(sentence)", "count": "\(count)"])
             },
             receive: { bytes, source in
-                // What is no datagram at all goes to the common pool, where it is counted.
+                // Malformed packets go to the common pool, which counts them.
                 let tag = GossipSeal.poolTag(of: bytes) ?? 0
                 receiver.receive.withLock { $0[tag] }?(bytes, MemberEndpoint(source))
             }
@@ -97,7 +97,7 @@ final class GossipPort: GossipLink {
         return GossipPort(socket: socket, receiver: receiver)
     }
 
-    /// What went through, and what failed.
+    /// The socket's counters.
     var statistics: GossipSocket.Statistics { socket.statistics }
 
     /// The port for one pool; closing the link leaves the port to the others.

@@ -12,10 +12,10 @@ struct GossipNode: Sendable, Hashable {
     var endpoint: MemberEndpoint?
 }
 
-/// The pools that an agent takes part in, and what it carries between them.
+/// The gossip pools that an agent belongs to, and the bridge between them.
 ///
-/// A shell for each pool on one event loop and one port. Follows the plan: a pool that the node should be in is opened
-/// and joined, and one that it should be in no longer is left, but only after the others had time to do the same.
+/// Each pool has a shell, and all share one event loop and one port. The agent joins the pools that the plan assigns to
+/// it. It leaves other pools only after a grace period, in which the other nodes learn of the new plan.
 actor GossipPools {
     nonisolated let eventLoop: any EventLoop
     nonisolated private let executor: any SerialExecutor
@@ -29,15 +29,15 @@ actor GossipPools {
     /// How often what changed in one pool is carried into the other.
     private static let carryPeriod: TimeAmount = .milliseconds(100)
 
-    /// What is the same in all pools.
+    /// The settings that all pools share.
     struct Base: Sendable {
         var own: PoolPlan.Node
         var cluster: ClusterID
         var endpoint: MemberEndpoint
-        /// The incarnation and the life of a pool that is opened now.
+        /// Returns the incarnation and the nonce session for a newly opened pool.
         var begin: @Sendable () throws -> (incarnation: MemberIncarnation, life: GossipSeal.Life)
         var profile: GossipProfile
-        /// Nil where UDP is all there is.
+        /// Nil if gossip uses only UDP.
         var relayed: RelayedGossip?
     }
 
@@ -49,7 +49,7 @@ actor GossipPools {
         var settings: MembershipConfiguration
         var leavingSince: ContinuousClock.Instant?
         var joining: Task<Void, Never>?
-        /// When members that the list has and the pool does not were looked for.
+        /// When the pool last searched for missing members.
         var soughtAt = ContinuousClock.now
     }
 
@@ -116,7 +116,7 @@ actor GossipPools {
                 await pool.shell.keep(pools: existing)
                 continue
             }
-            // The others find out about the new plan at their own pace; until then this node is to be seen here.
+            // Other nodes learn of the new plan later, and must still see this node here until then.
             let since = pool.leavingSince ?? now
             pools[name]?.leavingSince = since
             if now - since >= Self.gracePeriod { await leave(name) }
@@ -132,7 +132,7 @@ actor GossipPools {
         }
     }
 
-    /// Whether this node has had to take a gateway's part for long enough, or must go on with it.
+    /// Whether this node must stand in for its site's gateway, which starts only after the grace period.
     private func mustStandIn(_ plan: PoolPlan, _ nodes: [GossipNode], _ now: ContinuousClock.Instant) async -> Bool {
         guard plan.home != .common, !plan.isGateway, let home = pools[plan.home]?.shell else { return false }
         let gateways = Set(nodes.filter(\.plan.isGateway).map(\.plan.node))
@@ -210,8 +210,7 @@ actor GossipPools {
         }
     }
 
-    /// Asks members that the list has and the pool does not, as after a partition that lasted until the dead were
-    /// forgotten.
+    /// Contacts cluster members that the pool lacks, as after a partition that outlasted the records of dead members.
     private func seek(_ name: PoolName, _ nodes: [GossipNode], _ plan: PoolPlan, _ now: ContinuousClock.Instant) async {
         guard let pool = pools[name], now - pool.soughtAt >= Self.seekPeriod else { return }
         pools[name]?.soughtAt = now
@@ -292,11 +291,11 @@ actor GossipPools {
         return try await shell.answerExchange(request)
     }
 
-    /// Says goodbye in all pools, and returns when the others know or the time for it is over.
+    /// Leaves all pools gracefully, and returns when the others know or the timeout has passed.
     func leave() async {
         carrying?.cancel()
         carrying = nil
-        // At home first: it tells the others through the gateways as long as there are any.
+        // The site's pool first, so that the gateways can still relay the news.
         for pool in pools.sorted(by: { $0.key > $1.key }) {
             pool.value.joining?.cancel()
             await pool.value.shell.leave()
@@ -304,7 +303,7 @@ actor GossipPools {
         }
     }
 
-    /// Ends everything; without `leave` before, the others find it out by themselves.
+    /// Closes all pools; without a `leave` first, the others detect this as a failure.
     func close() async {
         guard !isClosed else { return }
         isClosed = true

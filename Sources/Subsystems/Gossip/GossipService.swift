@@ -15,11 +15,10 @@ import Synchronization
 package import Telemetry
 import Transport
 
-/// Takes part in the gossip of the cluster's agents, from the moment at which there is more than one and a keyring to
-/// seal with.
+/// Runs gossip (SWIM) once the cluster has a second node and a keyring.
 ///
-/// Gossip finds crashes within seconds and doubts before that: nothing new is placed on a node that it doubts, and
-/// people see it. What may be run where is not its business; for that a leader counts on its own clock.
+/// Gossip detects crashes within seconds. A suspect node gets no new jobs, and is shown to users. Gossip does not
+/// decide which node may run a job; the leader's leases do.
 package final class GossipService: Service, GossipStreams {
     private let facts: OwnNode
     private let replica: Replica
@@ -80,23 +79,20 @@ package final class GossipService: Service, GossipStreams {
     /// Every node that gossip knows, at this site and at others, with its facts; empty while this agent takes no part.
     func view() async -> [SeenMember] { await pools?.view() ?? [] }
 
-    /// Nodes that gossip doubts or holds for dead, those whose agents have said goodbye, and those of sites that are
-    /// cut off.
+    /// Nodes that are suspect or dead, have left, or are at a partitioned site.
     package func suspects() async -> Set<NodeID> {
         Set(await view().filter { $0.isDoubted || $0.member.status == .left }.map(\.member.node))
     }
 
-    /// Nodes that gossip hears; nobody while it takes no part.
-    ///
-    /// Who has said goodbye answers as little as who is dead.
+    /// Nodes that gossip hears, without dead and departed ones; empty while gossip is not running.
     package func heard() async -> Set<NodeID> {
         Set(await view().filter { $0.member.status == .alive && !$0.isDoubted }.map(\.member.node))
     }
 
-    /// Everybody that gossip knows, as `view`, without where it is known from.
+    /// The members in `view`, without their pools.
     package func members() async -> [Member] { await view().map(\.member) }
 
-    /// Takes in what another agent's gossip knows, and gives what ours knew.
+    /// Merges another agent's gossip state, and returns ours (push-pull).
     func answerExchange(_ request: [UInt8]) async throws -> [UInt8] {
         guard let pools else {
             throw RPCFailure(.unavailable, "this agent does not take part in gossip yet; try again")
@@ -104,7 +100,7 @@ package final class GossipService: Service, GossipStreams {
         return try await pools.answerExchange(request)
     }
 
-    /// Says goodbye to all members and takes no part any more until the agent starts anew; they know within seconds.
+    /// Leaves gossip gracefully until the agent restarts; the others know within seconds.
     func leave() async {
         let pools = state.withLock { state in
             state.hasLeft = true
@@ -149,19 +145,19 @@ package final class GossipService: Service, GossipStreams {
         return summary
     }
 
-    /// Takes part in the pools that the cluster's nodes, as they are now, ask for.
+    /// Joins the pools that the current list of nodes requires.
     private func follow(_ pools: GossipPools) async {
         let cluster = await replica.state
         let records = cluster.members
-        // Its place in the list decides what this node is known by.
+        // This node's endpoint in the pool depends on its position in the list.
         guard relayed == nil || cluster.node(facts.node) != nil else { return }
-        // Twice a second, and mostly nothing is new; names that could not be resolved are tried again.
+        // This runs twice a second, so the result is cached unless a name could not be resolved.
         let known = state.withLock { $0.followed }.flatMap { $0.records == records && $0.isComplete ? $0.nodes : nil }
         var nodes = known ?? []
         if known == nil {
             for record in records where record.state != .left {
                 let plan = PoolPlan.Node(node: record.node, site: record.site, isGateway: record.role == .gateway)
-                // Who is lost is expected in its pool, and not asked for it.
+                // A lost node still belongs to its pool, but is not used as a seed.
                 nodes.append(GossipNode(plan: plan, endpoint: record.state.isLive ? await endpoint(of: record) : nil))
             }
             await relayed?.follow(entries(records))
@@ -219,7 +215,7 @@ package final class GossipService: Service, GossipStreams {
                 cluster: facts.cluster,
                 endpoint: gossipPort.endpoint,
                 begin: {
-                    // Above those of every earlier life, as long as the clock does not go back.
+                    // Higher than the incarnations of earlier runs, unless the clock goes back.
                     let incarnation = MemberIncarnation(rawValue: UInt32(truncatingIfNeeded: Int64(now().seconds)))
                     return (incarnation, try .random(now: now()))
                 },

@@ -5,11 +5,10 @@ import Logging
 import TLS
 import Transport
 
-/// Makes the first keyring of the gossip, and takes a rotation one step further.
+/// Creates the first gossip keyring, and advances key rotations.
 ///
-/// A new key is known to all before it is used, and used by all before the older ones go. What is to be done next can
-/// be seen from the keyring, so a new leader goes on where the old one stopped. A node that is shut out is kept from
-/// gossip by a key that it is not told.
+/// Every agent has a new key before it is used, and uses it before older keys are removed. The keyring itself shows the
+/// next step, so a new leader continues a rotation. A revoked node is excluded by rotating to a key that it never gets.
 struct KeyringController: LeaderController {
     let name = "keyring"
     /// Between two steps of a rotation: every agent has the keyring by then, or is out of touch and gets it before it
@@ -40,7 +39,7 @@ struct KeyringController: LeaderController {
         var keyring = try GossipKeyring.decode(stored.secret.bytes.span)
         let isRotating = keyring.keyNumbers.count > 1
         if isRotating, now - stored.time < keyringPause { return nil }
-        // Who was shut out since the last step has every key, that of a rotation under way too: it begins anew.
+        // A node that was revoked since the last step knows every key, even a new one, so the rotation restarts.
         let isKnownOutside = revocations.contains { revocation in
             let shutOut = revocation.time + revocationDelay
             return stored.time < shutOut && shutOut <= now && Self.mayBeOfNode(revocation.subject)

@@ -3,7 +3,7 @@ import Logging
 import SWIM
 import Transport
 
-/// One line for each thing that happens in a pool; of what can happen all the time, one in ten seconds.
+/// Logs the events of a pool; frequent ones at most once in ten seconds.
 struct MembershipLog {
     private let logger: Logger
     private let pool: PoolName
@@ -93,7 +93,7 @@ struct MembershipLog {
             case .factsChanged: (.trace, "member.factsChanged")
             case .forgotten: (.debug, "member.forgotten")
             }
-        // Other sites' members come and go at their own place; here that is a detail.
+        // Changes to members of other sites are logged there, and are only a detail here.
         logger.log(
             level: other == nil ? level : min(level, .debug),
             message,
@@ -105,7 +105,7 @@ struct MembershipLog {
     }
 }
 
-/// Holds a line of the log back when it was written a moment ago, and counts how often.
+/// Rate-limits a log line, and counts its occurrences.
 private struct SparseLine {
     let period: Duration
     private var unsaid = 0

@@ -9,14 +9,14 @@ struct MembershipSettings: Sendable {
     var node: NodeID
     /// Where the others reach this node, for datagrams and streams.
     var endpoint: MemberEndpoint
-    /// Above those of earlier lives: seconds of wall time.
+    /// Seconds of wall time, so that it is higher than in earlier runs.
     var incarnation: MemberIncarnation
     var configuration = MembershipConfiguration.lan
     var keyring: GossipKeyring
     var life: GossipSeal.Life
-    /// Of all that is random in the protocol.
+    /// The seed for the protocol's random choices.
     var seed: UInt64
-    /// Probes and exchanges over streams at once; beyond it an exchange fails and a probe is not made.
+    /// The limit on concurrent probes and exchanges over streams; beyond it an exchange fails and a probe is skipped.
     var streamLimit = 64
 
     init(

@@ -157,11 +157,11 @@ actor MembershipShell {
         joining.removeValue(forKey: number)?.resume(throwing: CancellationError())
     }
 
-    /// Says goodbye to all members and returns when they know, or when the configured time for it is over.
+    /// Leaves gracefully, and returns when all members know or the configured timeout has passed.
     func leave() async {
         guard isOpen, !isClosed, membership.state != .left else { return }
         let number = makeNumber()
-        // The membership keeps the time itself, but its time stands still when the process does.
+        // The protocol has its own timeout, but its clock stops while the process is stalled.
         let limit = eventLoop.scheduleTask(in: .nanoseconds(2 * membership.configuration.leaveTimeout.nanoseconds)) {
             self.assumeIsolated { $0.finishLeave() }
         }
@@ -204,13 +204,13 @@ actor MembershipShell {
     /// This node as others should see it.
     var own: Member { membership.own }
 
-    /// All that is known here, of other pools as well.
+    /// All known members, including those of other pools.
     var snapshot: PoolSnapshot { PoolSnapshot(membership) }
 
-    /// Where this node is in its own life.
+    /// This node's lifecycle state in the pool.
     var state: SWIM.Membership.State { membership.state }
 
-    /// Numbers that only grow.
+    /// Monotonic counters.
     var statistics: MembershipStatistics { membership.statistics }
 
     /// Datagrams that were dropped, by reason: `GossipRefusal`, or `malformed`.
@@ -258,7 +258,7 @@ actor MembershipShell {
     /// Whether what is known here is carried into the agent's other pool.
     func setBridging(_ isBridging: Bool) { membership.setBridging(isBridging) }
 
-    /// What became known here since the last call, with facts as other pools get them.
+    /// The changes since the last call, with facts shortened for other pools.
     func takeChanges() -> [PoolEntry] {
         membership.takeChanges().map { claim in
             var claim = claim
@@ -267,7 +267,7 @@ actor MembershipShell {
         }
     }
 
-    /// Takes what the agent's other pool knows, and tells this one.
+    /// Disseminates entries from the agent's other pool in this one.
     func tell(_ entries: [PoolEntry]) {
         guard isOpen, !isClosed, !entries.isEmpty else { return }
         membership.tell(entries, now: now)
@@ -438,7 +438,7 @@ actor MembershipShell {
 }
 
 extension MembershipConfiguration {
-    /// The same for a pool whose datagrams are longer by the tag of their pool: sealed they fit the same path.
+    /// The configuration with a datagram limit that leaves space for the pool's tag.
     fileprivate func fitting(_ pool: PoolName) -> MembershipConfiguration {
         guard pool != .common else { return self }
         var configuration = self
@@ -448,8 +448,7 @@ extension MembershipConfiguration {
 }
 
 extension PoolName {
-    /// What precedes a request for an exchange in a pool that has a name: 2, and the tag; in the common pool nothing
-    /// does.
+    /// The prefix of an exchange request in a named pool: the byte 2 and the tag; empty in the common pool.
     fileprivate var envelope: [UInt8] {
         guard self != .common else { return [] }
         return [2] + [24, 16, 8, 0].map { UInt8(truncatingIfNeeded: tag >> UInt32($0)) }

@@ -1,26 +1,25 @@
 import ClusterModel
 
-/// When a node's facts are told again.
+/// Decides when a node gossips its facts again.
 ///
-/// One piece of news costs every member ten sends or so, and all nodes have loads: at two hundred nodes that each told
-/// a load every ten seconds, gossip would need twenty kilobytes a second of each. So only what is so and remains so is
-/// told: anything but a load at once; a load that moved by a fifth of the whole when that has lasted for a while; and a
-/// smaller move once an hour. Who needs loads by the second has them from the reports that the leader gets.
+/// Each update costs every member about ten sends. If 200 nodes each sent their load every ten seconds, gossip would
+/// take 20 kB/s per node. So changes other than load are sent at once, a load change of a fifth of the capacity once it
+/// has lasted, and a smaller one once an hour. Current loads are in the reports that the leader gets.
 struct NodeFactsPace: Sendable {
-    /// How long a move of the load must last.
+    /// How long a load change must last before it is sent.
     static let holding: Duration = .seconds(5)
-    /// The least between two tellings of a load in a pool of up to a hundred; in a larger one that much longer.
+    /// The minimum interval between load updates in a pool of up to 100 members; proportionally longer in larger pools.
     static let loadPeriod: Duration = .seconds(20)
-    /// The same for moves of less than a fifth.
+    /// The minimum interval for load changes of less than a fifth.
     static let smallMovePeriod: Duration = .seconds(3_600)
-    /// Smaller moves are never told.
+    /// Smaller load changes are never sent.
     static let leastMove = 0.05
 
     private var told: NodeFactsSummary?
     private var toldAt: ContinuousClock.Instant?
     private var movedAt: ContinuousClock.Instant?
 
-    /// Whether the others should be told these facts now; they count as told then.
+    /// Whether these facts must be sent now; if so, they are recorded as sent.
     mutating func mustTell(_ facts: NodeFactsSummary, memberCount: Int, now: ContinuousClock.Instant) -> Bool {
         guard let told, let toldAt else { return tell(facts, now) }
         guard !facts.differsBesideLoad(from: told) else { return tell(facts, now) }
@@ -46,12 +45,12 @@ struct NodeFactsPace: Sendable {
 }
 
 extension NodeFactsSummary {
-    /// Whether something else differs than loads.
+    /// Whether anything other than the load differs.
     func differsBesideLoad(from told: NodeFactsSummary) -> Bool { short != told.short }
 
-    /// How far the load moved, as part of the whole; of several loads the one that moved most.
+    /// The largest change of any load, as a fraction of the capacity.
     ///
-    /// A first container, or the last one gone, is a move of the whole: an idle node is another than one that works.
+    /// A change between idle and busy (the first or last container) counts as 1.
     func largestMove(from told: NodeFactsSummary) -> Double {
         func part(_ new: Double, _ old: Double, of whole: Double) -> Double { whole > 0 ? abs(new - old) / whole : 0 }
         let vcpus = load.capacity.rawValue

@@ -7,11 +7,11 @@ package import WireFormat
 /// A view for people and for choosing where to look first; what decides (placement, fencing) is in the replicated
 /// state.
 package struct NodeFactsSummary: Sendable, Equatable {
-    /// What changes all the time.
+    /// The frequently changing values.
     package struct Load: Sendable, Equatable {
         /// vCPUs that jobs may have.
         package var capacity = VCPUCount.zero
-        /// vCPUs promised to jobs.
+        /// vCPUs allocated to jobs.
         package var allocated = VCPUCount.zero
         /// vCPUs that jobs use.
         package var used = VCPUCount.zero
@@ -50,7 +50,7 @@ package struct NodeFactsSummary: Sendable, Equatable {
     var address = ""
     package var site: SiteID?
     package var role: NodeRole?
-    /// Of the agent.
+    /// The agent's release.
     package var version = ""
     /// Names of the capability reports that say "present", of those in `capabilityNames`.
     package var capabilities: Set<String> = []
@@ -81,7 +81,7 @@ package struct NodeFactsSummary: Sendable, Equatable {
     /// The most bytes of `encoded`.
     static let byteLimit = 512
     private static let deviceLimit = 16
-    /// Bytes of texts, so that all fields together fit.
+    /// Byte limits of the text fields, so that all fields fit together.
     private static let (addressLimit, versionLimit, siteLimit, modelLimit, kernelLimit) = (120, 32, 63, 48, 31)
 
     // MARK: Bytes
@@ -142,9 +142,7 @@ package struct NodeFactsSummary: Sendable, Equatable {
         return bytes
     }
 
-    /// The same without what changes all the time: what other sites are told.
-    ///
-    /// What a site tells the others must not grow with the loads of its nodes.
+    /// The facts without the load, for other sites, so that traffic between sites does not grow with load changes.
     var short: NodeFactsSummary {
         var facts = self
         facts.load = Load()
@@ -157,7 +155,7 @@ package struct NodeFactsSummary: Sendable, Equatable {
         return facts
     }
 
-    /// Facts as other sites are told them; none for bytes that no agent writes.
+    /// Shortens encoded facts for other sites; empty if they are malformed.
     static func shortened(_ bytes: [UInt8]) -> [UInt8] {
         guard !bytes.isEmpty, let facts = try? decode(bytes.span) else { return [] }
         return facts.short.encoded()
@@ -186,7 +184,7 @@ package struct NodeFactsSummary: Sendable, Equatable {
         case Tag.site: site = SiteID(rawValue: try Self.readText(value, "site"))
         case Tag.role:
             let number = try value.span.readInteger(UInt8.self, at: &offset)
-            // A role that a newer agent knows is no role that is known here.
+            // A role of a newer release is read as nil.
             role = number == 1 ? .worker : number == 2 ? .gateway : nil
         case Tag.capabilities:
             let numbers = try value.span.readInteger(UInt64.self, at: &offset)

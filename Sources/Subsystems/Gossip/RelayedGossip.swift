@@ -4,7 +4,7 @@ import Peers
 import SWIM
 import Synchronization
 
-/// Carries the datagrams of the common pool over the links between sites, and by UDP where no way leads.
+/// Sends the common pool's datagrams over the links between sites, or by UDP where there is no route.
 final class RelayedGossip: Sendable {
     /// A member of the cluster, and its own address.
     struct Entry: Sendable {
@@ -31,7 +31,8 @@ final class RelayedGossip: Sendable {
         self.ways = ways
     }
 
-    /// What stands for a node whose address an older one at another site has too; in 100::/64, which leads nowhere.
+    /// A placeholder in the discard prefix 100::/64, for a node that shares its address with an older node at another
+    /// site.
     private static func alias(_ node: NodeID) -> MemberEndpoint {
         MemberEndpoint(ipv6High: 0x0100 << 48, low: MemberKey(node).rawValue, port: 1)
     }
@@ -48,10 +49,10 @@ final class RelayedGossip: Sendable {
         table.withLock { $0 = new }
     }
 
-    /// What a node is known by in the common pool.
+    /// A node's endpoint in the common pool.
     func endpoint(of node: NodeID) -> MemberEndpoint? { table.withLock { $0.endpoints[node] } }
 
-    /// Who is known by this in the common pool.
+    /// The node with this endpoint in the common pool.
     func node(at endpoint: MemberEndpoint) -> NodeID? { table.withLock { $0.nodes[endpoint]?.node } }
 
     /// The link of the common pool, whose shell runs on `eventLoop`.

@@ -1,9 +1,7 @@
 import SWIM
 
 extension SeenMember {
-    /// What the node says about itself; of another site's node without what changes all the time.
-    ///
-    /// Nil before it said anything.
+    /// The node's facts, without the load if it is at another site; nil before it has sent any.
     var facts: NodeFactsSummary? {
         guard !member.facts.bytes.isEmpty else { return nil }
         return try? NodeFactsSummary.decode(member.facts.bytes.span)

@@ -5,7 +5,7 @@ import Methods
 import SwiftProtobuf
 
 extension Subsystem {
-    /// Finds out within seconds who is there, and keeps the keys that this is sealed with.
+    /// Failure detection by gossip, and the rotation of its encryption keys.
     package static func gossip(_ service: GossipService) -> Subsystem {
         let exchange = Route(.gossipExchange) { request, _ in
             var reply = request
@@ -17,7 +17,7 @@ extension Subsystem {
 }
 
 extension Method<WireGossipExchange, WireGossipExchange> {
-    /// Gives a node all that our gossip knows and takes what its gossip knows.
+    /// Exchanges the full gossip state with a node (push-pull).
     static let gossipExchange = Self(
         .gossipExchange,
         place: .here,

@@ -18,7 +18,7 @@ package struct BatchRequest: Sendable, Equatable {
     package var token: String
     /// The absolute path of the script.
     package var script: String
-    /// For the script.
+    /// The script's arguments.
     package var arguments: [String] = []
     /// Further words for `sbatch`, such as `--time=5`; they win over the script's own `#SBATCH` lines.
     package var options: [String] = []
@@ -55,9 +55,9 @@ package struct BatchJob: Sendable, Equatable {
     package var state: State
     /// Why it waits or has failed, in the batch system's words; may be empty.
     package var reason = ""
-    /// Of its script, once it has exited by itself.
+    /// The script's exit code, if it exited normally.
     package var exitCode: Int?
-    /// That ended its script.
+    /// The signal that ended the script.
     package var signal: Int?
     /// An estimate while it is pending.
     package var start: Timestamp?
@@ -79,7 +79,7 @@ package struct BatchJob: Sendable, Equatable {
 
 /// Why a command of the batch system has failed.
 package struct BatchError: Error, Sendable, Equatable, CustomStringConvertible {
-    /// What follows from it.
+    /// Whether the command had an effect, and whether a retry may help.
     package enum Kind: Sendable {
         /// Nothing was done, and the same request would be refused again.
         case refused

@@ -44,7 +44,7 @@ enum BatchProgram {
         throw BatchError(kind(code, result.complaint), words.isEmpty ? "\(program) ended with \(result.exit)" : words)
     }
 
-    /// Another program's words, fit for a log, a terminal and the replicated state.
+    /// Sanitises another program's output for logs, terminals and the replicated state.
     static func oneLine(_ text: some StringProtocol) -> String {
         escapingControls(String(String(text).split(whereSeparator: \.isNewline).joined(separator: "; ").prefix(300)))
     }

@@ -1,7 +1,7 @@
 package import ClusterModel
 import LinuxSystem
 
-/// An agent's one way to its batch system, which is queried at most once per interval however many callers ask.
+/// An agent's access to its batch system, with a cache that allows one query per interval.
 package actor BatchQueue {
     /// The answer to one query.
     package struct Listing: Sendable {

@@ -9,7 +9,7 @@ package import LinuxSystem
 
     private let context: OpaquePointer
 
-    /// Has seen no bytes yet.
+    /// Starts an empty digest.
     package init(_ algorithm: Algorithm = .sha256) throws(SystemError) {
         guard let context = unsafe EVP_MD_CTX_new() else { throw SystemError("begin", "a digest", code: ENOMEM) }
         unsafe self.context = context
@@ -20,12 +20,12 @@ package import LinuxSystem
 
     deinit { unsafe EVP_MD_CTX_free(context) }
 
-    /// Takes the next bytes in.
+    /// Adds bytes.
     package func update(_ bytes: [UInt8]) {
         unsafe bytes.withUnsafeBytes { unsafe update($0) }
     }
 
-    /// The same from any memory.
+    /// Adds bytes from a raw buffer.
     package func update(_ bytes: UnsafeRawBufferPointer) {
         _ = unsafe EVP_DigestUpdate(context, bytes.baseAddress, bytes.count)
     }
@@ -38,21 +38,21 @@ package import LinuxSystem
         return Array(hash.prefix(Int(count)))
     }
 
-    /// The same in lower-case hexadecimal digits.
+    /// The digest in lower-case hexadecimal.
     package func text() -> String {
         let hash = bytes()
         let digits = Array("0123456789abcdef".utf8)
         return String(decoding: hash.flatMap { [digits[Int($0 >> 4)], digits[Int($0 & 15)]] }, as: UTF8.self)
     }
 
-    /// Of a text.
+    /// The SHA-256 of a text.
     package static func of(text: String) throws(SystemError) -> String {
         let digest = try RunningDigest()
         digest.update(Array(text.utf8))
         return digest.text()
     }
 
-    /// Of a file; it blocks its thread.
+    /// The SHA-256 of a file; it blocks its thread.
     package static func of(file path: String) throws(SystemError) -> String {
         let digest = try RunningDigest()
         let file = try OwnedDescriptor(opening: path, O_RDONLY)

@@ -3,7 +3,7 @@ internal import Synchronization
 
 /// HTTP through libcurl, on threads of its own that exist only while there are requests.
 package final class CurlClient: HTTPClient {
-    /// The one that providers share, so that its bound holds for all of them together.
+    /// The client that providers share, so that its thread limit covers them all.
     package static let shared = CurlClient()
 
     private typealias Outcome = Result<HTTPAnswer, HTTPError>

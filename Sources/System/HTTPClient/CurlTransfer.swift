@@ -52,7 +52,7 @@ final class CurlTransfer {
             (CURLOPT_MAXREDIRS, 10), (CURLOPT_SSL_VERIFYPEER, 1),
             (CURLOPT_SSL_VERIFYHOST, 2), (CURLOPT_CONNECTTIMEOUT_MS, 15_000),
             (CURLOPT_TIMEOUT_MS, Int(time.nanoseconds / 1_000_000)),
-            // A long transfer has a long time, and ends when nothing has moved for a while.
+            // Large transfers have long timeouts, so a stalled one is aborted separately.
             (CURLOPT_LOW_SPEED_LIMIT, 1), (CURLOPT_LOW_SPEED_TIME, Int(request.silenceLimit.inSeconds)),
         ]
         var texts: [(CURLoption, String?)] = [
@@ -79,7 +79,6 @@ final class CurlTransfer {
         if var text = request.caText {
             texts += [(CURLOPT_CAINFO, nil), (CURLOPT_CAPATH, nil)]
             let isSet = text.withUTF8 { bytes in
-                // The flag makes libcurl copy the bytes.
                 var blob = unsafe curl_blob(data: .init(mutating: bytes.baseAddress), len: bytes.count, flags: 1)
                 return unsafe godwit_curl_set_pointer(handle, CURLOPT_CAINFO_BLOB, &blob) == CURLE_OK
             }
@@ -114,7 +113,7 @@ final class CurlTransfer {
         let watcher = unsafe godwit_curl_set_watcher(handle) { context, _, _, _, _ in
             unsafe CurlTransfer.at(context)?.isAbandoned() == false ? 0 : 1
         }
-        // After the name is resolved, so that no name or redirect can lead around it, and before the first packet.
+        // Runs after name resolution and before the first packet, so that no name or redirect can bypass the check.
         let check = unsafe godwit_curl_set_guard(handle) { context, _, peer in
             var host = [CChar](repeating: 0, count: 64)
             guard let transfer = unsafe CurlTransfer.at(context),
@@ -122,7 +121,7 @@ final class CurlTransfer {
             else { return CURL_SOCKET_BAD }
             let address = String(decoding: host.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self)
             let refusal = transfer.request?.refusal?(address, port)
-            // Of a name with several addresses, that of IPv4 has the remedy.
+            // If a name has several addresses, the IPv4 refusal is kept because it names the remedy.
             if transfer.refusal == nil || !address.contains(":") { transfer.refusal = refusal }
             return refusal == nil ? unsafe godwit_curl_socket(peer) : CURL_SOCKET_BAD
         }
@@ -147,7 +146,7 @@ final class CurlTransfer {
         if !isHeader {
             answer.body += bytes
         } else if bytes.starts(with: "HTTP/".utf8) {
-            // Each answer of a chain of redirects begins so.
+            // Each response in a chain of redirects begins with a status line.
             let status = bytes.drop { $0 != UInt8(ascii: " ") }.dropFirst().prefix(3)
             answer = HTTPAnswer(status: Int(String(decoding: status, as: UTF8.self)) ?? 0)
         } else if let colon = bytes.firstIndex(of: UInt8(ascii: ":")) {
@@ -162,7 +161,7 @@ final class CurlTransfer {
         switch code {
         case CURLE_OPERATION_TIMEDOUT: return HTTPError(.uncertain, "\(server) has not answered in time")
         case CURLE_WRITE_ERROR: return HTTPError(.uncertain, "\(server) answers with more than \(limitBytes) bytes")
-        // It says the same of a server that does not answer in HTTP.
+        // libcurl returns the same code for a server that does not speak HTTP.
         case CURLE_UNSUPPORTED_PROTOCOL where !request.url.hasPrefix("http"), CURLE_URL_MALFORMAT:
             return HTTPError(.refused, "\(server) is no address with http or https")
         case CURLE_PEER_FAILED_VERIFICATION:

@@ -1,6 +1,6 @@
 import ClusterModel
 
-/// Sends one request and gives its answer; tests put scripted answers in its place.
+/// Sends HTTP requests; tests substitute scripted responses.
 package protocol HTTPClient: Sendable {
     /// Any status is an answer. An error is `refused` only when nothing was sent and asking again would not help.
     func send(_ request: HTTPRequest) async throws(HTTPError) -> HTTPAnswer
@@ -47,7 +47,7 @@ package struct HTTPError: Error, Sendable, Equatable, CustomStringConvertible {
     package static let cancelled = HTTPError(.uncertain, "the call was cancelled")
 }
 
-/// What is asked of a server; it may hold secrets.
+/// An HTTP request; it may contain secrets.
 package struct HTTPRequest: Sendable {
     /// A key with which the request is signed by AWS's Signature Version 4.
     package struct Signature: Sendable, Equatable {
@@ -76,9 +76,9 @@ package struct HTTPRequest: Sendable {
     package var signature: Signature?
     /// PEM with the authorities to trust instead of the system's.
     package var caFile: String?
-    /// The same as text.
+    /// The CAs to trust, as PEM text.
     package var caText: String?
-    /// Whether proxies that the environment names are passed by.
+    /// Whether to bypass the proxies in the environment.
     package var isDirect = false
     /// `USER:PASSWORD`; no other host gets it after a redirect.
     package var login: String?
@@ -86,9 +86,9 @@ package struct HTTPRequest: Sendable {
     package var followsRedirects = false
     /// How long a transfer may stand still before it is given up.
     package var silenceLimit = Duration.seconds(60)
-    /// In place of `body`: so many bytes, which `read` gives in pieces of at most the size asked for; nil gives up.
+    /// A streamed body; `read` returns at most the requested number of bytes, or nil to abort.
     package var source: (byteCount: Int64, read: @Sendable (Int) -> [UInt8]?)?
-    /// Takes the body of a success piece by piece, which is then neither kept nor bounded; false gives up.
+    /// Streams a successful response's body, without buffering or a size limit; returning false aborts.
     package var sink: (@Sendable (HTTPAnswer, [UInt8]) -> Bool)?
     /// Says why nothing may be sent to an IP address and port, or nil; asked for each connection, also of a redirect.
     package var refusal: (@Sendable (String, UInt16) -> String?)?
@@ -101,13 +101,13 @@ package struct HTTPRequest: Sendable {
     }
 }
 
-/// What a server said.
+/// An HTTP response.
 package struct HTTPAnswer: Sendable {
     /// Such as 200.
     package var status: Int
-    /// By their names in small letters.
+    /// Keyed by lower-case name.
     package var headers: [String: String]
-    /// As it came.
+    /// The raw bytes.
     package var body: [UInt8]
 
     package init(status: Int, headers: [String: String] = [:], body: [UInt8] = []) {

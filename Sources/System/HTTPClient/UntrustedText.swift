@@ -1,9 +1,9 @@
 internal import ClusterModel
 
-/// Text from a server or another program as one short line without secrets.
+/// Turns untrusted text into one short line without secrets.
 ///
-/// Servers quote what they were sent, also in part or encoded as it came, so every twelve bytes in a row that a secret
-/// has too are left out.
+/// Servers quote requests, sometimes partly or percent-encoded, so every run of twelve bytes that occurs in a secret is
+/// hidden.
 package func printable(_ words: String, hiding secrets: [String] = []) -> String {
     let limit = 300
     let window = 12

@@ -23,7 +23,7 @@ package struct XMLElement {
     /// Whether libexpat is installed, without which no document can be read.
     package static var canParse: Bool { godwit_expat_load() }
 
-    /// The root of a document; nil for what is none.
+    /// The root element; nil if the document is malformed.
     package static func parse(_ bytes: [UInt8]) -> XMLElement? {
         guard godwit_expat_load(), let count = Int32(exactly: bytes.count) else { return nil }
         let builder = Builder()

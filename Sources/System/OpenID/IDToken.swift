@@ -15,7 +15,7 @@ package struct IDToken: Sendable {
     package let subject: String
     /// When it is no longer accepted.
     package let expires: Timestamp
-    /// Of what is signed, since an ECDSA signature can be changed without the key.
+    /// The hash of the signed part only, because ECDSA signatures are malleable.
     package let hash: String
     private let header: Claims
     private let signed: [UInt8]

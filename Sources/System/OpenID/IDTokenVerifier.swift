@@ -9,7 +9,7 @@ package actor IDTokenVerifier {
         var time: Timestamp
     }
 
-    /// A key that the provider has withdrawn is accepted for so long at most.
+    /// The longest time for which a withdrawn key is still accepted.
     private static let cacheLifetime = Duration.seconds(3600)
 
     private let http: any HTTPClient

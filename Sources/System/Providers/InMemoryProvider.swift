@@ -1,6 +1,6 @@
-/// The twin of a provider: machines that are entries of a table.
+/// A provider for tests, whose machines are entries in a table.
 package actor InMemoryProvider: Provider {
-    /// With what each was made.
+    /// Each machine's condition and launch parameters.
     package private(set) var machines: [MachineMark: (condition: FoundMachine.Condition, launch: Launch)] = [:]
 
     package init() {}

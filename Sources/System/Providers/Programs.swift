@@ -3,9 +3,9 @@ internal import ClusterModel
 internal import Glibc
 internal import LinuxSystem
 
-/// What holds for all programs that a provider starts on this machine.
+/// Checks and helpers for the programs that providers run on this machine.
 enum Programs {
-    /// The agent's environment without what configures the agent itself or lets another speak for it to systemd.
+    /// The agent's environment, without its own settings and systemd's notification variables.
     static func environment(from own: [String]) -> [String] {
         let withheld = ["GODWIT_", "MACHINE_", "NOTIFY_SOCKET=", "WATCHDOG_PID=", "WATCHDOG_USEC="]
         return own.filter { variable in !withheld.contains(where: variable.hasPrefix) }
@@ -38,9 +38,9 @@ enum Programs {
         return real
     }
 
-    /// Who else than root and the agent's user could change what a path leads to.
+    /// Why a user other than root and the agent's could change what a path refers to; nil if none can.
     ///
-    /// Every folder and link on the way counts, since who can write a folder can replace what is in it.
+    /// Every folder and link on the path is checked, since write access to a folder allows replacing its entries.
     private static func objection(to path: String) -> String? {
         var rest = path.split(separator: "/")[...]
         var here = ""

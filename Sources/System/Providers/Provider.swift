@@ -1,7 +1,7 @@
-/// Starts and stops machines somewhere.
+/// Starts and stops the machines of an autoscaling class.
 ///
-/// Every call can be made twice, also by two agents at once, with the effect of once. None waits for a machine to
-/// boot or to stop: ``list(of:)`` tells how far it is.
+/// Every call is idempotent, even from two agents at once. No call waits for a machine to boot or stop; ``list(of:)``
+/// reports the progress.
 package protocol Provider: Sendable {
     /// Makes a machine, or wakes it if it is suspended; one that runs is left as it is.
     func start(_ machine: MachineMark, _ launch: Launch) async throws(ProviderError)
@@ -28,13 +28,13 @@ package protocol Provider: Sendable {
 }
 
 extension Provider {
-    /// Most can.
+    /// True by default.
     package var canList: Bool { true }
 
-    /// Most list a machine that has failed as such.
+    /// Empty by default, since most providers list failed machines.
     package func failedStarts(among machines: [MachineMark]) async throws(ProviderError) -> [FoundMachine] { [] }
 
-    /// Most lists are complete or fail.
+    /// Does nothing by default, since most listings are complete or fail.
     package func requireCompleteList() async throws(ProviderError) {}
 
     /// The list, checked against what the cluster expects: `starting` machines should run, `existing` ones be there.
@@ -53,11 +53,11 @@ extension Provider {
     }
 }
 
-/// What a machine is known by at its provider; it is chosen before the machine is asked for.
+/// A machine's identity at its provider; it is chosen before the machine is requested.
 package struct MachineMark: Sendable, Hashable {
     /// Tells this cluster from all others, also from one of the same name: at most 50 of a-z, 0-9 and `-`.
     package var owner: String
-    /// That of its node: a DNS label.
+    /// The node's name, a DNS label.
     package var name: String
     /// Tells this machine from earlier and later ones of its name: 16 hexadecimal digits.
     ///
@@ -71,15 +71,15 @@ package struct MachineMark: Sendable, Hashable {
     }
 }
 
-/// What a machine is made of.
+/// The parameters for launching a machine.
 package struct Launch: Sendable, Equatable {
     /// The name of its class.
     package var className: String
-    /// Of its class; what they mean is the provider's matter.
+    /// The provider-specific options of its class.
     package var options: [String: String]
-    /// That its class promises.
+    /// The vCPUs that its class declares.
     package var vcpus: Double
-    /// Bytes that its class promises.
+    /// The bytes of memory that its class declares.
     package var memory: Int64
     /// Agents to join through, as `HOST:PORT`.
     package var seeds: [String]
@@ -87,7 +87,7 @@ package struct Launch: Sendable, Equatable {
     package var identity: String
     /// Whether it is known to exist and only to be woken; then none is made.
     package var isWaking: Bool
-    /// Devices that its class promises.
+    /// The GPUs that its class declares.
     package var gpus = 0
     /// How long the allocation of a pilot lasts; nil for other machines.
     package var timeLimit: Duration?
@@ -115,7 +115,7 @@ package struct Launch: Sendable, Equatable {
 
 /// A machine as its provider sees it.
 package struct FoundMachine: Sendable, Equatable {
-    /// How far it is.
+    /// The machine's lifecycle state.
     package enum Condition: Sendable, Equatable {
         /// It boots or runs.
         case running
@@ -139,7 +139,7 @@ package struct FoundMachine: Sendable, Equatable {
 
 /// Why a provider has not done what it was asked.
 package struct ProviderError: Error, Sendable, Equatable, CustomStringConvertible {
-    /// What follows from it.
+    /// Whether the call may have had an effect.
     package enum Kind: Sendable, Equatable {
         /// Nothing was done, and asking again at once would not help: quota, capacity, price, a wrong option.
         case refused

@@ -1,6 +1,6 @@
 import ClusterModel
 
-/// Why libyaml cannot go on, in its own words.
+/// A parse error from libyaml.
 struct YAMLComplaint: Error {
     var problem: String
     var place = DocumentPlace.start
@@ -9,7 +9,7 @@ struct YAMLComplaint: Error {
     /// What it was reading, and where that began.
     var context: (text: String, place: DocumentPlace)?
 
-    /// What people have usually done when it says so, with the remedy.
+    /// The error's usual cause, with the remedy.
     func explained(in text: String) -> String {
         if isOfCharacter { return "\(problem); remove the character" }
         let lines = text.split(separator: "\n", omittingEmptySubsequences: false)

@@ -1,16 +1,15 @@
 package import ClusterModel
 
-/// Reads YAML, and JSON, which YAML contains, into a document that remembers where each part stands.
+/// Parses YAML or JSON into a document with the source position of every node.
 ///
-/// What comes in over the network is bounded before it is believed: bytes, depth, parts, aliases. Keys are texts and
-/// occur once in a mapping; the tags of YAML's own schema are accepted, others are refused, since they would mean
-/// nothing here.
+/// Input is untrusted, so its size, depth, node count and alias expansion are limited. Keys must be unique strings.
+/// Only the tags of YAML's own schema are accepted.
 package enum YAMLDocument {
-    /// Bytes of a document.
+    /// The maximum size of a document.
     package static let byteLimit = 1 << 20
-    /// Lists and mappings inside one another.
+    /// The maximum nesting depth.
     package static let depthLimit = 32
-    /// Scalars, lists and mappings of a document, with what aliases repeat.
+    /// The maximum number of nodes, after aliases are expanded.
     package static let partLimit = 100_000
     /// Bytes by which aliases may make the texts of a document longer.
     package static let repeatedByteLimit = 4 << 20

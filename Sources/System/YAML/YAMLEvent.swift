@@ -1,13 +1,13 @@
 import CYAML
 import ClusterModel
 
-/// What libyaml finds next in a text.
+/// A parser event of libyaml.
 struct YAMLEvent {
     enum Kind: Equatable {
         case scalar(String, isPlain: Bool)
         case alias(String)
         case sequence, mapping
-        /// Of a sequence or a mapping.
+        /// The end of a sequence or mapping.
         case end
     }
 
@@ -16,7 +16,7 @@ struct YAMLEvent {
     var anchor: String?
     var tag: String?
 
-    /// Those of the only document of a text; they break off beyond the depth or the count of parts that is read.
+    /// The events of a text's only document; parsing stops beyond the depth or node limit.
     static func all(in text: String) throws(YAMLComplaint) -> [YAMLEvent] {
         let bytes = UnsafeMutableBufferPointer<UInt8>.allocate(capacity: text.utf8.count + 1)
         // The parser holds its own address.
@@ -94,7 +94,7 @@ struct YAMLEvent {
 }
 
 extension DocumentPlace {
-    /// Of the first character.
+    /// The position of the first character.
     static let start = DocumentPlace(line: 1, column: 1)
 
     fileprivate init(_ mark: yaml_mark_t) { self.init(line: mark.line + 1, column: mark.column + 1) }

@@ -1,10 +1,10 @@
 import ClusterModel
 
-/// Makes a document of events, and counts what it makes.
+/// Builds a document from parser events, and enforces the limits.
 struct YAMLTree {
     private static let schema = "tag:yaml.org,2002:"
 
-    /// The next one is the last.
+    /// The remaining events, in reverse order.
     private var events: [YAMLEvent]
     private var partCount = 0
     private var repeatedBytes = 0
@@ -83,7 +83,7 @@ struct YAMLTree {
         return pairs
     }
 
-    /// Never an alias: the events that it stands for come in its place.
+    /// The next event, with aliases expanded.
     private mutating func next(_ path: String) throws(DocumentProblems) -> YAMLEvent? {
         guard let event = events.popLast() else { return nil }
         guard case .alias(let name) = event.kind else {

@@ -1,11 +1,11 @@
 import TLS
 package import WireFormat
 
-/// The keys that seal the gossip of a cluster: one to send with, all to receive with.
+/// The encryption keys of a cluster's gossip: one for sending, and all for receiving.
 ///
-/// A key is changed without a gap in three steps, each of which reaches every agent before the next begins:
-/// `addRandomKey` (all can read what nobody sends yet), `use` (all send with it, some a moment before others), `remove`
-/// the old one. Never printed: neither descriptions nor mirrors show a key.
+/// Rotation has three steps, each of which must reach every agent before the next begins: `addRandomKey`, `use`, and
+/// `remove` for the old key. So every agent can always decrypt what another sends. Descriptions and mirrors never show
+/// a key.
 package struct GossipKeyring: Sendable, Equatable {
     /// The most keys at once.
     package static let keyLimit = 8
@@ -45,7 +45,7 @@ package struct GossipKeyring: Sendable, Equatable {
     /// The numbers of all keys, ascending.
     package var keyNumbers: [UInt16] { keys.keys.sorted() }
 
-    /// The key with this number, for those who seal and open.
+    /// The key with this number.
     func key(_ number: UInt16) -> [UInt8]? { keys[number] }
 
     /// Eight hexadecimal digits by which two keys can be told apart, and which say nothing about the key; nil for a
@@ -69,8 +69,7 @@ package struct GossipKeyring: Sendable, Equatable {
     @discardableResult
     package mutating func addNext(_ key: [UInt8]) throws(GossipKeyringError) -> UInt16 {
         let highest = keyNumbers.last ?? 0
-        // The last number of all is followed by the lowest free one; 65,535 rotations later nobody remembers what it
-        // meant.
+        // After the highest number, the lowest free one is reused; its old key is 65,535 rotations old.
         let number = highest < .max ? highest + 1 : (1...UInt16.max).first { keys[$0] == nil } ?? 1
         try add(key, number: number)
         return number
@@ -107,7 +106,7 @@ package struct GossipKeyring: Sendable, Equatable {
 
     // MARK: Bytes
 
-    /// The keyring as it travels over mutual TLS and lies in a file: the layout in `proto/gossip.md`.
+    /// Encodes the keyring for transfer and storage, in the layout of `proto/gossip.md`.
     ///
     /// Whoever has these bytes can read and write the cluster's gossip.
     package func encoded() -> [UInt8] {
@@ -136,7 +135,7 @@ package struct GossipKeyring: Sendable, Equatable {
         var last: UInt16 = 0
         for _ in 0..<count {
             let number = try bytes.readInteger(UInt16.self, at: &offset)
-            // Ascending, so that one keyring has one form.
+            // Numbers must ascend, so that the encoding is canonical.
             guard number > last else { throw .invalid(field: "number of a key", value: UInt64(number)) }
             last = number
             keys[number] = try bytes.readBytes(keyByteCount, at: &offset)
@@ -168,7 +167,7 @@ extension GossipKeyring: CustomStringConvertible, CustomDebugStringConvertible, 
 
     package var debugDescription: String { description }
 
-    /// Nothing: `dump` and test failures print mirrors.
+    /// Empty, because `dump` and test failures print mirrors.
     package var customMirror: Mirror { Mirror(self, children: []) }
 }
 

@@ -2,30 +2,27 @@ package import ClusterModel
 package import TLS
 import WireFormat
 
-/// Seals what a node says in one pool and opens what the others say: AES-256-GCM, the layout in `proto/gossip.md`.
+/// Encrypts and decrypts the datagrams of one gossip pool with AES-256-GCM, in the layout of `proto/gossip.md`.
 ///
-/// The first nine bytes of a datagram, its version and its sender, travel in the clear, so that a seal costs 30 bytes.
-/// Each sender has a key of its own, derived from the keyring's: nonces of different nodes never meet. Not for two
-/// threads at once.
+/// The first nine bytes (version and sender) stay in clear text, so the overhead is 30 bytes. Each sender has its own
+/// key, derived from the keyring, so the nonces of different nodes cannot collide. It is not thread-safe.
 package final class GossipSeal {
     /// Bytes of a datagram that travel in the clear.
     package static let clearByteCount = 9
     /// Bytes that a sealed datagram is longer than the datagram.
     package static let overheadByteCount = 2 + 4 + 8 + AuthenticatedCipher.tagByteCount
-    /// What it is longer by when it belongs to a pool that has a name: that name's tag travels with it.
+    /// Additional bytes in a named pool, whose tag is in the header.
     package static let poolTagByteCount = 4
     /// The largest sealed datagram.
     package static let sealedByteLimit = 8_192 + overheadByteCount
-    /// How long a sender must have been silent before another life of it may begin with lower counters than the last
-    /// one had.
+    /// How long a sender must have been silent before a new session may start with lower counters.
     package static let lifeTimeout: Duration = .seconds(300)
 
     private static let version: UInt8 = 1
-    /// Of a datagram of a pool that has a name.
+    /// The version byte of a named pool's datagrams.
     private static let namedVersion: UInt8 = 2
 
-    /// Which pool a sealed datagram says it belongs to: 0 for that of all agents; nil when it is no datagram of a
-    /// version that is known.
+    /// The pool tag of an encrypted datagram: 0 for the common pool, and nil for an unknown version.
     package static func poolTag(of sealed: [UInt8]) -> UInt32? {
         guard let version = sealed.first else { return nil }
         if version == Self.version { return 0 }
@@ -33,23 +30,23 @@ package final class GossipSeal {
         return integer(sealed, clearByteCount, UInt32.self)
     }
 
-    /// What separates one life of a node from the next: where its nonces begin.
+    /// The start of a sender's nonces, which differs after each restart.
     package struct Life: Sendable, Equatable {
         /// Random.
         package var salt: UInt32
-        /// The counter of the first datagram; above all those of earlier lives.
+        /// The counter of the first datagram; higher than all counters of earlier sessions.
         package var firstCounter: UInt64
 
-        /// Puts it together.
         package init(salt: UInt32, firstCounter: UInt64) {
             self.salt = salt
             self.firstCounter = firstCounter
         }
 
-        /// A new life that begins now, with microseconds of wall time as its first counter.
+        /// A new session whose first counter is the wall time in microseconds.
         ///
-        /// Nobody sends a million datagrams a second for long, so lives do not overlap; should a clock be set back,
-        /// they still differ by their salts.
+        /// No node sustains a million datagrams a second, so sessions do not overlap. If the clock is set back, their
+        /// salts still differ.
+        ///
         /// - Throws: `TLSError` when there is no randomness.
         package static func random(now: Timestamp) throws(TLSError) -> Life {
             let salt = try SecureRandom.bytes(4).reduce(UInt32(0)) { $0 << 8 | UInt32($1) }
@@ -57,7 +54,7 @@ package final class GossipSeal {
         }
     }
 
-    /// One sender as it is known here.
+    /// The receiving state for one sender.
     private final class Sender {
         var ciphers: [UInt16: AuthenticatedCipher] = [:]
         var salt: UInt32
@@ -82,8 +79,9 @@ package final class GossipSeal {
     private let senderLimit: Int
     package private(set) var keyring: GossipKeyring
     private var sending: AuthenticatedCipher
-    /// Senders heard since the last turn, and those before: when the first half is full the second is forgotten, so
-    /// that what is heard stays and what a table of any size costs is bounded.
+    /// The newer generation of a bounded cache of senders.
+    ///
+    /// When it is full it replaces `older`, so active senders stay cached.
     private var recent: [UInt64: Sender] = [:]
     private var older: [UInt64: Sender] = [:]
 
@@ -161,11 +159,11 @@ package final class GossipSeal {
 
     // MARK: Opening
 
-    /// Opens what arrived.
+    /// Authenticates and decrypts a datagram.
     ///
-    /// - Returns: the datagram, sealed by the sender that it names, of this cluster and pool, and never returned
-    ///   before.
-    /// - Throws: why it is dropped; nothing is remembered of it.
+    /// - Returns: the plain datagram; it is from the named sender, of this cluster and pool, and not a replay.
+    ///
+    /// - Throws: the reason for dropping it; no state has changed then.
     package func open(_ sealed: [UInt8], now: ContinuousClock.Instant) throws(GossipRefusal) -> [UInt8] {
         guard sealed.count >= headerByteCount + AuthenticatedCipher.tagByteCount else { throw .tooShort }
         guard sealed.count <= Self.sealedByteLimit else { throw .tooLong }
@@ -179,7 +177,7 @@ package final class GossipSeal {
         guard keyring.key(number) != nil else { throw .unknownKey }
         let sender = find(name)
         if let sender {
-            // Before the bytes are looked at: what is refused here costs next to nothing.
+            // Checked before decryption, so that rejecting a replay is cheap.
             guard Self.isNew(salt, counter, to: sender, now: now) else { throw .replayed }
         }
         let cipher: AuthenticatedCipher
@@ -204,10 +202,10 @@ package final class GossipSeal {
         return bytes
     }
 
-    /// Whether a sealed datagram can be one that was not seen before.
+    /// Whether a datagram passes the replay check.
     ///
-    /// A life that is unknown must begin above the last one: otherwise whoever kept the datagrams of an earlier life
-    /// could send them again. The exception is for a node whose clock was set back before it started anew.
+    /// An unknown session must start above the last one, or an attacker could replay the datagrams of an earlier
+    /// session. The exception is for a node whose clock was set back before it restarted.
     private static func isNew(
         _ salt: UInt32,
         _ counter: UInt64,
@@ -249,7 +247,7 @@ package final class GossipSeal {
         recent[name] = sender
     }
 
-    /// Senders of whom something is remembered.
+    /// The number of cached senders.
     package var senderCount: Int { recent.count + older.count }
 
     // MARK: Parts of the layout
@@ -269,7 +267,7 @@ package final class GossipSeal {
     /// Salt and counter.
     private func nonce(_ sealed: [UInt8]) -> [UInt8] { Array(sealed[(keyOffset + 2)..<headerByteCount]) }
 
-    /// The scope with its length, and the whole header.
+    /// The additional authenticated data: the scope with its length, and the whole header.
     private func additional(_ sealed: [UInt8]) -> [UInt8] {
         var bytes: [UInt8] = [UInt8(scope.count)]
         bytes.reserveCapacity(1 + scope.count + headerByteCount)
@@ -291,7 +289,7 @@ package final class GossipSeal {
 package enum GossipSealError: Error, Sendable, Equatable, CustomStringConvertible {
     /// Shorter than what travels in the clear, or longer than a datagram may be.
     case size(Int)
-    /// Every counter was used; only a new life has new ones.
+    /// The session has used all its counters.
     case countersSpent
     /// libcrypto failed.
     case library(String)

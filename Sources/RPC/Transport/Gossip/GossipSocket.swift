@@ -8,7 +8,7 @@ import Synchronization
 /// is what cannot be sent at all. NIO receives. It does not send, because it ends a channel when one destination is
 /// forbidden or unreachable, which must not cut a node off from all others.
 package final class GossipSocket: Sendable {
-    /// What went through since the socket was opened.
+    /// Counters since the socket was opened.
     package struct Statistics: Sendable, Equatable {
         /// Datagrams that arrived.
         package var packetsIn: UInt64 = 0
@@ -25,11 +25,10 @@ package final class GossipSocket: Sendable {
 
     /// Called on the event loop with each datagram that arrives.
     package typealias Receive = @Sendable (_ bytes: [UInt8], _ source: DatagramAddress) -> Void
-    /// Called at most once a second, for errors of all kinds together: the last one as a sentence, and how many there
-    /// were since the last call.
+    /// Reports errors at most once a second: the last one, and their number since the previous call.
     package typealias Complain = @Sendable (_ sentence: String, _ count: Int) -> Void
 
-    /// Datagrams taken before timers have their turn: an answer that has come must count, though the agent is late.
+    /// Datagrams that are read before timers run, so that a delayed agent counts the acks that have already arrived.
     private static let batchCount: UInt = 64
 
     /// Where it listens, with the port that it got.
@@ -60,7 +59,7 @@ package final class GossipSocket: Sendable {
         let descriptor = try DatagramDescriptor(address)
         let counters = DatagramCounters(complain: complain)
         let channel = try await DatagramBootstrap(group: eventLoop)
-            // One by one: they mostly come alone, and to prepare a call for several costs more than to read one.
+            // One datagram per system call: they mostly arrive alone, and preparing a vector read costs more.
             .channelOption(.maxMessagesPerRead, value: batchCount)
             .channelOption(.recvAllocator, value: FixedSizeRecvByteBufferAllocator(capacity: datagramByteLimit))
             .channelInitializer { channel in
@@ -82,14 +81,14 @@ package final class GossipSocket: Sendable {
         }
     }
 
-    /// What went through until now.
+    /// The current counters.
     package var statistics: Statistics { counters.statistics }
 
-    /// Receives no more.
+    /// Closes the socket.
     package func close() async { try? await channel.close().get() }
 }
 
-/// Why a port for gossip cannot be had; the text says what to do.
+/// Why the gossip port cannot be opened; the text has the remedy.
 package struct GossipSocketError: Error, Sendable, CustomStringConvertible {
     /// Where it was tried.
     package let address: DatagramAddress
@@ -111,7 +110,7 @@ package struct GossipSocketError: Error, Sendable, CustomStringConvertible {
     static func reason(_ number: Int32) -> String { unsafe String(cString: strerror(number)) }
 }
 
-/// Counts for all threads, and holds complaints back.
+/// Thread-safe counters, with rate-limited error reports.
 final class DatagramCounters: Sendable {
     private struct State {
         var statistics = GossipSocket.Statistics()
@@ -128,7 +127,7 @@ final class DatagramCounters: Sendable {
 
     func change(_ body: (inout GossipSocket.Statistics) -> Void) { state.withLock { body(&$0.statistics) } }
 
-    /// Counts an error, and speaks of it unless it was spoken of errors within the last second.
+    /// Counts an error, and reports it unless one was reported within the last second.
     func note(failure number: Int32, _ doing: @autoclosure () -> String) {
         let now = NIODeadline.now()
         let count: Int? = state.withLock { state in
@@ -189,7 +188,7 @@ final class DatagramDescriptor: Sendable {
         guard number >= 0 else { throw GossipSocketError(address: address, number: errno) }
         var (no, size): (Int32, Int32) = (0, Self.bufferBytes)
         let length = socklen_t(MemoryLayout<Int32>.size)
-        // `::` is every address of both families; what the kernel does not allow of the buffer's size it leaves out.
+        // `::` listens on both address families. The kernel silently caps the buffer size.
         if isInet6 { unsafe setsockopt(number, Int32(IPPROTO_IPV6), IPV6_V6ONLY, &no, length) }
         unsafe setsockopt(number, SOL_SOCKET, SO_RCVBUF, &size, length)
         // `deinit` closes the socket also when this throws.

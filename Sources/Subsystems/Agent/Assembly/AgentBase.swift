@@ -24,7 +24,7 @@ struct AgentBase: Sendable {
     let registry: MetricsRegistry
     let metrics: AgentMetrics
     let logger: Logger
-    /// What `logger` has written of late.
+    /// The most recent lines of `logger`.
     let recentLines: RecentLines
     let now: @Sendable () -> Timestamp
     /// Whether this agent was the whole cluster when it started.
@@ -37,7 +37,7 @@ struct AgentBase: Sendable {
         SecretKeeper(node: node, keys: keys, replica: replica, link: link, directory: directory)
     }
 
-    /// Reads the log; `clock` counts the promises between members.
+    /// Opens the replica; `clock` measures leases.
     init(
         _ settings: AssemblySettings,
         store: any StateStoring,
@@ -69,7 +69,8 @@ struct AgentBase: Sendable {
         await replica.listen { [hub] jobs in hub.publish(jobs) }
         directory.lineage = await replica.lineage
         guard isAlone else { return }
-        // Before any other command, so that a crash leaves it closed or new; earlier releases stored a key at once.
+        // Before any other command, so that a crash leaves the cluster secured or still new; earlier releases stored a
+        // key at once.
         if await replica.state == ClusterState() {
             let gates = AccessGate.allCases.filter { $0 != .privacy }
             try await replica.propose(

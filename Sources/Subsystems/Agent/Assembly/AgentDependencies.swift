@@ -14,7 +14,7 @@ import Sites
 import TLS
 import Tunnels
 
-/// Where an agent touches its machine and the network; the tests put twins here.
+/// An agent's access to its machine and the network; tests substitute in-memory implementations.
 struct AgentDependencies: Sendable {
     var host: any ContainerHost
     var output: any LogSource
@@ -33,7 +33,7 @@ struct AgentDependencies: Sendable {
     var filter: any PacketFilter = InMemoryFilter()
     /// The firewalls of other programs on the machine.
     var hostFirewall: any HostFirewall = InMemoryHostFirewall()
-    /// Answers for the cluster's names.
+    /// The DNS server for the cluster's names.
     var nameServer: any NameServer = InMemoryNameServer()
     var isolatedNameServer: any NameServer = InMemoryNameServer()
     var userDomain: @Sendable (UserID) throws -> String = { "\($0).user.godwit" }
@@ -43,15 +43,15 @@ struct AgentDependencies: Sendable {
     var migrationFacts: @Sendable (JobID) -> MigrationFacts = { _ in MigrationFacts() }
     /// What users reach with `forward` and `job exec`.
     var containers = JobContainers()
-    /// The certificates and the connections that they vouch for; nil on a network in memory, which has neither.
+    /// The TLS contexts and the connections that use them; nil on an in-memory network.
     var tls: (context: ReloadableTLSContext, server: LateServer, peers: PeerConnections)?
-    /// What this agent can call, by name.
+    /// The autoscaling providers that this agent can call, by name.
     var providers: [String: any Provider] = [:]
     /// Where the machines that it starts may reach it, as `HOST:PORT`.
     var addresses: @Sendable () -> [String] = { [] }
     /// When the allocation ends in which it runs as a pilot.
     var allocationEnd: Timestamp?
-    /// Says whether this machine is taken back; nil where nobody does that.
+    /// Returns whether the provider is reclaiming this machine; nil if it never does.
     var reclaimNotice: (@Sendable () async throws -> Bool)?
     /// Where the output of ended containers lies; nil in memory.
     var outputFolders: OutputFolders?

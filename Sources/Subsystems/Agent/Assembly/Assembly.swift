@@ -23,7 +23,7 @@ import Services
 import Sites
 import Triggers
 
-/// An agent, put together from its subsystems: `godwitd run` and the clusters of the tests both get theirs here.
+/// An agent assembled from its subsystems, for `godwitd run` and for test clusters.
 struct Assembly: Sendable {
     /// In the order in which their services start.
     let subsystems: [Subsystem]
@@ -245,6 +245,6 @@ struct Assembly: Sendable {
         gate.open()
     }
 
-    /// Everything that runs, in the order of starting; the leader stops before what it decides for.
+    /// All services in start order; the leader loop stops before the services that it controls.
     var services: [any Service] { subsystems.flatMap(\.services) + [leader] }
 }

@@ -9,7 +9,7 @@ import Placement
 import QoS
 import Raft
 
-/// What the configuration and the machine mean to the parts of an agent.
+/// The settings of an agent's parts, derived from its configuration and its machine.
 struct AssemblySettings: Sendable {
     var facts: OwnNode
     /// Agents to join through; without any, an empty log founds a cluster.
@@ -18,7 +18,7 @@ struct AssemblySettings: Sendable {
     var raft = RaftConfiguration()
     /// Entries of the log between two snapshots.
     var snapshotInterval = 2000
-    /// How long a change may take before its fate is called unknown.
+    /// How long a proposal may take before its outcome is reported as unknown.
     var proposalTimeout = Duration.seconds(15)
     /// How long a call waits for a leader.
     var leaderTimeout = Duration.seconds(2)
@@ -33,13 +33,13 @@ struct AssemblySettings: Sendable {
     var mayVote = true
     var policy = QoS::QoSConfiguration()
     var copies = CopySettings()
-    /// What copies and moves may send in a second; zero is no bound.
+    /// Bandwidth limits per second for checkpoint copies and migrations; zero is unlimited.
     var rates = (copies: ByteCount.zero, migrations: ByteCount.zero)
     var gossip = GossipConfiguration.Profile.lan
     var notify = NotifyRules()
     var resourceRules = ResourceRules()
     var sendmail = AgentConfiguration(role: .worker).programs.sendmail
     var platform: NodePlatform?
-    /// The folder of the authority with which this agent renews certificates; nil on most agents.
+    /// The folder of the CA with which this agent renews certificates; nil on most agents.
     var issuerFolder: String?
 }

@@ -23,7 +23,7 @@ import Telemetry
 import Users
 import Methods
 
-/// Makes each part of an agent from what all share and from the parts that it needs.
+/// Builds each part of an agent from the shared base and the parts that it depends on.
 struct Parts: Sendable {
     let base: AgentBase
     let dependencies: AgentDependencies
@@ -38,7 +38,7 @@ struct Parts: Sendable {
     }
 
     func fence() async -> LeaderFence {
-        // After a recovery others may go on for a while with what this log says is ours.
+        // After a recovery, old nodes may for a while still run jobs that this log assigns to us.
         let isSettling = await base.replica.state.isSettling
         return LeaderFence(
             settings.fencing,
@@ -175,7 +175,7 @@ struct Parts: Sendable {
             dependencies.providers.keys.map { NodeRecord.label(provider: $0) }
             + (dependencies.allocationEnd.map { [NodeRecord.label(allocationEnd: $0)] } ?? [])
         guard !settings.mayVote, let certificate = dependencies.tls?.context.certificate else { return offered }
-        // Every node has begun to ask by then.
+        // Every node has started to request its renewal by then.
         return offered + [NodeRecord.label(renewal: certificate.issued + certificate.lifetime * 0.6)]
     }
 

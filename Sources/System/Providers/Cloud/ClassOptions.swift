@@ -2,7 +2,7 @@ internal import HTTPClient
 internal import ClusterModel
 internal import FoundationEssentials
 
-/// The options of a class, all of which a provider knows.
+/// The options of a machine class, checked against those that the provider knows.
 struct ClassOptions {
     private let launch: Launch
 
@@ -30,12 +30,12 @@ struct ClassOptions {
         return value
     }
 
-    /// The values between its commas.
+    /// The comma-separated values of an option.
     func list(_ name: String) -> [String] {
         (self[name] ?? "").split(separator: ",").map { trimmed($0) }.filter { !$0.isEmpty }
     }
 
-    /// User data in Base64, and all that no error may show of it.
+    /// The user data in Base64, and the secrets in it that errors must not show.
     func userData(
         name: String,
         noticeAddress: String = "",

@@ -1,8 +1,8 @@
 internal import HTTPClient
 
-/// How long a provider waits for a cloud that is busy, or does not show yet what it has made.
+/// How long a provider waits for a cloud that is throttled or eventually consistent.
 package struct CloudTimeouts: Sendable {
-    /// Between the tries of one call, each shortened by chance by up to half, so that callers do not return together.
+    /// The delays between attempts; jitter shortens each by up to half.
     package var pauses: [Duration]
     /// How long after it was asked for a machine may still appear.
     package var settlingTime: Duration
@@ -22,6 +22,6 @@ package struct CloudTimeouts: Sendable {
 }
 
 extension ProviderError {
-    /// The same words where a machine may exist, which `refused` would deny.
+    /// This error as `uncertain`, for when a machine may exist.
     var doubted: ProviderError { ProviderError(.uncertain, description) }
 }

@@ -19,7 +19,8 @@ package enum CredentialSource: Sendable, CustomStringConvertible, CustomReflecta
         var bytes: [UInt8] = []
         let limit = 64 << 10
         do throws(SystemError) {
-            // Without waiting, should it be a pipe; and what is judged is the very file that is read.
+            // Non-blocking, in case it is a pipe. The checks use the descriptor, so they apply to the file that is
+            // read.
             let file = try OwnedDescriptor(opening: path, O_RDONLY | O_NONBLOCK)
             guard unsafe fstat(file.rawValue, &status) == 0 else { throw SystemError.last("look at", path) }
             if status.st_mode & S_IFMT == S_IFREG { bytes = try file.read(upTo: limit) }

@@ -4,7 +4,7 @@ internal import HTTPClient
 struct EC2Client: Sendable {
     /// Why a call has failed.
     struct Failure: Error {
-        /// EC2's word for it; empty when it said none.
+        /// EC2's error code; empty if it sent none.
         var code = ""
         var error: ProviderError
     }
@@ -12,7 +12,7 @@ struct EC2Client: Sendable {
     let configuration: EC2Provider.Configuration
     let http: any HTTPClient
 
-    /// Makes a call, and again while it is throttled or its instance is not known yet: then nothing was done.
+    /// Makes a call, and retries while it is throttled or its instance is not known yet; neither has an effect.
     func call(
         _ action: String,
         _ parameters: [String: String],

@@ -2,7 +2,7 @@ package import HTTPClient
 package import ClusterModel
 
 extension EC2Provider {
-    /// Where EC2 is, and who asks.
+    /// The EC2 endpoint and credentials.
     package struct Configuration: Sendable {
         /// Such as `eu-central-1`.
         package var region: String

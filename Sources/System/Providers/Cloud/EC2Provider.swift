@@ -4,7 +4,7 @@ package import HTTPClient
 ///
 /// Tags carry the mark, and a client token made of it lets EC2 itself refuse a second instance.
 package struct EC2Provider: Provider {
-    /// What a class can say.
+    /// The options of a machine class.
     package static let options = [
         "image", "type", "subnet", "securityGroups", "keyName", "spot", "spotPrice", "hibernate",
         CloudInit.packageOption, CloudInit.digestOption,
@@ -19,7 +19,7 @@ package struct EC2Provider: Provider {
     }
 
     package func start(_ machine: MachineMark, _ launch: Launch) async throws(ProviderError) {
-        // Even before the options are read: they may have changed since a call that made it.
+        // Before the options are validated: they may have changed since an earlier call created the instance.
         let found = try await lookBeforeRefusing(machine)
         if let instance = found.first(where: { !$0.isEnding }) {
             do { return try await wake(instance) } catch { throw launch.isWaking ? error : error.doubted }
@@ -63,7 +63,7 @@ package struct EC2Provider: Provider {
         let found = try await describe([("tag:\(EC2Instance.ownerTag)", [owner]), ("instance-state-name", states)])
             .filter { $0.mark.owner == owner && !$0.mark.name.isEmpty && !$0.mark.token.isEmpty }
         var seen: Set<MachineMark> = []
-        // Of two with one mark, the one that stays.
+        // Of two instances with one mark, the one that is not terminating is preferred.
         return (found.filter { !$0.isEnding } + found.filter(\.isEnding)).compactMap { instance in
             guard let condition = instance.condition, seen.insert(instance.mark).inserted else { return nil }
             return FoundMachine(instance.mark, condition)
@@ -113,7 +113,7 @@ package struct EC2Provider: Provider {
         do { _ = try await client.call("StartInstances", ["InstanceId.1": instance.id]) } catch { throw error.error }
     }
 
-    /// False when the instance cannot, as in its first minutes; stopping it saves as much.
+    /// False if the instance cannot hibernate, as in its first minutes; stopping it saves the same cost.
     private func hibernate(_ parameters: [String: String]) async throws(EC2Client.Failure) -> Bool {
         do { _ = try await client.call("StopInstances", parameters.merging(["Hibernate": "true"]) { $1 }) } catch {
             guard error.code.hasPrefix("Unsupported") else { throw error }
@@ -122,7 +122,7 @@ package struct EC2Provider: Provider {
         return true
     }
 
-    /// Who cannot look does not know that there is no machine, so no failure here is a refusal.
+    /// Looks the machine up; a failure is `uncertain`, because the machine may exist.
     private func lookBeforeRefusing(_ machine: MachineMark) async throws(ProviderError) -> [EC2Instance] {
         do { return try await instances(of: machine) } catch { throw error.doubted }
     }
@@ -141,7 +141,7 @@ package struct EC2Provider: Provider {
             for (index, value) in zip(1..., filter.values) { parameters["Filter.\(number).Value.\(index)"] = value }
         }
         var found: [EC2Instance] = []
-        // Pages can be empty: EC2 filters after it has cut them.
+        // Pages can be empty, because EC2 filters after paginating.
         for _ in 0..<500 {
             let page: XMLElement
             do { page = try await client.call("DescribeInstances", parameters) } catch { throw error.error }

@@ -19,7 +19,7 @@ final class NovaClient: Sendable {
             return value
         }
 
-        /// What an answer that is no success means.
+        /// The error for an unsuccessful response.
         var error: ProviderError {
             struct Fault: Decodable { let message: String }
             let faults = try? JSONDecoder().decode([String: Fault].self, from: Data(answer.body))
@@ -91,12 +91,12 @@ final class NovaClient: Sendable {
                 let subject = "Nova \(method) \(printable(String(path.prefix { $0 != "?" })))"
                 return Reply(answer: answer, subject: subject, secrets: secrets + credentials.secrets + [session.token])
             }
-            // It has expired or was revoked; a new one that is refused too is an answer.
+            // The token has expired or was revoked. If a new one is refused too, that response is returned.
             known = nil
         }
     }
 
-    /// Sends again while it is throttled: then nothing was done.
+    /// Sends a request, and retries while it is throttled.
     private func send(_ request: HTTPRequest, _ credentials: OpenRC) async throws(ProviderError) -> HTTPAnswer {
         var request = request
         request.headers["Accept"] = "application/json"

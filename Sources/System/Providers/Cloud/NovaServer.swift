@@ -21,7 +21,7 @@ struct NovaServer: Decodable {
     let tags: [String]?
     let metadata: [String: String]?
     let fault: Fault?
-    /// What is being done to it; its status changes only afterwards.
+    /// The task in progress; the status changes only when it is done.
     let task: String?
 
     var mark: MachineMark? {
@@ -36,7 +36,7 @@ struct NovaServer: Decodable {
     var isGone: Bool { status == "DELETED" || status == "SOFT_DELETED" }
     var isEnding: Bool { task == "deleting" || task == "soft-deleting" }
 
-    /// The action that makes it run; nil unless it rests.
+    /// The action that resumes the server; nil unless it can be woken.
     var waking: String? {
         [
             "SHUTOFF": "os-start", "SUSPENDED": "resume", "PAUSED": "unpause", "SHELVED": "unshelve",

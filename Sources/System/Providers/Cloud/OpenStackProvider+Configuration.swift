@@ -2,7 +2,7 @@ package import HTTPClient
 package import ClusterModel
 
 extension OpenStackProvider {
-    /// Where OpenStack is, and who asks; what is nil is taken from the credentials' variables.
+    /// The OpenStack endpoints and credentials; nil values are taken from the credentials' variables.
     package struct Configuration: Sendable {
         /// Which of a service's addresses in the catalog is used.
         package enum Interface: String, CaseIterable, Sendable { case `public`, `internal`, admin }

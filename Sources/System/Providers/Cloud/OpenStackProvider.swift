@@ -6,7 +6,7 @@ internal import ClusterModel
 /// Nova has no client token, so two agents at once can make two servers with one mark. Whoever sees them keeps the
 /// oldest and deletes the others; all choose the same one.
 package struct OpenStackProvider: Provider {
-    /// What a class can say.
+    /// The options of a machine class.
     package static let options = [
         "image", "flavor", "network", "securityGroups", "keyName", "availabilityZone", CloudInit.packageOption,
         CloudInit.digestOption,
@@ -17,7 +17,7 @@ package struct OpenStackProvider: Provider {
         let name: String
     }
 
-    /// One of the two lists that are read, with the link that says whether it goes on.
+    /// One page of servers or flavors.
     private struct Page<Item: Decodable>: Decodable {
         private struct Link: Decodable { let rel: String }
         private enum Key: String, CodingKey {
@@ -46,7 +46,7 @@ package struct OpenStackProvider: Provider {
     }
 
     package func start(_ machine: MachineMark, _ launch: Launch) async throws(ProviderError) {
-        // Even before the options are read: they may have changed since a call that made it.
+        // Before the options are validated: they may have changed since an earlier call created the server.
         if let server = try await lookBeforeRefusing(machine) {
             guard !server.isEnding else { throw ProviderError(.refused, "machine \(machine.name) is being deleted") }
             do { return try await wake(server, machine) } catch { throw launch.isWaking ? error : error.doubted }
@@ -56,7 +56,7 @@ package struct OpenStackProvider: Provider {
             try await requireCompleteList()
             throw ProviderError(.refused, "machine \(machine.name) is not there to be woken")
         }
-        // Nova has said that it makes it.
+        // Nova has already accepted the request.
         if recent[machine]?.id != nil { return }
         do { try await create(machine, launch) } catch { throw recent.qualify(error, of: machine) }
     }
@@ -72,7 +72,7 @@ package struct OpenStackProvider: Provider {
     }
 
     package func destroy(_ machine: MachineMark) async throws(ProviderError) {
-        // Also what is being deleted: Nova can get stuck in that, and a second order helps.
+        // Includes servers that are being deleted: Nova can get stuck there, and a second request helps.
         var ids = try await servers(of: machine).map(\.id)
         if ids.isEmpty {
             if let id = recent[machine]?.id { ids = [id] } else { try recent.requireSettled(machine) }
@@ -125,7 +125,7 @@ package struct OpenStackProvider: Provider {
             if try await lookBeforeRefusing(machine)?.isEnding == false { return }
             throw error
         }
-        // Deletes a twin before it boots; should that fail, the next list does.
+        // Deletes a duplicate before it boots; if that fails, the next listing does it.
         _ = try? await lookBeforeRefusing(machine)
     }
 
@@ -144,7 +144,7 @@ package struct OpenStackProvider: Provider {
         if server.condition == .stopping {
             throw ProviderError(.uncertain, "machine \(machine.name) is still stopping; it is woken later")
         }
-        // One that has failed is there, too; the list tells of it.
+        // A failed server exists too, and the listing reports it.
         guard server.condition == .suspended, let action = server.waking else { return }
         try await act(action, on: server, machine) { $0?.condition == .running }
     }
@@ -178,14 +178,14 @@ package struct OpenStackProvider: Provider {
         throw ProviderError(.uncertain, "server \(printable(id)) is busy or locked in Nova; it is deleted later")
     }
 
-    /// Of servers with one mark the one that counts; the others are deleted, now or by a later call.
+    /// Chooses one of the servers with the same mark; the others are deleted, now or by a later call.
     private func sole(of servers: [NovaServer]) async -> NovaServer? {
         let staying = servers.filter { !$0.isEnding }.sorted { ($0.created ?? "", $0.id) < ($1.created ?? "", $1.id) }
         for twin in staying.dropFirst() where twin.id != staying[0].id { try? await delete(twin.id) }
         return staying.first ?? servers.first
     }
 
-    /// Who cannot look does not know that there is no machine, so no failure here is a refusal.
+    /// Looks the machine up; a failure is `uncertain`, because the machine may exist.
     private func lookBeforeRefusing(_ machine: MachineMark) async throws(ProviderError) -> NovaServer? {
         do { return await sole(of: try await servers(of: machine)) } catch { throw error.doubted }
     }

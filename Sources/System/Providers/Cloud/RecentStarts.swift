@@ -1,12 +1,12 @@
 internal import Synchronization
 
-/// The machines that were or may have been made a moment ago, and that their cloud may not list yet.
+/// Recently requested machines that an eventually consistent cloud may not list yet.
 ///
-/// While one is here, not finding it proves nothing. Another agent does not know of them; what it misses that way
-/// carries its mark, and is listed later.
+/// While a machine is here, its absence from a listing proves nothing. Other agents do not know these entries, but find
+/// such a machine later by its mark.
 final class RecentStarts: Sendable {
     struct Entry {
-        /// Nil when no answer has told it.
+        /// Nil until a response has named the ID.
         var id: String?
         let end: ContinuousClock.Instant
     }

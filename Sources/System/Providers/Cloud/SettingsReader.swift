@@ -10,7 +10,7 @@ extension DocumentReader {
     mutating func url(_ key: String, in settings: DocumentMapping) -> String? {
         guard let text = text(key, in: settings) else { return nil }
         let url = baseURL(text)
-        // Without what was found, which may have a password in it.
+        // The value is not quoted, because it may contain a password.
         if url == nil { report(key, in: settings, "expected a URL with https:// or http://, without user or query") }
         return url
     }

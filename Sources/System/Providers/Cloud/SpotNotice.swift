@@ -2,7 +2,7 @@ package import HTTPClient
 package import ClusterModel
 internal import FoundationEssentials
 
-/// Reads on a spot machine of EC2 whether it is about to be taken back, by version 2 of the metadata service.
+/// Reads an EC2 spot instance's interruption notice from the metadata service (IMDSv2).
 package struct SpotNotice: Sendable {
     private struct Action: Decodable { let time: String }
 
@@ -11,7 +11,7 @@ package struct SpotNotice: Sendable {
 
     /// `address` is the URL of the metadata service, without a path.
     package init(address: String) {
-        // Its own, so that it never waits behind the calls of providers: the notice comes two minutes before the end.
+        // A separate client, so that it never queues behind provider calls: the notice gives only two minutes.
         self.init(
             address: address,
             http: CurlClient(timeLimit: .seconds(5), answerLimitBytes: 16 << 10, threadLimit: 2)
@@ -45,7 +45,7 @@ package struct SpotNotice: Sendable {
 
     private func send(_ request: HTTPRequest) async throws(ProviderError) -> HTTPAnswer {
         var request = request
-        // A proxy would tell of its own machine.
+        // A proxy would return the metadata of its own machine.
         request.isDirect = true
         return try await http.call(request)
     }

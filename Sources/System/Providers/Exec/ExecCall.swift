@@ -1,14 +1,14 @@
 internal import ClusterModel
 internal import LinuxSystem
 
-/// What one run of an administrator's program is told: its argument, its variables, and files with its secrets.
+/// The input of one run of an administrator's program: its argument, environment variables and secret files.
 struct ExecCall {
     let action: String
     let arguments: [String]
     /// By their names after `MACHINE_`.
     private var variables: [String: String]
     private var secrets: [(variable: String, file: String, text: String)] = []
-    /// Names its maker, so that what a killed agent has left can be told from what another is using.
+    /// Contains the agent's PID, so that leftovers of a killed agent can be told from files in use.
     private let secretsName = "\(Self.prefix)\(ProcessControl.id)-\(UInt64.random(in: .min ... .max))"
 
     private static let prefix = ".call-"
@@ -26,7 +26,7 @@ struct ExecCall {
         variables = ["OWNER": owner]
     }
 
-    /// Tells what the machine is made of.
+    /// Adds the variables that describe the machine.
     mutating func add(_ launch: Launch, name: String) throws(ProviderError) {
         variables["CLASS"] = launch.className
         // Whole numbers, since a shell has no others.

@@ -11,7 +11,7 @@ package struct ExecProvider: Provider {
     package static let keys = ["kind", "start", "stop", "list", "timeout", "folder"]
     /// The exit status that says "refused, nothing was done": EX_UNAVAILABLE of sysexits(3).
     package static let refusalStatus: Int32 = 69
-    /// Programs that run at once; further calls wait, and their time begins with their turn.
+    /// The limit on concurrent programs; waiting for a slot does not count towards the timeout.
     package static let programLimit = 64
     /// How long a program may run unless the file says otherwise.
     package static let defaultTimeout = Duration.seconds(120)

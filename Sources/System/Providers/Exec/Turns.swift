@@ -1,12 +1,12 @@
 internal import Synchronization
 
-/// Lets a number of tasks work at once, and the others in the order in which they came.
+/// A first-in, first-out counting semaphore.
 final class Turns: Sendable {
     private let state: Mutex<(freeCount: Int, waiting: [CheckedContinuation<Void, Never>])>
 
     init(limit: Int) { state = Mutex((limit, [])) }
 
-    /// Waits for a turn, also when cancelled: every turn has a time limit.
+    /// Waits for a slot, even when cancelled; every holder has a timeout.
     func take() async {
         await withCheckedContinuation { continuation in
             state.withLock { state in

@@ -10,7 +10,8 @@ extension LocalMachine {
         "folders.runtime", "cgroup.parent", "checkpoints.tmpfs",
     ]
 
-    /// Becomes the agent, but only after a line that says that its number is on record: no agent runs unknown.
+    /// Executes the agent only after reading a line, which is sent once its PID is recorded; so no agent runs
+    /// untracked.
     private static let gate = #"read -r delay || exit; [ "$delay" = 0 ] || sleep "$delay"; exec "$@" </dev/null"#
 
     /// Starts its agent in its namespace, which must be there.
@@ -44,7 +45,7 @@ extension LocalMachine {
             standardOutput: output.rawValue,
             standardError: output.rawValue
         )
-        // Before it can be reaped, while the number is surely its own.
+        // Before the child can be reaped, so that its PID cannot have been reused.
         let agent = ProcessIdentity(of: pid)
         try SystemThread.start(name: "godwit-machine") { _ = try? ProcessControl.waitForChild(pid) }
         try enter(.running, process: agent)
@@ -64,7 +65,8 @@ extension LocalMachine {
         while true {
             left = left.union(try inhabitants()).filter(\.isAlive)
             for process in left { Self.send(SIGKILL, to: process) }
-            // Those with a network of their own are found only here, and frozen ones die only so.
+            // Containers with their own network are found only through their cgroup, and frozen ones can only be killed
+            // there.
             let slice = try slice()
             for name in try slice.names() { try await slice.cgroup(name).kill() }
             guard let first = left.first else { break }
@@ -101,7 +103,7 @@ extension LocalMachine {
             let other = FileSystem.status("/proc/\(pid)/ns/net", followingLinks: true)
             return other?.device == own.device && other?.inode == own.inode
         }
-        // Asked again once the identity is known, since the number may have become another's in between.
+        // Checked again once the identity is known, because the PID may have been reused in between.
         return try FileSystem.list("/proc").compactMap { Int32($0) }.filter(isInside)
             .compactMap { ProcessIdentity(of: $0) }.filter { isInside($0.pid) }
     }

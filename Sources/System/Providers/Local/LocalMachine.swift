@@ -3,9 +3,9 @@ internal import FoundationEssentials
 internal import Glibc
 internal import LinuxSystem
 
-/// The folder of a local machine: all that is known of it.
+/// A local machine, whose entire state is in its folder.
 struct LocalMachine: Sendable {
-    /// What was last begun with it.
+    /// The last operation that was started on it.
     enum Phase: String, Codable { case starting, running, stopping, suspended, removing }
 
     /// Written before anything else is made, and removed after all else.
@@ -13,7 +13,7 @@ struct LocalMachine: Sendable {
         var owner: String
         var name: String
         var token: String
-        /// Random; in the names of all that it has outside its folder, so that none of them is somebody else's.
+        /// A random ID that makes the names of its resources outside the folder unique.
         var id: String
         var address: IPv4Address
         var phase: Phase

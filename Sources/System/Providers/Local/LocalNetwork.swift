@@ -12,7 +12,7 @@ struct LocalNetwork {
     init(subnet: IPv4Prefix, existingBridge: String?, folder: String) {
         self.subnet = subnet
         isOwn = existingBridge == nil
-        // Fifteen characters are all that a name may have.
+        // An interface name has at most 15 characters.
         bridge = existingBridge ?? "glb" + hexDigits(stableHash(folder), count: 12)
     }
 
@@ -38,7 +38,7 @@ struct LocalNetwork {
         if let taken, !taken.hasPrefix("default") {
             throw ProviderError(.refused, "\(subnet) overlaps the route '\(taken)'; choose another `subnet`")
         }
-        // With an address of its own it does not change it whenever a port comes or goes.
+        // A fixed MAC address keeps the bridge from changing it when ports come and go.
         let making = hasBridge ? [] : ["link add \(bridge) address \(Self.hardware("02:6c", first)) type bridge"]
         try await Self.ip(
             making + ["address replace \(first)/\(subnet.length) dev \(bridge)", "link set \(bridge) up"]
@@ -55,8 +55,8 @@ struct LocalNetwork {
         let namespace = machine.title
         let address = machine.record.address
         let port = "glm\(machine.record.id)"
-        // The port's address is high, since a bridge without its own takes the lowest of its ports. The machine's
-        // follows from its IP address, so that what neighbours remember of an earlier one stays true.
+        // The port gets a high MAC address, since a bridge without its own takes the lowest of its ports. The machine's
+        // MAC address is derived from its IP address, so that old ARP entries stay valid.
         try await Self.ip([
             "netns add \(namespace)",
             "link add \(port) address \(Self.hardware("fe:ff", address)) type veth"
@@ -74,8 +74,8 @@ struct LocalNetwork {
     /// Removes a machine's namespace with its port, if they are there.
     static func disconnect(_ machine: LocalMachine) async throws {
         guard FileSystem.exists(NetworkNamespace.path(machine.title)) else { return }
-        // The kernel would take its time. From within, since the port may be in another agent's namespace; a start
-        // that failed may not have made it.
+        // The kernel would delete the link only later. This runs inside the namespace, since the port may be in another
+        // agent's. It fails if a failed start never created the link.
         _ = try? await ip(["link delete eth0"], in: machine.title)
         try await remove(namespaces: [machine.title])
     }

@@ -8,13 +8,13 @@ internal import LinuxSystem
 package struct LocalProvider: Provider {
     /// The option of a class that says how long a machine takes to boot.
     package static let bootDelayOption = "bootDelay"
-    /// Of the block for tests of network devices (RFC 2544), where no real machine is.
+    /// In the benchmarking range of RFC 2544, which no real machine uses.
     package static let defaultSubnet = IPv4Prefix(IPv4Address(rawValue: 0xC613_FF00), length: 24)
 
     /// The path of the running program.
     package static var ownProgram: String {
         let path = FileSystem.linkTarget("/proc/self/exe") ?? "/proc/self/exe"
-        // So the kernel calls a file that an upgrade has replaced.
+        // The kernel appends this to the path of a file that an upgrade has replaced.
         let mark = " (deleted)"
         return path.hasSuffix(mark) ? String(path.dropLast(mark.count)) : path
     }
@@ -26,7 +26,7 @@ package struct LocalProvider: Provider {
     private let program: String
     private let settings: [String]
 
-    /// Takes the values as they are; touches nothing yet.
+    /// Creates the provider without touching the machine.
     ///
     /// No two providers may have one folder, or each takes the other's machines for its own.
     package init(
@@ -47,7 +47,7 @@ package struct LocalProvider: Provider {
 
     package func start(_ machine: MachineMark, _ launch: Launch) async throws(ProviderError) {
         let delay = try Self.bootDelay(of: launch)
-        // Who could change the running program has been the agent all along.
+        // The agent's own program needs no check: whoever can change it already controls the agent.
         if program != Self.ownProgram, let objection = Programs.objection(toProgram: program) {
             throw ProviderError(.refused, objection)
         }

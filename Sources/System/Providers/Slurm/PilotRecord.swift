@@ -3,7 +3,7 @@ import ClusterModel
 
 /// What the login node knows of one pilot; it is stored before `sbatch` runs, so no pilot is submitted twice.
 struct PilotRecord: Codable, Equatable, Sendable {
-    /// What follows for a pilot from a list of the batch system.
+    /// What a listing of the batch system implies for a pilot.
     struct Verdict: Equatable {
         /// Nil when it holds nothing at the batch system.
         var condition: FoundMachine.Condition?
@@ -13,7 +13,7 @@ struct PilotRecord: Codable, Equatable, Sendable {
         var isForgotten = false
     }
 
-    /// A submission without an answer may still reach the batch system for so long.
+    /// How long an unanswered submission may still reach the batch system.
     static let settlingTime = Duration.seconds(180)
 
     /// When `sbatch` was started, or when it answered.

@@ -28,7 +28,6 @@ package struct PilotScript: Sendable {
     /// Words `section.key=value` for the agent.
     package var settings: [String] = []
 
-    /// Has the defaults.
     package init() {}
 
     /// Reads a mapping that was opened with ``keys``.

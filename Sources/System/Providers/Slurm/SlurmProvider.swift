@@ -17,7 +17,6 @@ package actor SlurmProvider: Provider {
     /// The list whose cancellations were made; callers ask far more often than it is renewed.
     private var handled: Timestamp?
 
-    /// Touches nothing yet.
     package init(
         queue: BatchQueue,
         folder: String,
@@ -114,7 +113,7 @@ package actor SlurmProvider: Provider {
         }
         guard !cancellations.isEmpty, handled != listing.began else { return found }
         handled = listing.began
-        // What fails is in the next list again.
+        // A failed cancellation is retried after the next listing.
         for id in cancellations { try? await queue.commands.cancel(id) }
         return found
     }
