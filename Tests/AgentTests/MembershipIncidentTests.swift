@@ -86,7 +86,7 @@ struct MembershipIncidentTests {
                 try await agents[0].assembly.cluster.join(request, from: old)
             }
             #expect(refusal?.message.contains("private") == true)
-            #expect(await agents[0].replica.state.access.isClosed(.privacy))
+            #expect(await agents[0].replica.state.access.isEnforced(.privacy))
         }
     }
 

@@ -27,7 +27,7 @@ struct NodeRightsTests {
             let honest = await rights.worker.assembly.cluster.registration(in: rights.leader.replica.state)
             var (elsewhere, gateway, other) = (honest, honest, honest)
             (elsewhere.site, gateway.role, other.node) = (SiteID(rawValue: "far"), .gateway, rights.leader.node)
-            let act = Act(user: ada, time: time, origin: ActOrigin(agent: own, address: "", isProved: true))
+            let act = UserRequest(user: ada, time: time, origin: RequestOrigin(agent: own, address: "", isProved: true))
             let commands: [Command] = [
                 .node(.cordon(node: own, by: ada, time: time)), .node(.undrain(node: own, by: ada, time: time)),
                 .node(.nodeLost(node: other.node, reason: "", time: time)),

@@ -22,7 +22,7 @@ struct ClosestTextTests {
 
     @Test func beginningsCountOnlyWhenAsked() {
         #expect(closestText(to: "warn", among: ["warning"]) == "warning")
-        #expect(closestText(to: "warn", among: ["warning"], takesBeginnings: false) == nil)
+        #expect(closestText(to: "warn", among: ["warning"], matchesPrefixes: false) == nil)
     }
 
     @Test func longTextsAreBounded() {

@@ -69,7 +69,7 @@ struct NetworkTests {
             ("10.42.0.0", false), ("10.42.0.1", true), ("10.42.3.254", true), ("10.42.3.255", false),
             ("10.42.4.1", false),
         ] {
-            #expect(prefix.hasRoom(for: try #require(IPv4Address(text))) == isRoom, "\(text)")
+            #expect(prefix.isAssignable(try #require(IPv4Address(text))) == isRoom, "\(text)")
         }
     }
 

@@ -3,20 +3,20 @@ import ClusterState
 import Foundation
 import Testing
 
-struct ActTests {
-    private static func act(_ user: String = "ada", signed seconds: Double) -> Act {
-        Act(
+struct UserRequestTests {
+    private static func act(_ user: String = "ada", signed seconds: Double) -> UserRequest {
+        UserRequest(
             user: UserID(rawValue: user),
             time: Bench.at(seconds),
-            origin: ActOrigin(agent: Bench.node, address: "::1", isProved: true),
-            stamp: ActStamp(time: Bench.at(seconds), nonce: 1)
+            origin: RequestOrigin(agent: Bench.node, address: "::1", isProved: true),
+            stamp: RequestStamp(time: Bench.at(seconds), nonce: 1)
         )
     }
 
     @Test func aSnapshotKeepsSpentSignaturesAndOrigins() throws {
         var bench = Bench.running()
         let command = Command.attributed(
-            .handedOn(act: Self.act(signed: 5), subject: ActSubject(bench.job), what: "Asked.")
+            .handedOn(act: Self.act(signed: 5), subject: AuditSubject(bench.job), what: "Asked.")
         )
         bench.apply(command)
         bench.state = try JSONDecoder().decode(ClusterState.self, from: JSONEncoder().encode(bench.state))
@@ -31,20 +31,20 @@ struct ActTests {
     }
 
     @Test func aSignatureThatWasPushedOutIsRefusedAndHindersNobodyElse() throws {
-        var stamps = SpentStamps()
-        for number in 0...SpentStamps.limit { stamps.spend(Self.act(signed: Double(number) / 100)) }
+        var stamps = ReplayCache()
+        for number in 0...ReplayCache.limit { stamps.spend(Self.act(signed: Double(number) / 100)) }
         #expect(!stamps.contains(Self.act(signed: 0)) && stamps.contains(Self.act(signed: 1)))
         #expect(throws: Refusal.self) { try stamps.requireRecent(Self.act(signed: 0)) }
         try stamps.requireRecent(Self.act("bo", signed: 0))
         stamps.prune(at: Bench.at(3600))
         #expect(stamps.contains(Self.act(signed: 1)))
         stamps.prune(at: Bench.at(4000))
-        #expect(stamps == SpentStamps())
+        #expect(stamps == ReplayCache())
     }
 
     @Test func neitherJobsNorNodesPushOutWhatAdministratorsDid() {
         var audit = AuditLog()
-        let (act, job) = (Self.act(signed: 0), ActSubject(Bench.running().job))
+        let (act, job) = (Self.act(signed: 0), AuditSubject(Bench.running().job))
         audit.add("Revoked.", of: act, on: nil)
         for _ in 0..<AuditLog.limit + 500 {
             audit.add("Forwarded.", of: act, on: .address(from: Bench.node))

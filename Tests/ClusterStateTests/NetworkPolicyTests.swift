@@ -13,13 +13,13 @@ struct NetworkPolicyTests {
         _ = state.apply(
             .network(.reportNetwork(NetworkReport(node: Self.node, site: SiteID(rawValue: "east"), underlay: address)))
         )
-        apply(.reportEntrance(Entrance(node: Self.node, key: Array(0..<32), address: address, port: 7421)))
+        apply(.reportEntrance(VPNEndpoint(node: Self.node, key: Array(0..<32), address: address, port: 7421)))
         apply(Self.guest("bo", key: 1, until: 60))
     }
 
     @discardableResult
     private mutating func apply(_ command: NetworkPolicyCommand) -> String {
-        state.apply(.perimeter(command)).refusal?.message ?? ""
+        state.apply(.networkPolicy(command)).refusal?.message ?? ""
     }
 
     private static func guest(
@@ -41,11 +41,11 @@ struct NetworkPolicyTests {
     private static func rule(
         _ from: String,
         _ to: String,
-        _ ports: [SiteRule.Port] = [],
+        _ ports: [FirewallRule.Port] = [],
         denies: Bool = false
     ) -> NetworkPolicyCommand {
         .addSiteRule(
-            SiteRule(from: .init(from) ?? .names, to: .init(to) ?? .names, ports: ports, denies: denies),
+            FirewallRule(from: .init(from) ?? .names, to: .init(to) ?? .names, ports: ports, denies: denies),
             by: ada,
             time: .epoch
         )
@@ -53,9 +53,9 @@ struct NetworkPolicyTests {
 
     @Test func `Nothing but addresses, names and numbers is read`() {
         let parties = ["job:u/a", "fd00::/8", "10.0.0.1/32", "", "east", "job:a", "site:a accept", "10.0.0.0/33"]
-        #expect(parties.compactMap { SiteRule.Party($0)?.description } == ["job:u/a", "fd00::/8", "10.0.0.1"])
+        #expect(parties.compactMap { FirewallRule.Party($0)?.description } == ["job:u/a", "fd00::/8", "10.0.0.1"])
         let ports = ["80", "1-65535/udp", "ping", "", "/", "0", "65536", "9-8", "1-", "1-2-3", "1/sctp"]
-        #expect(ports.compactMap { SiteRule.Port($0)?.description } == ["80/tcp", "1-65535/udp", "ping"])
+        #expect(ports.compactMap { FirewallRule.Port($0)?.description } == ["80/tcp", "1-65535/udp", "ping"])
     }
 
     @Test mutating func `What cannot work is refused and changes nothing`() {
@@ -80,16 +80,16 @@ struct NetworkPolicyTests {
         apply(Self.rule("guests", "job:u/web"))
         apply(.expireGuests(time: Timestamp(seconds: 59)))
         #expect(
-            try JSONDecoder().decode(ClusterState.self, from: JSONEncoder().encode(state)).perimeter.rules.count == 2
+            try JSONDecoder().decode(ClusterState.self, from: JSONEncoder().encode(state)).networkPolicy.rules.count == 2
         )
         apply(.expireGuests(time: Timestamp(seconds: 60)))
         apply(Self.guest("bo", key: 1))
         #expect(
-            state.perimeter.rules.map(\.number) == [2]
-                && state.perimeter.guests.map(\.address.description) == ["10.208.8.2"]
+            state.networkPolicy.rules.map(\.number) == [2]
+                && state.networkPolicy.guests.map(\.address.description) == ["10.208.8.2"]
         )
         _ = state.apply(.network(.setNetwork(nil, by: Self.ada, time: .epoch)))
-        #expect(state.perimeter.guests.isEmpty)
+        #expect(state.networkPolicy.guests.isEmpty)
     }
 
     @Test mutating func `The newest rule decides, in both families`() throws {
@@ -99,7 +99,7 @@ struct NetworkPolicyTests {
         let machine = Firewall.Machine(interfaces: [], sitePort: 1, tunnelPort: 2, unforwarded: [])
         let text = Firewall(
             try #require(state.networkPlan(of: Self.node)),
-            rules: state.perimeter.rules,
+            rules: state.networkPolicy.rules,
             expected: [],
             on: machine
         ).text
@@ -129,7 +129,7 @@ struct NetworkPolicyTests {
             return placed
         }
         let machine = Firewall.Machine(interfaces: [], sitePort: 1, tunnelPort: 2, unforwarded: [])
-        let rule = SiteRule(from: .account(AccountID(rawValue: "other")), to: .guests)
+        let rule = FirewallRule(from: .account(AccountID(rawValue: "other")), to: .guests)
         let asks = Firewall(plan, rules: [rule], expected: [], on: machine).text.split(separator: "\n")
             .drop { $0 != "chain asks {" }.prefix { $0 != "}" }.filter { $0.hasPrefix("ip saddr { 10.208.16.") }
         let lab = "{ 10.208.16.1/32, 10.208.16.2/32 }"

@@ -5,17 +5,17 @@ import Testing
 private let origin = ContinuousClock().systemEpoch
 private func at(_ seconds: Double) -> ContinuousClock.Instant { origin + .milliseconds(Int64(seconds * 1000)) }
 
-struct NodeAuthorityTests {
+struct NodeLeaseTests {
     private let configuration = FencingConfiguration(partitionTimeout: .seconds(30), stopTime: .seconds(5))
 
     @Test func thereIsNoneBeforeTheFirstAnswer() {
-        let authority = NodeAuthority(configuration: configuration)
+        let authority = NodeLease(configuration: configuration)
         #expect(!authority.mayRun(at: origin))
         #expect(authority.deadline == nil)
     }
 
     @Test func itCountsFromWhenTheRequestWasSent() {
-        var authority = NodeAuthority(configuration: configuration)
+        var authority = NodeLease(configuration: configuration)
         authority.applied(through: 7)
         // The answer may come as late as it likes.
         authority.granted(index: 7, toRequestSentAt: at(10))
@@ -24,7 +24,7 @@ struct NodeAuthorityTests {
     }
 
     @Test func anAnswerCountsWhenItsEntryIsApplied() {
-        var authority = NodeAuthority(configuration: configuration)
+        var authority = NodeLease(configuration: configuration)
         authority.granted(index: 5, toRequestSentAt: at(0))
         authority.granted(index: 9, toRequestSentAt: at(1))
         authority.applied(through: 4)
@@ -36,7 +36,7 @@ struct NodeAuthorityTests {
     }
 
     @Test func anAnswerBeforeTheDeadlineCountsAlthoughTheLogStandsStill() {
-        var authority = NodeAuthority(configuration: configuration)
+        var authority = NodeLease(configuration: configuration)
         authority.granted(index: 0, toRequestSentAt: at(0), at: at(0))
         authority.granted(index: 5, toRequestSentAt: at(20), at: at(29.9))
         #expect(authority.deadline == at(50))
@@ -46,14 +46,14 @@ struct NodeAuthorityTests {
     }
 
     @Test func anEarlierAnswerThatComesLateTakesNothingAway() {
-        var authority = NodeAuthority(configuration: configuration)
+        var authority = NodeLease(configuration: configuration)
         authority.granted(index: 0, toRequestSentAt: at(5))
         authority.granted(index: 0, toRequestSentAt: at(2))
         #expect(authority.deadline == at(35))
     }
 
     @Test func aWithdrawalEndsItUntilALaterAnswer() {
-        var authority = NodeAuthority(configuration: configuration)
+        var authority = NodeLease(configuration: configuration)
         authority.granted(index: 0, toRequestSentAt: at(5))
         authority.withdraw()
         #expect(!authority.mayRun(at: at(6)))
@@ -62,7 +62,7 @@ struct NodeAuthorityTests {
     }
 
     @Test func whatWaitsIsBounded() {
-        var authority = NodeAuthority(configuration: configuration)
+        var authority = NodeLease(configuration: configuration)
         for number in 0..<10_000 {
             authority.granted(index: UInt64(number + 1), toRequestSentAt: at(Double(number) / 1000))
         }
@@ -125,7 +125,7 @@ struct NodeLivenessTests {
         let bounds = FencingConfiguration(partitionTimeout: .seconds(30), stopTime: .zero, clockDriftPPM: 20_000)
         let rates = (0..<2).map { _ in 0.98 + 0.04 * Double(generator.next() % 2) }
         func clock(_ number: Int, _ time: Double) -> ContinuousClock.Instant { at(time * rates[number] + 1000) }
-        var authority = NodeAuthority(configuration: bounds)
+        var authority = NodeLease(configuration: bounds)
         var liveness = NodeLiveness(configuration: bounds, term: Term(rawValue: 1), leadingSince: clock(1, 0))
         var requests: [(arrives: Double, answered: Double, sent: ContinuousClock.Instant)] = []
         var declared = false

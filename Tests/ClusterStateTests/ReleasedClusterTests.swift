@@ -46,7 +46,7 @@ struct ReleasedClusterTests {
         let state = try Self.snapshot(format)
         let differences = try Self.differences(state, Self.bytes("state-\(format).json"))
         #expect(differences == [])
-        #expect(state.version == format && state.access.isClosed(.privacy) == (format == 10))
+        #expect(state.version == format && state.access.isEnforced(.privacy) == (format == 10))
     }
 
     @Test(arguments: [9, 10])

@@ -37,7 +37,7 @@ struct SingleNodeTests {
                 .access(.setGates([.paths], closed: true, by: nil, time: .epoch, startsPrivate: startsPrivate))
             )
             _ = state.apply(register("knot", member: 1, speaks: state.versionToRegister))
-            #expect(state.access.isClosed(.privacy) == (startsPrivate == true))
+            #expect(state.access.isEnforced(.privacy) == (startsPrivate == true))
             #expect(state.apply(register("ruff", member: 2, speaks: speaks)).refusal == nil)
             return state
         }

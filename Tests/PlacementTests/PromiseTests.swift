@@ -41,9 +41,9 @@ struct PromiseTests {
         return .job(.requestResize(resize))
     }
 
-    private func steer(_ verb: JobControl.Verb, _ number: Int, longestRun: Double? = nil) -> Command {
+    private func steer(_ verb: JobControl.Verb, _ number: Int, timeLimit: Double? = nil) -> Command {
         var steering = JobControl(verb, by: Bench.user, isAdministrator: true, time: Bench.at(4))
-        steering.timeLimit = longestRun.map { .seconds($0) }
+        steering.timeLimit = timeLimit.map { .seconds($0) }
         return .steer(.steer(steering, jobs: [Bench.id(number)]))
     }
 
@@ -83,9 +83,9 @@ struct PromiseTests {
         start(2) { ($0.resources.memory, $0.checkpoint.recovery) = (.gibibytes(1), .fail) }
         promise(memory: 6)
         #expect(bench.state.job(due)?.state == .queued)
-        #expect(cause(steer(.update, 1, longestRun: 80)) == nil)
-        #expect(cause(steer(.update, 1, longestRun: 200)) == Bench.id(1))
-        #expect(cause(steer(.update, 1, longestRun: 0)) == Bench.id(1))
+        #expect(cause(steer(.update, 1, timeLimit: 80)) == nil)
+        #expect(cause(steer(.update, 1, timeLimit: 200)) == Bench.id(1))
+        #expect(cause(steer(.update, 1, timeLimit: 0)) == Bench.id(1))
         #expect(cause(resize(2, memory: 2)) == nil)
         #expect(cause(resize(2, memory: 3)) == Bench.id(2))
         // The first has ended by then.

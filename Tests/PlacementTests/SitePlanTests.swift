@@ -83,7 +83,7 @@ struct SitePlanTests {
     }
 
     @Test func aLongerTimeHoldsForLaterRequestsAndAShorterOneForAll() {
-        var authority = NodeAuthority(configuration: .init())
+        var authority = NodeLease(configuration: .init())
         authority.keep(to: .seconds(600), at: origin + .seconds(1))
         authority.granted(index: 0, toRequestSentAt: origin)
         #expect(authority.deadline == origin + .seconds(30))

@@ -263,7 +263,7 @@ struct MembershipPaperTests {
         group.isolated = [id(3)]
         let now = group.now
         for number: UInt64 in 1...2 {
-            group[number].yieldsToRivals = yields
+            group[number].defersToOtherCandidates = yields
             group[number].standForElection(now: now)
         }
         group.drainAll()

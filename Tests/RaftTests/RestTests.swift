@@ -5,17 +5,17 @@ import Testing
 /// A group with nothing to do speaks seldom, and loses nothing by it.
 struct RestTests {
     /// Members 1 to 3 vote and member 1 leads; those from 4 on learn.
-    private func restingGroup(learners: Int = 0, mayRest: Bool = true) throws -> Group {
+    private func restingGroup(learners: Int = 0, mayQuiesce: Bool = true) throws -> Group {
         var configuration = RaftConfiguration()
-        configuration.restDelay = .milliseconds(600)
+        configuration.quiescenceDelay = .milliseconds(600)
         var group = Group(3, configuration: configuration)
         group.elect(1)
         let others = (0..<learners).map { id(UInt64($0) + 4) }
         for other in others { group.add(other, PersistedState(founding: Membership())) }
         if learners > 0 { try group[1].changeMembership(MembershipChange(others.map { .learner($0) }), now: group.now) }
-        for member in group.nodes.keys { group.nodes[member]?.mayRest = mayRest }
+        for member in group.nodes.keys { group.nodes[member]?.mayQuiesce = mayQuiesce }
         group.pass(.seconds(1))
-        #expect(group[1].isResting == mayRest)
+        #expect(group[1].isQuiescent == mayQuiesce)
         group.delivered = []
         return group
     }
@@ -39,7 +39,7 @@ struct RestTests {
     }
 
     @Test func `A member that may not know of rest is never told of it`() throws {
-        var group = try restingGroup(mayRest: false)
+        var group = try restingGroup(mayQuiesce: false)
         group.pass(.seconds(2))
         #expect(group.delivered.count { $0.to == id(2) } >= 32)
         #expect(!group.delivered.contains { if case .rest = $0.body { true } else { false } })
@@ -51,7 +51,7 @@ struct RestTests {
         group.pass(.milliseconds(100 * age))
         try group.propose("a", at: 1)
         group.settle()
-        #expect(group.texts(at: 2) == ["a"] && !group[1].isResting)
+        #expect(group.texts(at: 2) == ["a"] && !group[1].isQuiescent)
         group.pass(.milliseconds(100))
         #expect(group[1].isLeader)
         group.isolated = [id(1)]
@@ -88,16 +88,16 @@ struct RestTests {
         #expect(group.wire.count == 2)
         group.wire = []
         group.pass(.milliseconds(200))
-        #expect(!group[1].isResting)
+        #expect(!group[1].isQuiescent)
         group.pass(.seconds(2))
-        #expect(group[1].isResting && group[1].term == term)
+        #expect(group[1].isQuiescent && group[1].term == term)
     }
 
     @Test func `There is no rest while a voter is gone`() throws {
         var group = try restingGroup()
         group.isolated = [id(3)]
         group.pass(.seconds(3))
-        #expect(group[1].isLeader && !group[1].isResting)
+        #expect(group[1].isLeader && !group[1].isQuiescent)
     }
 
     @Test func `The lease is no longer at rest, and an unhurried read waits for the next heartbeat`() throws {
@@ -110,7 +110,7 @@ struct RestTests {
         var hurried = group
         try hurried[1].requestRead(2, mode: .lease, now: hurried.now)
         hurried.settle()
-        #expect(hurried.reads.map(\.context) == [1, 2] && hurried.delivered.count == 4 && hurried[1].isResting)
+        #expect(hurried.reads.map(\.context) == [1, 2] && hurried.delivered.count == 4 && hurried[1].isQuiescent)
         group.pass(.milliseconds(200))
         #expect(group.reads == [ReadAnswer(context: 1, index: group[1].commitIndex)])
     }
@@ -152,7 +152,7 @@ struct RestTests {
         let began = group.now
         for step in 1...800 {
             group.pass(.milliseconds(10))
-            #expect(group[4].leader == id(1) && group[1].isResting)
+            #expect(group[4].leader == id(1) && group[1].isQuiescent)
             guard step == 500 else { continue }
             #expect(!group.delivered.contains { $0.to == id(4) })
             let peer = try #require(group[1].peers.last)

@@ -16,7 +16,7 @@ struct OverlayTests {
             let times = links.map { (NodeID(rawValue: $0.key), Duration.milliseconds($0.value)) }
             map.take(Dictionary(uniqueKeysWithValues: times), of: station(name), sequence: 1)
         }
-        let found = map.ways(from: station(from), avoiding: [NodeID(rawValue: avoiding)])[station(to).node]
+        let found = map.routes(from: station(from), avoiding: [NodeID(rawValue: avoiding)])[station(to).node]
         return found?.nodes.map(\.rawValue).joined(separator: " ")
     }
 
@@ -84,7 +84,7 @@ struct OverlayTests {
                     )
                     maps[observer].take([:], of: gateways[one], sequence: UInt64(round))
                 }
-                let ways = maps[observer].ways(from: gateways[2 * observer]).values.map {
+                let ways = maps[observer].routes(from: gateways[2 * observer]).values.map {
                     $0.nodes.compactMap { index[$0] }
                 }
                 #expect(Set(ways.compactMap(\.last)) == reach(2 * observer) { possible[$0] })
@@ -96,7 +96,7 @@ struct OverlayTests {
     }
 
     @Test func `A link that has paused is waited for longer, for a while`() {
-        var (pulse, now) = (Pulse(now: .zero), Duration.zero)
+        var (pulse, now) = (LinkHealth(now: .zero), Duration.zero)
         func outlastsASecond(after beats: Int, of period: Duration) -> Bool {
             for _ in 0..<beats {
                 now += period
@@ -105,14 +105,14 @@ struct OverlayTests {
             }
             return pulse.isLive(at: now + .seconds(1), silenceLimit: .milliseconds(450))
         }
-        #expect(!outlastsASecond(after: 10, of: Pulse.period))
+        #expect(!outlastsASecond(after: 10, of: LinkHealth.period))
         #expect(outlastsASecond(after: 1, of: .milliseconds(800)))
-        #expect(!outlastsASecond(after: 100, of: Pulse.period))
+        #expect(!outlastsASecond(after: 100, of: LinkHealth.period))
     }
 
     @Test func `Bulk fills a slow line without making beats wait`() {
         let line = 2_500_000.0
-        var (pace, queue, carried, waits) = (Pace(), 0.0, 0.0, [0.0])
+        var (pace, queue, carried, waits) = (BulkPacer(), 0.0, 0.0, [0.0])
         var next = (count: 0, at: Duration.zero)
         for step in 0..<6000 {
             let now = Duration.milliseconds(10 * step)

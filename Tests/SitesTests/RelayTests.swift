@@ -53,7 +53,7 @@ struct RelayTests {
             try await bench.start("aw", joining: [first, second])
             try await until { await (first.relay.linked.count, second.relay.linked.count) == (2, 2) }
             let stream = try await awaited { () -> (any Channel)? in
-                let way = await hub.relay.map.ways(from: station("h1"), avoiding: [station("a2").node])[
+                let way = await hub.relay.map.routes(from: station("h1"), avoiding: [station("a2").node])[
                     station("aw").node
                 ]
                 guard let way, way.stations[1] == station("a1") else { return nil }

@@ -17,7 +17,7 @@ import YAML
     private static let now = Timestamp(seconds: 1_800_000_000)
 
     private func report(
-        _ power: Power,
+        _ power: PowerState,
         suspends: Bool = false,
         listed condition: FoundMachine.Condition?,
         token: String = "a",

@@ -95,7 +95,7 @@ extension AgentConfiguration {
             let bare = closestText(
                 to: String(name.dropFirst(prefix.count)),
                 among: fields.map { String($0.variable.dropFirst(prefix.count)) },
-                takesBeginnings: false
+                matchesPrefixes: false
             )
             let closest = bare.map { prefix + $0 }
             guard isOurs || closest != nil else { continue }

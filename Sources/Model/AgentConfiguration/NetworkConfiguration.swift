@@ -51,7 +51,7 @@ package struct NetworkConfiguration: Sendable, Equatable {
                 problem("range", "\(range) is not within network.subnet (\(subnet)); take addresses of that")
             )
         }
-        if let gateway, !subnet.hasRoom(for: gateway) {
+        if let gateway, !subnet.isAssignable(gateway) {
             problems.append(
                 problem(
                     "gateway",

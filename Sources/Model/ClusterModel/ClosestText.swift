@@ -4,11 +4,11 @@
 /// longer text, ignoring case, `-` and `_`; or the text is the beginning of the candidate, or the other way round. Ties
 /// go to the first candidate.
 ///
-/// Without `takesBeginnings` only the distance counts.
+/// Without `matchesPrefixes` only the distance counts.
 package func closestText(
     to text: String,
     among candidates: some Sequence<String>,
-    takesBeginnings: Bool = true
+    matchesPrefixes: Bool = true
 ) -> String? {
     let wanted = folded(text)
     var best: (distance: Int, candidate: String)?
@@ -16,12 +16,12 @@ package func closestText(
         let other = folded(candidate)
         let bound = max(1, max(wanted.count, other.count) / 3)
         // Three letters are enough to mean something: `mem` is `memory`, `timeout` is nearly `time`.
-        let isBeginning =
-            takesBeginnings && min(wanted.count, other.count) >= 3
+        let isPrefix =
+            matchesPrefixes && min(wanted.count, other.count) >= 3
             && (other.starts(with: wanted) || wanted.starts(with: other))
-        guard isBeginning || abs(wanted.count - other.count) <= bound else { continue }
+        guard isPrefix || abs(wanted.count - other.count) <= bound else { continue }
         // `Node2` is node2, though node1 is no further away than something that begins alike.
-        let distance = wanted == other ? 0 : isBeginning ? 1 : editDistance(wanted, other)
+        let distance = wanted == other ? 0 : isPrefix ? 1 : editDistance(wanted, other)
         guard distance <= bound, distance < best?.distance ?? .max else { continue }
         best = (distance, candidate)
     }

@@ -32,7 +32,7 @@ package struct IPv4Address: Sendable, Hashable, Comparable, CustomStringConverti
     package var hardwareAddress: [UInt8] { [0x02, 0x67] + bytes }
 
     /// Whether an interface can have it: neither 0.0.0.0/8, loopback, multicast nor what is above.
-    package var isForInterfaces: Bool { (1...223).contains(rawValue >> 24) && rawValue >> 24 != 127 }
+    package var isUnicastHost: Bool { (1...223).contains(rawValue >> 24) && rawValue >> 24 != 127 }
 }
 
 extension IPv4Address: Codable {
@@ -90,7 +90,7 @@ package struct IPv4Prefix: Sendable, Codable, Hashable, CustomStringConvertible 
     package func contains(_ other: IPv4Address) -> Bool { other.rawValue & mask == address.rawValue & mask }
 
     /// Whether an address is of the same network and can be an interface's: not the network's own nor its broadcast's.
-    package func hasRoom(for other: IPv4Address) -> Bool {
+    package func isAssignable(_ other: IPv4Address) -> Bool {
         contains(other) && (length > 30 || (other != network.address && other != last))
     }
 
@@ -145,20 +145,20 @@ package struct NodeNetwork: Sendable, Codable, Hashable {
     }
 
     /// Whether a container may have an address here.
-    package func hasRoom(for address: IPv4Address) -> Bool {
-        isRouted == true ? range.contains(address) : subnet.hasRoom(for: address) && address != gateway
+    package func isAssignable(_ address: IPv4Address) -> Bool {
+        isRouted == true ? range.contains(address) : subnet.isAssignable(address) && address != gateway
     }
 
     /// Whether a container can go on here with the address that it has.
     package func keeps(_ address: IPv4Prefix) -> Bool {
-        isRouted == true ? address.isRouted : subnet == address.network && hasRoom(for: address.address)
+        isRouted == true ? address.isRouted : subnet == address.network && isAssignable(address.address)
     }
 
     /// The lowest address of the range that is free; nil when none is.
     package func lowestFree(except used: Set<IPv4Address>) -> IPv4Address? {
         var candidate = range.first
         while candidate <= range.last {
-            if hasRoom(for: candidate), !used.contains(candidate) { return candidate }
+            if isAssignable(candidate), !used.contains(candidate) { return candidate }
             guard candidate.rawValue < .max else { return nil }
             candidate.rawValue += 1
         }

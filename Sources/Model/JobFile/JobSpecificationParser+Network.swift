@@ -22,9 +22,9 @@ extension JobSpecificationParser {
             reader.report(node.place, "network.address", "'\(text)' is not an address; write \(expected)")
             return result
         }
-        guard address.isForInterfaces, prefix.map({ $0.hasRoom(for: address) && $0.length >= 8 }) ?? true else {
+        guard address.isUnicastHost, prefix.map({ $0.isAssignable(address) && $0.length >= 8 }) ?? true else {
             let what =
-                address.isForInterfaces ? "the address of a whole network, or of its broadcast" : "not for containers"
+                address.isUnicastHost ? "the address of a whole network, or of its broadcast" : "not for containers"
             reader.report(node.place, "network.address", "'\(text)' is \(what); take one of a node's network.subnet")
             return result
         }

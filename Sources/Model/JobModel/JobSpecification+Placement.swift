@@ -52,7 +52,7 @@ extension JobSpecification {
         /// Whether a node's network has what is asked for; who has the address now is another question.
         package func fits(_ network: NodeNetwork) -> Bool {
             guard let address else { return true }
-            return network.hasRoom(for: address) && (prefixLength ?? network.subnet.length) == network.subnet.length
+            return network.isAssignable(address) && (prefixLength ?? network.subnet.length) == network.subnet.length
         }
     }
 

@@ -80,7 +80,7 @@ struct ClassRecord: Sendable {
     }
 
     /// Adds a machine in the given power state to the counts, or removes it if `times` is -1.
-    mutating func count(_ power: Power, times: Int = 1) {
+    mutating func count(_ power: PowerState, times: Int = 1) {
         switch power {
         case .off, .suspended: return
         case .on: onCount += times

@@ -168,7 +168,7 @@ package struct Fleet: Sendable {
     }
 
     /// Sets a machine's power state, and updates the counts and spending of its class.
-    package mutating func change(_ machine: Int, to power: Power, now: Double) {
+    package mutating func change(_ machine: Int, to power: PowerState, now: Double) {
         let classIndex = machines[machine].classIndex
         records[classIndex].charge(price: classes[classIndex].price, until: now)
         records[classIndex].count(machines[machine].power, times: -1)

@@ -20,7 +20,7 @@ package struct Machine: Sendable {
     package let name: String
     /// An index into ``Fleet/classes``.
     package let classIndex: Int
-    package internal(set) var power = Power.off
+    package internal(set) var power = PowerState.off
     /// The number of jobs that run on the machine.
     package internal(set) var jobCount = 0
     /// When the power state last changed, or the stop order was last repeated.

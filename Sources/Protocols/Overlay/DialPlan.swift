@@ -3,7 +3,7 @@ package import ClusterModel
 /// With whom a node wants links.
 package struct DialPlan: Sendable {
     /// With so many links to other sites a node dials only those to whom it has no way.
-    private static let enough = (gateway: 16, worker: 2)
+    private static let sufficientLinks = (gateway: 16, worker: 2)
 
     private let withGateway: Set<SiteID>
     /// Gateways, and the nodes of sites that have none.
@@ -23,24 +23,24 @@ package struct DialPlan: Sendable {
     package func isOutward(_ own: Station) -> Bool { own.isGateway || !withGateway.contains(own.site) }
 
     /// Whether a node has so few links to other sites that it wants any further one.
-    package func hasRoom(_ own: Station, linked: Set<Station>) -> Bool {
-        linked.count { $0.site != own.site } < (own.isGateway ? Self.enough.gateway : Self.enough.worker)
+    package func wantsMoreLinks(_ own: Station, linked: Set<Station>) -> Bool {
+        linked.count { $0.site != own.site } < (own.isGateway ? Self.sufficientLinks.gateway : Self.sufficientLinks.worker)
     }
 
     /// Those whom a node should dial now.
-    package func wanted(by own: Station, linked: Set<Station>, hasWay: (NodeID) -> Bool) -> [Station] {
+    package func wanted(by own: Station, linked: Set<Station>, hasRoute: (NodeID) -> Bool) -> [Station] {
         let isOutward = isOutward(own)
-        let hasRoom = hasRoom(own, linked: linked)
+        let wantsMoreLinks = wantsMoreLinks(own, linked: linked)
         return outward.filter { other in
             guard other.node != own.node, !linked.contains(other) else { return false }
             if other.site == own.site { return other.isGateway }
             guard isOutward, own.isGateway || other.isGateway else { return false }
-            return hasRoom && other.isGateway || !hasWay(other.node)
+            return wantsMoreLinks && other.isGateway || !hasRoute(other.node)
         }
     }
 
     /// How long to wait after failures at one address: briefly while nothing else leads to its node.
-    package static func pause(afterFailures count: Int, hasWay: Bool) -> Duration {
-        Backoff(first: .milliseconds(100), maximum: .seconds(hasWay ? 30 : 1)).delay(attempt: count + 1)
+    package static func pause(afterFailures count: Int, hasRoute: Bool) -> Duration {
+        Backoff(first: .milliseconds(100), maximum: .seconds(hasRoute ? 30 : 1)).delay(attempt: count + 1)
     }
 }

@@ -15,7 +15,7 @@ package struct Station: Sendable, Hashable {
 }
 
 /// The nodes that a stream passes, with both of its ends.
-package struct Way: Sendable, Equatable {
+package struct SourceRoute: Sendable, Equatable {
     /// The most nodes on a way.
     package static let nodeLimit = 32
 
@@ -73,27 +73,27 @@ package struct LinkMap: Sendable {
     }
 
     /// Whether all links of a way are still there.
-    package func holds(_ way: Way) -> Bool {
-        zip(way.stations, way.stations.dropFirst()).allSatisfy { roundTrip(from: $0, to: $1) != nil }
+    package func holds(_ route: SourceRoute) -> Bool {
+        zip(route.stations, route.stations.dropFirst()).allSatisfy { roundTrip(from: $0, to: $1) != nil }
     }
 
     /// The quickest way to each node that has one; it passes through `avoided` nodes only where no other does.
-    package func ways(from origin: Station, avoiding avoided: Set<NodeID> = []) -> [NodeID: Way] {
-        var ways = [origin.node: Way(stations: [origin])]
+    package func routes(from origin: Station, avoiding avoided: Set<NodeID> = []) -> [NodeID: SourceRoute] {
+        var routes = [origin.node: SourceRoute(stations: [origin])]
         var waiting = [origin][...]
         // Bellman and Ford with a queue: ways are a few hops long, so few nodes are looked at twice.
         while let last = waiting.popFirst() {
-            guard let way = ways[last.node], way.stations.count < Way.nodeLimit else { continue }
-            let toll = Self.hopCost + (avoided.contains(last.node) ? Self.avoidanceCost : .zero)
+            guard let route = routes[last.node], route.stations.count < SourceRoute.nodeLimit else { continue }
+            let penalty = Self.hopCost + (avoided.contains(last.node) ? Self.avoidanceCost : .zero)
             for node in adverts[last.node]?.links.keys.sorted() ?? adverts.keys.sorted() {
                 let next = station(node) ?? Station(node, site: last.site, isGateway: false)
                 guard let time = roundTrip(from: last, to: next) else { continue }
-                let cost = way.cost + toll + time
-                if let known = ways[node], known.cost <= cost { continue }
-                ways[node] = Way(stations: way.stations + [next], roundTrip: way.roundTrip + time, cost: cost)
+                let cost = route.cost + penalty + time
+                if let known = routes[node], known.cost <= cost { continue }
+                routes[node] = SourceRoute(stations: route.stations + [next], roundTrip: route.roundTrip + time, cost: cost)
                 if next.isGateway { waiting.append(next) }
             }
         }
-        return ways
+        return routes
     }
 }

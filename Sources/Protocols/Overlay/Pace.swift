@@ -1,7 +1,7 @@
 import ClusterModel
 
 /// How fast bulk goes to one site: within the limit, and slower when it makes beats wait on the line.
-package struct Pace: Sendable {
+package struct BulkPacer: Sendable {
     private static let tolerableQueueing = Duration.milliseconds(50)
     /// Bytes per second.
     private static let range = 62_500.0...2e9
@@ -12,38 +12,38 @@ package struct Pace: Sendable {
     package var limit: Double?
     /// Bytes per second of late.
     package private(set) var flow = 0.0
-    private var eased: Double?
-    private var calmBeats = 0.0
-    private var nextEasing = Duration.zero
-    private var free = Duration.zero
+    private var throttledRate: Double?
+    private var uncongestedCount = 0.0
+    private var nextThrottling = Duration.zero
+    private var nextSlot = Duration.zero
     private var sent = 0
 
     package init() {}
 
     /// Takes the next turn for some of `count` bytes: how many, and from when on they may go.
     package mutating func reserve(_ count: Int, now: Duration) -> (count: Int, at: Duration) {
-        let rate = min(limit ?? .infinity, eased ?? .infinity)
+        let rate = min(limit ?? .infinity, throttledRate ?? .infinity)
         // Turns of 5 ms, so that streams share the line evenly and no burst fills it.
         let count = rate.isFinite ? min(count, max(1400, Int(rate / 200))) : count
         sent += count
-        let start = max(free, now - Self.slack)
-        free = start + .seconds(Double(count) / rate)
+        let start = max(nextSlot, now - Self.slack)
+        nextSlot = start + .seconds(Double(count) / rate)
         return (count, start)
     }
 
     /// Takes in, once for each beat, how long beats wait on the line.
     package mutating func beat(queueing: Duration, now: Duration) {
-        flow = 0.7 * flow + 0.3 * Double(sent) / Pulse.period.inSeconds
+        flow = 0.7 * flow + 0.3 * Double(sent) / LinkHealth.period.inSeconds
         sent = 0
         if queueing <= Self.tolerableQueueing {
-            calmBeats += 1
+            uncongestedCount += 1
             // Slowly near the rate that was too much, then ever faster.
-            eased = eased.flatMap { $0 < Self.range.upperBound ? $0 * (1 + 0.002 * calmBeats) : nil }
-        } else if flow > Self.range.lowerBound, now >= nextEasing {
-            eased = max(Self.range.lowerBound, 0.7 * min(flow, eased ?? flow))
+            throttledRate = throttledRate.flatMap { $0 < Self.range.upperBound ? $0 * (1 + 0.002 * uncongestedCount) : nil }
+        } else if flow > Self.range.lowerBound, now >= nextThrottling {
+            throttledRate = max(Self.range.lowerBound, 0.7 * min(flow, throttledRate ?? flow))
             // Until then the beats tell of the old rate.
-            calmBeats = 0
-            nextEasing = now + queueing + Pulse.period * 3
+            uncongestedCount = 0
+            nextThrottling = now + queueing + LinkHealth.period * 3
         }
     }
 }

@@ -1,5 +1,5 @@
 /// What the beats of a link tell; all moments are of one steady clock.
-package struct Pulse: Sendable {
+package struct LinkHealth: Sendable {
     /// Between two beats.
     package static let period = Duration.milliseconds(100)
     /// Beats after which a round trip begins to be forgotten: lines change.

@@ -27,8 +27,8 @@ package struct RaftConfiguration: Sendable, Equatable {
     ///
     /// The only voter of a group waits 20 times as long.
     package var persistTimeout: Duration = .milliseconds(500)
-    /// A group that has had no entry and no trouble for so long rests, if ``RaftNode/mayRest``.
-    package var restDelay: Duration = .seconds(10)
+    /// A group that has had no entry and no trouble for so long rests, if ``RaftNode/mayQuiesce``.
+    package var quiescenceDelay: Duration = .seconds(10)
 
     /// Bytes of entries in one append; a longer entry travels alone.
     package var appendByteLimit = 256 << 10
@@ -67,10 +67,10 @@ package struct RaftConfiguration: Sendable, Equatable {
     var learnerTimeout: Duration { max(learnerHeartbeatInterval * 4, electionTimeout) }
 
     /// A leader at rest wakes when a voter has not answered within this time.
-    var restAnswerLimit: Duration { heartbeatInterval * 3 }
+    var quiescentReplyTimeout: Duration { heartbeatInterval * 3 }
 
     /// What all timeouts are longer by at rest: a heartbeat that is lost leaves as many chances as at other times.
-    var restSlack: Duration { learnerHeartbeatInterval + restAnswerLimit }
+    var quiescenceSlack: Duration { learnerHeartbeatInterval + quiescentReplyTimeout }
 
     /// Of so many times for heartbeats a settled learner hears at one.
     var learnerHeartbeatTurns: UInt64 { UInt64(max(1, learnerHeartbeatInterval / heartbeatInterval)) }

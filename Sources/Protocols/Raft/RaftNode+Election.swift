@@ -9,7 +9,7 @@ extension RaftNode {
     @discardableResult
     package mutating func standForElection(now: Instant) -> Bool {
         self.now = max(self.now, now)
-        guard mayStand, !hearsFromLeader, !isDiskStalled else { return false }
+        guard mayCampaign, !hearsFromLeader, !isDiskStalled else { return false }
         campaign(.preVote)
         return true
     }
@@ -67,16 +67,16 @@ extension RaftNode {
             hardState.vote = message.from
             restartElectionTimer()
         }
-        if isGranted, request.kind == .preVote, yieldsToRivals { holdBack(for: message.from, request) }
+        if isGranted, request.kind == .preVote, defersToOtherCandidates { holdBack(for: message.from, request) }
         let answerTerm = isGranted ? message.term : term
         send(.voteResponse(kind: request.kind, isGranted: isGranted), to: message.from, term: answerTerm)
     }
 
     /// Of two that ask each other at once, the one with the longer log goes on, else the one with the lower number.
-    private mutating func holdBack(for rival: RaftMemberID, _ request: VoteRequest) {
+    private mutating func holdBack(for other: RaftMemberID, _ request: VoteRequest) {
         switch state {
         case .follower: restartElectionTimer()
-        case .candidate(.preVote, _) where rival < id || request.lastIndex > log.lastIndex:
+        case .candidate(.preVote, _) where other < id || request.lastIndex > log.lastIndex:
             becomeFollower(term: term, leader: nil)
         case .candidate, .leader: break
         }

@@ -9,7 +9,7 @@ extension RaftNode {
         guard holds(!isLeader, "members \(id) and \(leader) both lead term \(term)") else { return false }
         state = .follower(leader: leader)
         leaderContact = now
-        leaderRests = false
+        isLeaderQuiescent = false
         restartElectionTimer()
         return true
     }

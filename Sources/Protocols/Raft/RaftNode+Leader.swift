@@ -8,7 +8,7 @@ extension RaftNode {
         /// The first entry of this term; until it is committed nothing is known of what is (Raft, section 8).
         let firstIndex: LogIndex
         var heartbeatDeadline: Instant
-        var rest: Rest
+        var quiescence: Quiescence
         /// How often the time for heartbeats has come; learners take turns.
         var heartbeats: UInt64 = 0
         /// What was the last entry, and what was committed, when everybody was sent what there was to send.
@@ -87,7 +87,7 @@ extension RaftNode {
                 progress: others.map { Progress(id: $0, isVoter: membership.isVoter($0), next: first, contact: now) },
                 firstIndex: first,
                 heartbeatDeadline: now + configuration.heartbeatInterval,
-                rest: Rest(lastIndex: first, busyAt: now, wokeAt: now),
+                quiescence: Quiescence(lastIndex: first, busyAt: now, wokeAt: now),
                 settledMembership: 0
             )
         )
@@ -114,10 +114,10 @@ extension RaftNode {
         if let transfer = asLeader.transfer, transfer.deadline <= now { asLeader.transfer = nil }
         if let answerDeadline, answerDeadline <= now { wake() }
         guard asLeader.heartbeatDeadline <= now else { return }
-        decideRest()
-        let isResting = asLeader.rest.isResting
+        updateQuiescence()
+        let isQuiescent = asLeader.quiescence.isQuiescent
         asLeader.heartbeatDeadline =
-            now + (isResting ? configuration.learnerHeartbeatInterval : configuration.heartbeatInterval)
+            now + (isQuiescent ? configuration.learnerHeartbeatInterval : configuration.heartbeatInterval)
         beginRound()
         asLeader.heartbeats += 1
         asLeader.flushed = nil
@@ -135,7 +135,7 @@ extension RaftNode {
     /// was told may have been lost, for as long as it is there at all.
     private func isHeartbeatDue(_ progress: Progress, _ turns: UInt64) -> Bool {
         if progress.isVoter { return true }
-        if asLeader.rest.isResting { return !isExcused(progress) }
+        if asLeader.quiescence.isQuiescent { return !isExcused(progress) }
         if asLeader.heartbeats % turns == progress.id.rawValue % turns { return true }
         guard isAlive(progress), !progress.isSettled(at: log.lastIndex) else { return false }
         // What comes next may answer for it: under load nothing need be asked.
@@ -178,7 +178,7 @@ extension RaftNode {
     /// A heartbeat of the newest round.
     func heartbeat(commit: LogIndex) -> Message.Body {
         let leader = asLeader
-        return leader.rest.isResting
+        return leader.quiescence.isQuiescent
             ? .rest(commit: commit, round: leader.round) : .heartbeat(commit: commit, round: leader.round)
     }
 

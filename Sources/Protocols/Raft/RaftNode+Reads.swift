@@ -49,7 +49,7 @@ extension RaftNode {
         }
         guard asLeader.reads.count < configuration.readLimit else { throw .busy }
         // All reads that come before the next `Ready` share one round.
-        if mode != .unhurried || !asLeader.rest.isResting { asLeader.needsRound = true }
+        if mode != .unhurried || !asLeader.quiescence.isQuiescent { asLeader.needsRound = true }
         let index = knowsCommit ? commitIndex : nil
         asLeader.reads.append(PendingRead(context: context, index: index, round: asLeader.round + 1))
         // A sole voter is a quorum.

@@ -5,8 +5,8 @@ internal import ClusterModel
 /// Rest only makes members wait longer, and the lease is as short as ever: nothing that is promised depends on it.
 extension RaftNode {
     /// What a leader knows of its own rest.
-    struct Rest: Sendable {
-        var isResting = false
+    struct Quiescence: Sendable {
+        var isQuiescent = false
         /// The end of the log at `busyAt`.
         var lastIndex: LogIndex
         /// When there was last an entry, or a reason to doubt a voter.
@@ -16,35 +16,35 @@ extension RaftNode {
     }
 
     /// Whether this member leads a group that rests.
-    package var isResting: Bool { isLeader && asLeader.rest.isResting }
+    package var isQuiescent: Bool { isLeader && asLeader.quiescence.isQuiescent }
 
     // MARK: The leader
 
     /// When the leader steps down unless a quorum is heard before.
     var quorumDeadline: Instant {
-        let rest = asLeader.rest
-        let since = rest.isResting ? quorumContact + configuration.restSlack : max(quorumContact, rest.wokeAt)
+        let quiescence = asLeader.quiescence
+        let since = quiescence.isQuiescent ? quorumContact + configuration.quiescenceSlack : max(quorumContact, quiescence.wokeAt)
         return since + configuration.electionTimeout
     }
 
     /// When rest ends unless all voters have answered the newest round before.
     var answerDeadline: Instant? {
         let leader = asLeader
-        guard leader.rest.isResting else { return nil }
+        guard leader.quiescence.isQuiescent else { return nil }
         // Asked after each request of each learner, so it must not go through them all.
         let voters = membership.voters + membership.outgoingVoters
         let answered = voters.lazy.compactMap { leader.progress(of: $0)?.round }.min() ?? leader.round
         guard answered < leader.round else { return nil }
         // Of the first round that is open: later ones, which reads begin, must not put it off.
         let open = min(Int(leader.round - answered), leader.roundStarts.count)
-        return leader.roundStarts[leader.roundStarts.count - open] + configuration.restAnswerLimit
+        return leader.roundStarts[leader.roundStarts.count - open] + configuration.quiescentReplyTimeout
     }
 
     /// Ends the rest at once, or puts it off.
     mutating func wake() {
-        asLeader.rest.busyAt = now
-        guard asLeader.rest.isResting else { return }
-        (asLeader.rest.isResting, asLeader.rest.wokeAt) = (false, now)
+        asLeader.quiescence.busyAt = now
+        guard asLeader.quiescence.isQuiescent else { return }
+        (asLeader.quiescence.isQuiescent, asLeader.quiescence.wokeAt) = (false, now)
         asLeader.heartbeatDeadline = now
         // From now on only answers show that a learner is there.
         for position in asLeader.progress.indices { endPause(at: position) }
@@ -58,25 +58,25 @@ extension RaftNode {
 
     /// Wakes for new entries and for a hand-over.
     mutating func wakeForWork() {
-        guard asLeader.rest.lastIndex != log.lastIndex || asLeader.transfer != nil else { return }
-        asLeader.rest.lastIndex = log.lastIndex
+        guard asLeader.quiescence.lastIndex != log.lastIndex || asLeader.transfer != nil else { return }
+        asLeader.quiescence.lastIndex = log.lastIndex
         wake()
     }
 
     /// Begins or ends the rest; at each time for heartbeats.
-    mutating func decideRest() {
+    mutating func updateQuiescence() {
         wakeForWork()
         let leader = asLeader
-        guard leader.rest.isResting || leader.rest.busyAt + configuration.restDelay <= now else { return }
+        guard leader.quiescence.isQuiescent || leader.quiescence.busyAt + configuration.quiescenceDelay <= now else { return }
         let isDone = leader.progress.allSatisfy { progress in
             guard progress.removedBy == nil else { return false }
             // A learner that is gone keeps nobody awake.
             guard isAlive(progress) else { return !progress.isVoter }
             return progress.isSettled(at: log.lastIndex)
         }
-        if mayRest, isDone, commitIndex == log.lastIndex {
-            asLeader.rest.isResting = true
-        } else if leader.rest.isResting {
+        if mayQuiesce, isDone, commitIndex == log.lastIndex {
+            asLeader.quiescence.isQuiescent = true
+        } else if leader.quiescence.isQuiescent {
             wake()
         }
     }
@@ -94,7 +94,7 @@ extension RaftNode {
     /// asks again within two intervals of its heartbeats, and `pause`.
     package mutating func wasAsked(by learner: RaftMemberID, pause: Duration = .zero, now: Instant) {
         self.now = max(self.now, now)
-        guard isResting, let position = asLeader.position(of: learner) else { return }
+        guard isQuiescent, let position = asLeader.position(of: learner) else { return }
         guard !asLeader.progress[position].isVoter, asLeader.progress[position].isSettled(at: log.lastIndex) else {
             return
         }
@@ -104,11 +104,11 @@ extension RaftNode {
 
     // MARK: The others
 
-    mutating func receiveRest(commit: LogIndex, round: UInt64, from sender: RaftMemberID) {
+    mutating func receiveQuiescentHeartbeat(commit: LogIndex, round: UInt64, from sender: RaftMemberID) {
         receiveHeartbeat(commit: commit, round: round, from: sender)
         guard !isLeader else { return }
-        leaderRests = true
-        electionDeadline += configuration.restSlack
+        isLeaderQuiescent = true
+        electionDeadline += configuration.quiescenceSlack
     }
 
     /// Takes a member's answer that it leads for a heartbeat, if this member follows it and has no vote.
@@ -116,7 +116,7 @@ extension RaftNode {
     /// `pause` is the one that it announced with the question.
     package mutating func wasAnswered(by member: RaftMemberID, pause: Duration = .zero, now: Instant) {
         self.now = max(self.now, now)
-        if !mayStand, !isLeader, leader == member { (leaderContact, pauseEnd) = (self.now, self.now + pause) }
+        if !mayCampaign, !isLeader, leader == member { (leaderContact, pauseEnd) = (self.now, self.now + pause) }
     }
 
     /// Stops waiting longer for a leader that rests, or a learner that pauses, since the connection to it has ended.
@@ -125,8 +125,8 @@ extension RaftNode {
         if isLeader, let position = asLeader.position(of: member) { endPause(at: position) }
         guard leader == member else { return }
         pauseEnd = pauseEnd.map { [now = self.now] in min($0, now) }
-        guard leaderRests, let leaderContact else { return }
-        leaderRests = false
+        guard isLeaderQuiescent, let leaderContact else { return }
+        isLeaderQuiescent = false
         let timeout = configuration.electionTimeout
         // All voters see it at the same moment, and must not stand at the same one.
         electionDeadline = min(electionDeadline, max(leaderContact + timeout, self.now) + timeout * generator.unit())

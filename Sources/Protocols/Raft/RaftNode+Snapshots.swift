@@ -60,7 +60,7 @@ extension RaftNode {
 
     /// Whether a member was heard from lately, by the pace at which it is spoken to.
     func isAlive(_ progress: Progress) -> Bool {
-        let silenceLimit = configuration.electionTimeout + (asLeader.rest.isResting ? configuration.restSlack : .zero)
+        let silenceLimit = configuration.electionTimeout + (asLeader.quiescence.isQuiescent ? configuration.quiescenceSlack : .zero)
         return progress.heardUntil
             + (progress.isVoter ? silenceLimit : max(silenceLimit, configuration.learnerHeartbeatInterval * 3))
             > now

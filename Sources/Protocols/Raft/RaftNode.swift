@@ -26,9 +26,9 @@ package struct RaftNode: Sendable {
     ///
     /// Between sites a round trip is a good part of the election timeout, so two often stand at once and split the
     /// vote.
-    package var yieldsToRivals = false
+    package var defersToOtherCandidates = false
     /// Whether all members understand a heartbeat of rest, so that a leader may send them.
-    package var mayRest = false
+    package var mayQuiesce = false
     var state = State.follower(leader: nil)
     var hardState: HardState
     var log: RaftLog
@@ -45,7 +45,7 @@ package struct RaftNode: Sendable {
     /// When a leader was last heard of; a restarted member supposes that it was just now.
     var leaderContact: Instant?
     /// Whether the leader's last word was that it rests.
-    var leaderRests = false
+    var isLeaderQuiescent = false
     /// The end of the pause that this learner last announced to its leader.
     var pauseEnd: Instant?
     /// The latest term that began because a leader asked for it; only voters hear of that.
@@ -174,7 +174,7 @@ extension RaftNode {
     /// When `tick` must be called next.
     package var deadline: Instant {
         guard case .leader(let leader) = state else {
-            guard !mayStand, let leaderHeardUntil else { return electionDeadline }
+            guard !mayCampaign, let leaderHeardUntil else { return electionDeadline }
             return max(electionDeadline, leaderHeardUntil + configuration.learnerTimeout)
         }
         var earliest = min(leader.heartbeatDeadline, quorumDeadline)
@@ -190,7 +190,7 @@ extension RaftNode {
     ///
     /// Also while its own removal is not committed: perhaps nobody else has that entry, and then nobody else can be
     /// elected (thesis, section 4.2.2).
-    var mayStand: Bool {
+    var mayCampaign: Bool {
         if membership.isVoter(id) { return true }
         guard !isMembershipCommitted, memberships.count > 1 else { return false }
         return memberships[memberships.count - 2].membership.isVoter(id)
@@ -218,7 +218,7 @@ extension RaftNode {
             tickAsLeader()
         } else if self.now >= electionDeadline {
             restartElectionTimer()
-            if !mayStand {
+            if !mayCampaign {
                 // Who cannot be elected asks for no votes, but should not name a leader either that it does not hear
                 // any more.
                 let isHeard = leaderHeardUntil.map { self.now < $0 + configuration.learnerTimeout } ?? false
@@ -267,9 +267,9 @@ extension RaftNode {
             countVote(kind, isGranted: isGranted, from: message.from)
         case .append(let append): receiveAppend(append, from: message.from)
         case .heartbeat(let commit, let round): receiveHeartbeat(commit: commit, round: round, from: message.from)
-        case .rest(let commit, let round): receiveRest(commit: commit, round: round, from: message.from)
+        case .rest(let commit, let round): receiveQuiescentHeartbeat(commit: commit, round: round, from: message.from)
         case .snapshotChunk(let chunk): receiveChunk(chunk, from: message.from)
-        case .timeoutNow: if mayStand, !isLeader { campaign(.transfer) }
+        case .timeoutNow: if mayCampaign, !isLeader { campaign(.transfer) }
         case .appendResponse(let round, let outcome):
             receiveAsLeader(from: message.from, round: round) { $0.receive(outcome, of: round, at: $1) }
         case .heartbeatResponse(let round):
@@ -340,7 +340,7 @@ extension RaftNode {
     var hearsFromLeader: Bool {
         if isLeader { return true }
         guard let leaderContact else { return false }
-        return now < leaderContact + configuration.electionTimeout + (leaderRests ? configuration.restSlack : .zero)
+        return now < leaderContact + configuration.electionTimeout + (isLeaderQuiescent ? configuration.quiescenceSlack : .zero)
     }
 
     /// Enters a term, or stays in it, without leading it.
@@ -351,7 +351,7 @@ extension RaftNode {
             hardState.vote = nil
         }
         state = .follower(leader: leader)
-        leaderRests = false
+        isLeaderQuiescent = false
         restartElectionTimer()
     }
 

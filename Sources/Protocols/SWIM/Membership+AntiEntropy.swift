@@ -23,7 +23,7 @@ extension Membership {
     mutating func compareViews(generation: UInt32) {
         guard generation == compareGeneration, state != .left else { return }
         let isSettled = equalViewsInRow >= Self.settledCount
-        let period = isSettled ? pace.antiEntropyPeriod : pace.settlingPeriod
+        let period = isSettled ? timings.antiEntropyPeriod : timings.settlingPeriod
         after(period / 2 + random(period), .compareViews(generation: generation))
         // While news is under way views differ for a moment; that need not be found out.
         if !memberNews.isEmpty || !factNews.isEmpty, deferredComparisons < 3 {
@@ -60,7 +60,7 @@ extension Membership {
     mutating func settle() {
         equalViewsInRow = 0
         compareGeneration &+= 1
-        after(pace.settlingPeriod / 2 + random(pace.settlingPeriod), .compareViews(generation: compareGeneration))
+        after(timings.settlingPeriod / 2 + random(timings.settlingPeriod), .compareViews(generation: compareGeneration))
     }
 
     mutating func takeBuckets(_ buckets: [UInt32], from source: MemberEndpoint) {
@@ -215,7 +215,7 @@ extension Membership {
         if entry.status == .left {
             hearLeave(of: target, incarnation, age: age)
         } else if member.status.isLive {
-            hearSuspicion(of: target, incarnation, accusers: [sender], hasDeathCertificate: true)
+            hearSuspicion(of: target, incarnation, accusers: [sender], isReportedDead: true)
         }
     }
 
@@ -244,7 +244,7 @@ extension Membership {
     mutating func scheduleReconnect() {
         guard !reconnectIsSet, !members.deadKeys.isEmpty else { return }
         reconnectIsSet = true
-        after(pace.reconnectPeriod / 2 + random(pace.reconnectPeriod), .reconnect)
+        after(timings.reconnectPeriod / 2 + random(timings.reconnectPeriod), .reconnect)
     }
 
     /// Tells one of the dead that it is held for dead; if it lives, it refutes that and compares views.

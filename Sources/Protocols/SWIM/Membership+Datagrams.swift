@@ -144,7 +144,7 @@ extension Membership {
         guard !gossipIsDue else { return }
         gossipIsDue = true
         // The jitter keeps members that heard at the same moment from sending at the same moment.
-        after(pace.gossipDelay / 2 + random(pace.gossipDelay / 2 + 1), .gossip)
+        after(timings.gossipDelay / 2 + random(timings.gossipDelay / 2 + 1), .gossip)
     }
 
     /// Sends news to a few members drawn at random; silent when there is none.
@@ -170,10 +170,10 @@ extension Membership {
             )
             if count > 0 { emit(bytes, to: peer.endpoint) }
         }
-        if members.liveCount < 2 { dropNewsForNobody() }
+        if members.liveCount < 2 { dropPendingUpdates() }
         if hasNews {
             gossipIsDue = true
-            after(pace.gossipPeriod, .gossip)
+            after(timings.gossipPeriod, .gossip)
         } else if state == .leaving {
             endLeave()
         }
@@ -182,7 +182,7 @@ extension Membership {
     private var hasNews: Bool { !memberNews.isEmpty || !factNews.isEmpty || !poolNews.isEmpty }
 
     /// A pool of one has nobody to tell, and a member that joins gets the whole view.
-    private mutating func dropNewsForNobody() {
+    private mutating func dropPendingUpdates() {
         memberNews = DisseminationQueue(limit: configuration.pendingUpdateLimit)
         factNews = DisseminationQueue(limit: configuration.pendingUpdateLimit)
         poolNews = DisseminationQueue(limit: configuration.pendingUpdateLimit)

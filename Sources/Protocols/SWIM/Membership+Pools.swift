@@ -24,7 +24,7 @@ extension Membership {
         try configuration.validate()
         advance(to: now)
         self.configuration = configuration
-        pace = Pace(configuration)
+        timings = Timings(configuration)
         refreshSubjects()
         settle()
     }

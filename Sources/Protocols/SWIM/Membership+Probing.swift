@@ -31,7 +31,7 @@ extension Membership {
     /// Probes the nearest subject or, while alert, all in turn, spread evenly over the protocol period.
     mutating func observeNext() {
         guard state != .left else { return }
-        let period = pace.protocolPeriod * Int64(health.multiplier)
+        let period = timings.protocolPeriod * Int64(health.multiplier)
         guard let nearest = subjects.first else {
             after(period, .observe)
             if configuration.observerCount == 0 { probeNextInOrder(repeats: false) }
@@ -51,16 +51,16 @@ extension Membership {
     /// Stops relying on nearer observers: one of them may have failed, or wait for this node to confirm a suspicion.
     private mutating func becomeAlert() {
         if !isAlert {
-            for subject in subjects { after(random(pace.gossipPeriod), .observeNow(subject)) }
+            for subject in subjects { after(random(timings.gossipPeriod), .observeNow(subject)) }
         }
-        alertUntil = clock + Self.alertPeriods * pace.protocolPeriod
+        alertUntil = clock + Self.alertPeriods * timings.protocolPeriod
     }
 
     /// Probes one of all members; the nearest subject is probed anyway, and passed over.
     mutating func probeNextInOrder(repeats: Bool = true) {
         guard state != .left else { return }
         if repeats {
-            after(pace.roundRobinPeriod * Int64(health.multiplier), .roundRobin)
+            after(timings.roundRobinPeriod * Int64(health.multiplier), .roundRobin)
             // Without observers the protocol period does this already.
             guard configuration.observerCount > 0 else { return }
         }
@@ -96,7 +96,7 @@ extension Membership {
         subjects = members.subjects(of: key, count: configuration.observerCount)
         for subject in subjects where !before.contains(subject) && clock > 0 {
             // Whoever comes under observation because another observer failed may have failed with it.
-            after(random(pace.gossipPeriod), .observeNow(subject))
+            after(random(timings.gossipPeriod), .observeNow(subject))
         }
     }
 
@@ -110,7 +110,7 @@ extension Membership {
         probes.append(probe)
         statistics.probes += 1
         sendProbe(probe, to: member)
-        let wait = pace.probeTimeout * Int64(health.multiplier)
+        let wait = timings.probeTimeout * Int64(health.multiplier)
         after(wait, .askOthers(sequence: probe.sequence))
     }
 
@@ -151,7 +151,7 @@ extension Membership {
         }
         sendProbe(probes[index], to: target)
         effects.append(.probeStream(sequence, node: target.node, endpoint: target.endpoint))
-        after(pace.indirectProbeTimeout * Int64(health.multiplier), .giveUpProbe(sequence: sequence))
+        after(timings.indirectProbeTimeout * Int64(health.multiplier), .giveUpProbe(sequence: sequence))
     }
 
     /// Nobody could reach it.
@@ -203,8 +203,8 @@ extension Membership {
         relays[own] = Relay(target: target, askedFrom: askedFrom, askedSequence: asked)
         send([.probe(sequence: own, target: UInt32(truncatingIfNeeded: target.rawValue))], to: endpoint)
         // The nack goes out before the asker gives up: at 80 % of its time (Lifeguard, section IV-A).
-        after(pace.indirectProbeTimeout * 8 / 10, .nack(sequence: own))
-        after(pace.indirectProbeTimeout * Int64(configuration.localHealthLimit + 1), .forgetRelay(sequence: own))
+        after(timings.indirectProbeTimeout * 8 / 10, .nack(sequence: own))
+        after(timings.indirectProbeTimeout * Int64(configuration.localHealthLimit + 1), .forgetRelay(sequence: own))
     }
 
     mutating func sendNack(sequence: UInt32) {

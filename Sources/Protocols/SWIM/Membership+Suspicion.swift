@@ -28,14 +28,14 @@ extension Membership {
         of target: MemberKey,
         _ incarnation: MemberIncarnation,
         accusers: [MemberKey],
-        hasDeathCertificate: Bool = false
+        isReportedDead: Bool = false
     ) {
         guard let member = members[target], member.status.isLive, incarnation >= member.incarnation else { return }
         suspect(member, incarnation, accusers: accusers)
-        guard hasDeathCertificate, suspicions[target]?.hasDeathCertificate == false else { return }
-        suspicions[target]?.hasDeathCertificate = true
+        guard isReportedDead, suspicions[target]?.isReportedDead == false else { return }
+        suspicions[target]?.isReportedDead = true
         scheduleEnd(of: target)
-        after(random(pace.gossipPeriod), .observeNow(target))
+        after(random(timings.gossipPeriod), .observeNow(target))
     }
 
     private mutating func suspect(_ member: Member, _ incarnation: MemberIncarnation, accusers: [MemberKey]) {
@@ -74,7 +74,7 @@ extension Membership {
         let minimum = suspicionMinimum
         let others = members.liveCount - 2
         let wanted = min(configuration.suspicionConfirmationCount, max(0, others))
-        let confirmations = suspicion.hasDeathCertificate ? wanted : suspicion.accusers.count - 1
+        let confirmations = suspicion.isReportedDead ? wanted : suspicion.accusers.count - 1
         let multiplier = suspicion.isOurs ? health.multiplier : 1
         let length = Scaling.suspicionNanoseconds(
             minimum: minimum,
@@ -82,7 +82,7 @@ extension Membership {
             confirmations: confirmations,
             wanted: wanted
         )
-        let grace = suspicion.isOurs ? 0 : minimum + pace.gossipPeriod * Int64(transmitLimit)
+        let grace = suspicion.isOurs ? 0 : minimum + timings.gossipPeriod * Int64(transmitLimit)
         return suspicion.startedAt + length + grace
     }
 
@@ -92,7 +92,7 @@ extension Membership {
     /// its refutation to come back; an observer tells the suspect itself, and the suspect answers it, in one round trip
     /// whatever the size of the pool.
     var suspicionMinimum: Int64 {
-        let base = Double(pace.protocolPeriod) * configuration.suspicionMultiplier
+        let base = Double(timings.protocolPeriod) * configuration.suspicionMultiplier
         guard configuration.observerCount == 0 else { return Int64(base) }
         let decades = Scaling.naturalLogarithm(Double(max(1, members.liveCount))) / Scaling.naturalLogarithm(10)
         return Int64(base * max(1, decades))
@@ -106,7 +106,7 @@ extension Membership {
         // The pool's size or this node's health may have changed since the timer was set.
         guard end <= clock else { return timers.add(.suspicionEnds(target, stamp: stamp), at: end) }
         statistics.verdicts += 1
-        bury(target, suspicion.incarnation, accuser: key)
+        declareDead(target, suspicion.incarnation, accuser: key)
     }
 
     /// Tells the suspect again and again, since it alone can end a false suspicion.
@@ -130,10 +130,10 @@ extension Membership {
             guard incarnation > member.incarnation else { return }
             return members.update(target) { $0.incarnation = incarnation }
         }
-        bury(target, incarnation, accuser: accuser)
+        declareDead(target, incarnation, accuser: accuser)
     }
 
-    private mutating func bury(_ target: MemberKey, _ incarnation: MemberIncarnation, accuser: MemberKey) {
+    private mutating func declareDead(_ target: MemberKey, _ incarnation: MemberIncarnation, accuser: MemberKey) {
         end(target, incarnation, as: .dead, age: 0)
         hasNewVerdict = true
         spread(.dead(target, incarnation, accuser: accuser), about: target)

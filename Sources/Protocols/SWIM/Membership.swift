@@ -48,7 +48,7 @@ package struct Membership: Sendable {
     package let pool: PoolName
     /// This node's key.
     package let key: MemberKey
-    var pace: Pace
+    var timings: Timings
     let origin: ContinuousClock.Instant
 
     package internal(set) var state = State.idle
@@ -124,7 +124,7 @@ package struct Membership: Sendable {
         self.configuration = configuration
         self.pool = pool
         key = MemberKey(node)
-        pace = Pace(configuration)
+        timings = Timings(configuration)
         origin = now
         members = remembered
         health = LocalHealth(limit: configuration.localHealthLimit)
@@ -217,7 +217,7 @@ package struct Membership: Sendable {
         let elapsed = (now - origin).wholeNanoseconds - standstill
         guard elapsed > clock else { return }
         clock = elapsed
-        guard let due = timers.first, clock - due > pace.standstillLimit else { return }
+        guard let due = timers.first, clock - due > timings.standstillLimit else { return }
         let late = clock - due
         standstill += late
         clock -= late
@@ -251,9 +251,9 @@ package struct Membership: Sendable {
     /// From the first moment, so that a node that remembers a pool takes part in it at once.
     private mutating func startTimers() {
         refreshSubjects()
-        timers.add(.observe, at: random(pace.protocolPeriod))
-        timers.add(.roundRobin, at: random(pace.roundRobinPeriod))
-        timers.add(.compareViews(generation: compareGeneration), at: random(pace.antiEntropyPeriod))
+        timers.add(.observe, at: random(timings.protocolPeriod))
+        timers.add(.roundRobin, at: random(timings.roundRobinPeriod))
+        timers.add(.compareViews(generation: compareGeneration), at: random(timings.antiEntropyPeriod))
         after(configuration.deadRetention.wholeNanoseconds / 64, .sweep)
         scheduleReconnect()
     }
@@ -274,7 +274,7 @@ package struct Membership: Sendable {
 }
 
 /// The configuration's times in nanoseconds.
-struct Pace: Sendable {
+struct Timings: Sendable {
     let protocolPeriod, probeTimeout, indirectProbeTimeout, roundRobinPeriod: Int64
     let gossipPeriod, gossipDelay, antiEntropyPeriod, settlingPeriod, reconnectPeriod: Int64
     /// A timer that is later than this was not run in time.

@@ -10,7 +10,7 @@ struct Suspicion: Sendable {
     /// Whether this node itself could not reach it.
     var isOurs = false
     /// Whether somebody holds it for dead already: that stands for all confirmations.
-    var hasDeathCertificate = false
+    var isReportedDead = false
     /// Times that the suspect was told.
     var noticeCount = 0
 

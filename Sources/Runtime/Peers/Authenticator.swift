@@ -11,7 +11,7 @@ package enum CallEvidence: Sendable, Equatable {
     /// By mutual TLS with this agent.
     case connection
     /// Another agent passed it on with the caller's signature.
-    case signature(ActStamp, through: NodeID)
+    case signature(RequestStamp, through: NodeID)
     /// By the unsigned assertion of the forwarding agent.
     case word(of: NodeID)
     /// By a voter that has already checked and audited the operation as the leader.
@@ -108,7 +108,7 @@ package struct Authenticator: Authenticating {
         do {
             return (named, .signature(try stamp(of: request), through: agent))
         } catch {
-            let isOpen = await !replica.state.access.isClosed(.unsignedActs)
+            let isOpen = await !replica.state.access.isEnforced(.unsignedActs)
             // Where an assertion suffices, so does an unverifiable signature: the agent could have omitted it.
             if isOpen, !error.isFinal { return (named, .word(of: agent)) }
             guard method.right == .user(.read), method.scope != .output, !error.isFinal else {
@@ -141,7 +141,7 @@ package struct Authenticator: Authenticating {
         let state = await replica.state
         guard !state.mayUse(.limitedReadKeys), state.node(node)?.knows(.limitedReadKeys) != true else { return request }
         // That node knows only `read`. Without privacy this shows more only of data sets, which any agent can list.
-        let isPublic = !state.access.isClosed(.privacy) && method.place != .leaderElseHere
+        let isPublic = !state.access.isEnforced(.privacy) && method.place != .leaderElseHere
         if isPublic || method.scope == .own || method.number == .functionNotify { return request.with(.read) }
         throw RPCFailure(
             .conflict,
@@ -158,7 +158,7 @@ package struct Authenticator: Authenticating {
         var isFinal = false
     }
 
-    private func stamp(of request: RPCRequest) throws(Doubt) -> ActStamp {
+    private func stamp(of request: RPCRequest) throws(Doubt) -> RequestStamp {
         guard let signed = SignedRequest(request) else {
             throw Doubt(
                 text:
@@ -181,13 +181,13 @@ package struct Authenticator: Authenticating {
             )
         }
         let moment = now()
-        guard (moment - ActStamp.tolerance...moment + ActStamp.tolerance).contains(signed.time) else {
+        guard (moment - RequestStamp.tolerance...moment + RequestStamp.tolerance).contains(signed.time) else {
             throw Doubt(
-                text: "it was not signed within \(ActStamp.tolerance.text) of \(moment), the time on node \(node). "
+                text: "it was not signed within \(RequestStamp.tolerance.text) of \(moment), the time on node \(node). "
                     + "Set the clock that is wrong, or ask the leader, which `godwit status` names"
             )
         }
-        return ActStamp(time: signed.time, nonce: signed.nonce)
+        return RequestStamp(time: signed.time, nonce: signed.nonce)
     }
 
     // MARK: The record
@@ -198,12 +198,12 @@ package struct Authenticator: Authenticating {
         _ evidence: CallEvidence,
         _ body: @Sendable () async throws -> Void
     ) async throws {
-        let origin = ActOrigin(agent: node, address: request.address, isProved: true)
-        var act = Act(user: UserID(rawValue: request.peer.commonName), time: now(), origin: origin)
+        let origin = RequestOrigin(agent: node, address: request.address, isProved: true)
+        var act = UserRequest(user: UserID(rawValue: request.peer.commonName), time: now(), origin: origin)
         switch evidence {
         // The node that this is handed on to sees the signature, and must not be able to use it.
         case .connection where method.effect != .act:
-            act.stamp = SignedRequest(request).map { ActStamp(time: $0.time, nonce: $0.nonce) }
+            act.stamp = SignedRequest(request).map { RequestStamp(time: $0.time, nonce: $0.nonce) }
         case .connection, .recorded: break
         case .signature(let stamp, let agent):
             act.stamp = stamp
@@ -221,14 +221,14 @@ package struct Authenticator: Authenticating {
                     throw failure
                 }
             }
-            if act.stamp != nil, method.repeated(request) == nil { try await replica.requireUnspent(act) }
+            if act.stamp != nil, method.repeated(request) == nil { try await replica.requireNotReplayed(act) }
             try await RunningAct.with(act, body)
         } catch {
             throw RPCFailure(refusing: error) ?? error
         }
     }
 
-    private func handOn(_ act: Act, to verb: String, _ request: RPCRequest, _ method: MethodFacts) async throws {
+    private func handOn(_ act: UserRequest, to verb: String, _ request: RPCRequest, _ method: MethodFacts) async throws {
         _ = try request.decode(WireSignedRequest.self)
         let state = await replica.state
         let name = method.subject(request).name
@@ -242,7 +242,7 @@ package struct Authenticator: Authenticating {
             try request.requireOwner(of: job)
             command = .handedOn(
                 act: act,
-                subject: ActSubject(job),
+                subject: AuditSubject(job),
                 what: "Asked to \(verb) job '\(job.specification.name)'."
             )
         }

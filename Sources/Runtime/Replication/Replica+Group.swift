@@ -69,7 +69,7 @@ extension Replica {
 
     /// Records a node's lease request, which replaces heartbeats while the group is quiescent.
     package func wasAsked(by other: NodeID, pause: Duration) {
-        guard node.isResting, let record = state.node(other), record.owner == nil else { return }
+        guard node.isQuiescent, let record = state.node(other), record.owner == nil else { return }
         node.wasAsked(by: RaftMemberID(rawValue: record.member), pause: pause, now: clock())
     }
 

@@ -14,7 +14,7 @@ extension Replica {
     package func mayUse(_ feature: StateFeature) -> Bool { state.mayUse(feature) }
 
     /// Refuses an operation whose signature was already used; it also avoids copying the state.
-    package func requireUnspent(_ act: Act) throws(Refusal) { try state.requireUnspent(act) }
+    package func requireNotReplayed(_ act: UserRequest) throws(Refusal) { try state.requireNotReplayed(act) }
 
     /// Appends what another node proposes; `site` and `role` are those of its certificate.
     ///

@@ -149,8 +149,8 @@ package actor Replica {
         guard standstill == nil, !isClosed else { return }
         let agreed = state.sites.electionTimeout
         node.stretch(waiting: max(agreed.longer, restlessTimeout), leading: agreed.shorter)
-        node.yieldsToRivals = state.sites.firstJoined != nil
-        node.mayRest = state.has(.quiescence)
+        node.defersToOtherCandidates = state.sites.firstJoined != nil
+        node.mayQuiesce = state.has(.quiescence)
         while let ready = node.ready() {
             if !ready.prompt.isEmpty { link.send(ready.prompt) }
             // Heartbeats are sent inline. Applying may take long, so it runs in a task and does not block the caller.
@@ -342,8 +342,8 @@ package actor Replica {
             leaderWaiters = [:]
             for waiter in waiting.values { waiter.resume() }
         }
-        if node.isResting != wasResting {
-            wasResting = node.isResting
+        if node.isQuiescent != wasResting {
+            wasResting = node.isQuiescent
             logger.debug(wasResting ? "leader.rests" : "leader.woke")
         }
         guard node.isLeader != wasLeader else { return }

@@ -14,7 +14,7 @@ package actor LeaderLoop: Service {
     private struct Slot {
         var controller: any LeaderController
         var isDue = true
-        var isResting = false
+        var isQuiescent = false
     }
 
     private let controllers: [any LeaderController]
@@ -59,7 +59,7 @@ package actor LeaderLoop: Service {
 
     /// Runs every controller, due or not; right after the pass that is under way, if there is one.
     func pass() async {
-        for index in slots.indices { (slots[index].isDue, slots[index].isResting) = (true, false) }
+        for index in slots.indices { (slots[index].isDue, slots[index].isQuiescent) = (true, false) }
         await passOverDue()
     }
 
@@ -92,16 +92,16 @@ package actor LeaderLoop: Service {
 
     private func wake(_ isDue: (any LeaderController) -> Bool) {
         for index in slots.indices where isDue(slots[index].controller) { slots[index].isDue = true }
-        if slots.contains(where: { $0.isDue && !$0.isResting }) { wakes.continuation.yield() }
+        if slots.contains(where: { $0.isDue && !$0.isQuiescent }) { wakes.continuation.yield() }
     }
 
     private func rest(_ index: Int) {
         let pause = slots[index].controller.pause
         guard pause > .zero else { return }
-        slots[index].isResting = true
+        slots[index].isQuiescent = true
         Task(name: "leader.rest") {
             try? await Task.sleep(for: pause)
-            slots[index].isResting = false
+            slots[index].isQuiescent = false
             wake { _ in false }
         }
     }
@@ -115,7 +115,7 @@ package actor LeaderLoop: Service {
         guard let term = await leadership.follow(), await replica.isUpToDate(isUnhurried: true) else { return }
         if term != self.term { (self.term, slots) = (term, controllers.map { Slot(controller: $0) }) }
         var view = await leadership.view(in: term)
-        for index in slots.indices where slots[index].isDue && !slots[index].isResting {
+        for index in slots.indices where slots[index].isDue && !slots[index].isQuiescent {
             guard let present = view else { return }
             slots[index].isDue = false
             rest(index)

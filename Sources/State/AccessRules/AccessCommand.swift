@@ -6,7 +6,7 @@ package enum AccessCommand: SubsystemCommand {
     /// Closes gates, or opens them again; `by` is nil when a new cluster begins closed.
     ///
     /// `startsPrivate` enforces `privacy` in a new cluster without raising its version, so that 0.4.0 can still join.
-    case setGates([AccessGate], closed: Bool, by: UserID?, time: Timestamp, startsPrivate: Bool? = nil)
+    case setGates([SecuritySetting], closed: Bool, by: UserID?, time: Timestamp, startsPrivate: Bool? = nil)
     /// Allows a path, instead of what was said of it for the same user.
     case allowPath(AllowedPath, by: UserID, time: Timestamp)
     /// Takes back what was said of a path for one user, or for all.
@@ -42,7 +42,7 @@ package enum AccessCommand: SubsystemCommand {
 
     package var requiredVersion: Int {
         switch self {
-        case .setGates(let gates, _, _, _, _): gates.map(\.since).max() ?? 8
+        case .setGates(let settings, _, _, _, _): settings.map(\.since).max() ?? 8
         case .setClaim, .setImageRule, .removeImageRule, .setRequestRate, .setRecordRetention, .setOwnerRule: 10
         case .setWorkspaceTemplate, .removeWorkspaceTemplate: 10
         case .setScripts(let rules, _, _): rules.restores == nil ? 9 : 11

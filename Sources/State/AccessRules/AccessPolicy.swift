@@ -2,7 +2,7 @@ package import JobModel
 package import StateCore
 
 /// Something that earlier releases allowed, and that an upgraded cluster allows until an administrator closes it.
-package enum AccessGate: String, Sendable, Codable, CaseIterable {
+package enum SecuritySetting: String, Sendable, Codable, CaseIterable {
     /// A user's act that reaches the leader without a signature, on the word of the agent that passed it on.
     case unsignedActs
     /// Any path of a node, for any job.
@@ -41,7 +41,7 @@ package struct ScriptRules: Sendable, Codable, Equatable {
 /// What administrators allow.
 package struct AccessPolicy: Sendable, Codable, Equatable {
     /// In the order of their declaration, without `privacy`: 0.4.0 could not read that name.
-    private var closedGates: [AccessGate] = []
+    private var closedGates: [SecuritySetting] = []
     /// Whether `privacy` is enforced; nil when it is not.
     private var isPrivate: Bool?
     /// Sorted by path, then by user.
@@ -77,15 +77,15 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
     package init() {}
 
     /// Whether what a gate stands for is refused.
-    package func isClosed(_ gate: AccessGate) -> Bool {
-        gate == .privacy ? isPrivate == true : closedGates.contains(gate)
+    package func isEnforced(_ setting: SecuritySetting) -> Bool {
+        setting == .privacy ? isPrivate == true : closedGates.contains(setting)
     }
 
     /// The requests per second of one user that an agent answers while `privacy` is enforced.
     package var requestRate: Int { rate ?? 100 }
 
     /// Relaxes `privacy` because a node has joined that cannot enforce it.
-    package mutating func givePrivacyUp() { isPrivate = nil }
+    package mutating func relaxPrivacy() { isPrivate = nil }
 
     /// The account that a user's name stands for.
     package func account(of user: UserID) -> UnixUser? { accounts[user.rawValue] }
@@ -119,15 +119,15 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
     /// Carries a command out, or refuses it and changes nothing.
     package mutating func apply(_ command: AccessCommand, audit: inout AuditLog) throws(Refusal) -> Acceptance {
         switch command {
-        case .setGates(let gates, let closed, let user, let time, let startsPrivate):
-            for gate in gates where isClosed(gate) != closed {
+        case .setGates(let settings, let closed, let user, let time, let startsPrivate):
+            for setting in settings where isEnforced(setting) != closed {
                 audit.add(
-                    "Security setting \(gate.name) is \(closed ? "enforced" : "relaxed").",
+                    "Security setting \(setting.name) is \(closed ? "enforced" : "relaxed").",
                     by: user?.rawValue ?? "leader",
                     at: time
                 )
             }
-            let enforced = AccessGate.allCases.filter { gates.contains($0) ? closed : isClosed($0) }
+            let enforced = SecuritySetting.allCases.filter { settings.contains($0) ? closed : isEnforced($0) }
             closedGates = enforced.filter { $0 != .privacy }
             isPrivate = enforced.contains(.privacy) || startsPrivate == true ? true : nil
         case .setOwnerRule(let rule, let isAllowed, let by, let time):

@@ -21,7 +21,7 @@ package struct OpenAddress: Sendable, Codable, Hashable, CustomStringConvertible
     /// Services on a loopback trust whoever reaches them, so no wider network opens that by the way.
     package func covers(_ address: IPv4Address, port: UInt16, from node: NodeID) -> Bool {
         port == self.port && self.node ?? node == node && network.contains(address)
-            && (address.isForInterfaces || network.length >= 8)
+            && (address.isUnicastHost || network.length >= 8)
     }
 
     package var description: String { "\(network):\(port) from \(node.map { "node \($0)" } ?? "any node")" }

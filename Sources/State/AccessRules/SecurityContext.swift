@@ -129,7 +129,7 @@ extension AccessPolicy {
     ///
     /// - Returns: the account that the job is bound to for its life; nil when it needs none.
     package func admit(_ job: JobSpecification, of user: UserID) throws(AccessDenial) -> UnixUser? {
-        guard isClosed(.paths) || job.runsOnNodeFiles else { return nil }
+        guard isEnforced(.paths) || job.runsOnNodeFiles else { return nil }
         // With every other transport skopeo reads files or stores of the node, as root.
         if case .registry(let reference) = job.image, !reference.hasPrefix("docker://"), job.hasContainer {
             throw AccessDenial(
@@ -154,7 +154,7 @@ extension AccessPolicy {
 
     /// Judges the import of a checkpoint by a user who is no administrator.
     package func admitImport(by user: UserID) throws(AccessDenial) {
-        guard isClosed(.paths) || isClosed(.privacy) else { return }
+        guard isEnforced(.paths) || isEnforced(.privacy) else { return }
         throw AccessDenial(
             "A checkpoint can name any Unix user and any path, so its import needs the admin role, which \(user) lacks.",
             remedy: "Ask an administrator who trusts the file to import it."
@@ -164,7 +164,7 @@ extension AccessPolicy {
     /// What holds now for a job that was bound to an account.
     package func securityContext(of user: UserID, boundTo unixUser: UnixUser) -> SecurityContext {
         guard unixUser != .forOwnNodes else { return SecurityContext(user: user, unixUser: unixUser, paths: []) }
-        guard isClosed(.paths) else {
+        guard isEnforced(.paths) else {
             return SecurityContext(user: user, unixUser: unixUser, paths: [AllowedPath("/", isWritable: true)])
         }
         var securityContext = SecurityContext(

@@ -7,7 +7,7 @@ extension ClusterState {
             nodes: nodeTable,
             machines: machines,
             version: version,
-            isPrivate: access.isClosed(.privacy),
+            isPrivate: access.isEnforced(.privacy),
             recovered: recovery?.time
         )
     }

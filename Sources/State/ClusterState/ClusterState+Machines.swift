@@ -13,19 +13,19 @@ extension ClusterState {
     }
 
     /// Whether a node is a machine that nobody expects an answer of.
-    package func isMeantToBeAway(_ node: NodeID) -> Bool {
+    package func isExpectedOffline(_ node: NodeID) -> Bool {
         machines[node].map { $0.power != .on && $0.power != .draining } ?? false
     }
 
     mutating func accept(_ command: MachineCommand) throws(Refusal) -> Acceptance {
         // A refusal may come after the first change.
         var next = self
-        let acceptance = try next.carryOut(command)
+        let acceptance = try next.execute(command)
         self = next
         return acceptance
     }
 
-    private mutating func carryOut(_ command: MachineCommand) throws(Refusal) -> Acceptance {
+    private mutating func execute(_ command: MachineCommand) throws(Refusal) -> Acceptance {
         var acceptance = Acceptance()
         let before = machines
         switch command {
@@ -87,14 +87,14 @@ extension ClusterState {
         let new = machines[name]
         let author = UserID(rawValue: "leader")
         guard old?.power != new?.power || old?.suspends != new?.suspends else { return }
-        let isThere = node(name).map { $0.state != .left } ?? false
+        let isRegistered = node(name).map { $0.state != .left } ?? false
         if new?.power == .stopping, node(name)?.state == .active, !jobsLeft(on: name).isEmpty {
             throw Refusal(.stale, "Machine \(name) has a job again.")
         }
         let isGone = new?.token != old?.token || new?.power == .stopping && new?.suspends == false
         if isGone, old?.key != nil, let settings = machines.settings(of: name) {
             guard old?.power != .stopping || old?.suspends == true else { return }
-            if isThere {
+            if isRegistered {
                 let departure = NodeDeparture(node: name, by: author, abandonsCheckpoints: true, time: time)
                 acceptance.append(try accept(.nodeLeft(departure)))
             }
@@ -115,7 +115,7 @@ extension ClusterState {
             }
             return
         }
-        guard isThere else { return }
+        guard isRegistered else { return }
         switch new?.power {
         case .draining, .stopping:
             acceptance.append(try accept(.drain(node: name, restartsJobs: false, by: author, time: time)))

@@ -34,7 +34,7 @@ extension ClusterState {
             members: networkMembers,
             containers: jobs(in: .addressed).compactMap(\.placedAddress)
         )
-        plan?.guests = perimeter.guests
+        plan?.guests = networkPolicy.guests
         return plan
     }
 
@@ -48,7 +48,7 @@ extension ClusterState {
         }
         let wasEnabled = network.settings != nil
         try network.apply(command, in: { [self] in networkContext }, audit: &auditLog)
-        if network.settings == nil { perimeter.removeGuests() }
+        if network.settings == nil { networkPolicy.removeGuests() }
         var acceptance = Acceptance()
         acceptance.changedNodes = concerned.map(\.node).filter { nodeTable.offer(network.offer(of: $0), on: $0) }
         if !wasEnabled, network.settings != nil, has(.privacy), let time = command.time {

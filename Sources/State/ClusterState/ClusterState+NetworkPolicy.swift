@@ -50,7 +50,7 @@ extension ClusterState {
         domain: (UserID) throws -> String
     ) rethrows -> [String] {
         var users: Set<UserID> = []
-        for rule in perimeter.rules where !rule.denies && rule.to == .job(job.networkName, of: job.submitter) {
+        for rule in networkPolicy.rules where !rule.denies && rule.to == .job(job.networkName, of: job.submitter) {
             switch rule.from {
             case .job(_, let user): users.insert(user)
             case .account(let name): users.formUnion(plan.containers.filter { $0.account == name }.compactMap(\.owner))
@@ -62,7 +62,7 @@ extension ClusterState {
     }
 
     mutating func accept(_ command: NetworkPolicyCommand) throws(Refusal) -> Acceptance {
-        try perimeter.apply(
+        try networkPolicy.apply(
             command,
             in: network,
             gateways: networkMembers.filter(\.isGateway).map(\.node),

@@ -61,7 +61,7 @@ extension ClusterState {
         let isOlderNewcomer = !nodes.isEmpty && nodeTable[node] == nil && !StateFeature.privacy.exists(in: registration.speaks)
         guard try nodeTable.register(registration, version: version, audit: &auditLog) else { return Acceptance() }
         // Only possible before the first private job, which raises the version.
-        if isOlderNewcomer { access.givePrivacyUp() }
+        if isOlderNewcomer { access.relaxPrivacy() }
         _ = bind(node)
         if isFurtherSite, has(.sites) { sites.noteFurtherSite(at: registration.time) }
         var acceptance = Acceptance(changing: node)

@@ -74,13 +74,13 @@ extension Command {
         if let time, time > now + Self.clockTolerance {
             return Refusal(.invalid, "The clock of node \(node) is ahead of the leader's by minutes. Set it.")
         }
-        if case .node(.registerNode(let told)) = self, told.time < now - Self.clockTolerance {
+        if case .node(.registerNode(let registration)) = self, registration.time < now - Self.clockTolerance {
             return Refusal(.invalid, "The clock of node \(node) is behind the leader's by minutes. Set it.")
         }
         let isOwn =
             switch self {
-            case .node(.registerNode(let told)): told.owner != nil && told.site == site
-            case .network, .perimeter, .trust, .service, .user: false
+            case .node(.registerNode(let registration)): registration.owner != nil && registration.site == site
+            case .network, .networkPolicy, .trust, .service, .user: false
             default: true
             }
         return isOwn && mayCome(from: node)

@@ -60,12 +60,12 @@ extension ClusterState {
 
     /// Whose work a viewer may see.
     package func visibility(for viewer: Viewer) -> Visibility {
-        Visibility(of: viewer, shares: shares, isPrivate: access.isClosed(.privacy))
+        Visibility(of: viewer, shares: shares, isPrivate: access.isEnforced(.privacy))
     }
 
     /// Whether a message that is stored with a job may name another job: all who see the first must see the second.
     package func mayName(_ other: JobRecord, to job: JobRecord) -> Bool {
-        guard access.isClosed(.privacy) else { return true }
+        guard access.isEnforced(.privacy) else { return true }
         let isShared = shares.account(job.shareAccount)?.sharesWork == true
         return isShared ? other.shareAccount == job.shareAccount : other.submitter == job.submitter
     }

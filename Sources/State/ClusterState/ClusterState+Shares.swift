@@ -6,8 +6,8 @@ extension ClusterState {
     package var usage: UsageLedger { jobTable.usage }
 
     /// Refuses what cannot be done to a job, as the command would.
-    package func check(_ steering: JobControl, for record: JobRecord) throws(Refusal) {
-        try jobTable.check(steering, for: record, shares: shares, in: context)
+    package func check(_ control: JobControl, for record: JobRecord) throws(Refusal) {
+        try jobTable.check(control, for: record, shares: shares, in: context)
     }
 
     mutating func accept(_ command: ShareCommand) throws(Refusal) -> Acceptance {
@@ -35,13 +35,13 @@ extension ClusterState {
         let given = shares.labels(of: node) + ofClass + ofOwner
         let all = given + (nodeTable[node]?.labels ?? [])
         let hasNewOwner = user.map { nodeTable.bind(node, to: owner($0)) }
-        let isNews = nodeTable.bind(
+        let isChanged = nodeTable.bind(
             node,
             labels: given,
             queues: shares.queues.filter { $0.isServed(by: all) }.map(\.name),
             rank: settings.map { machines.rank(of: node, in: $0) }
         )
-        return isNews || hasNewOwner == true
+        return isChanged || hasNewOwner == true
     }
 
     private func requireUnused(_ noun: String, _ name: some Identifier, by uses: (JobRecord) -> Bool) throws(Refusal) {

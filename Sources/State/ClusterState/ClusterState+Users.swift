@@ -6,7 +6,7 @@ extension ClusterState {
         // A command changes several tables, and a refusal by the last must leave the first as it was.
         var changed = self
         var acceptance = Acceptance()
-        try changed.carryOut(command, into: &acceptance)
+        try changed.execute(command, into: &acceptance)
         // One pass over the jobs, however many users have lost their access.
         let table = changed.users
         if table.records != users.records || table.providers != users.providers {
@@ -16,7 +16,7 @@ extension ClusterState {
         return acceptance
     }
 
-    private mutating func carryOut(_ command: UserCommand, into acceptance: inout Acceptance) throws(Refusal) {
+    private mutating func execute(_ command: UserCommand, into acceptance: inout Acceptance) throws(Refusal) {
         switch command {
         case .createKey(let key):
             guard try users.add(key) else { return }
@@ -163,7 +163,7 @@ extension ClusterState {
         }
         var record = users[name] ?? UserRecord(name: name)
         guard record.isDisabled != isDisabled || (!isDisabled && record.revoked != nil) else { return false }
-        if users[name] == nil { try requireRoomForUser() }
+        if users[name] == nil { try requireBelowUserLimit() }
         record.isDisabled = isDisabled
         if !isDisabled {
             record.revoked = nil
@@ -173,7 +173,7 @@ extension ClusterState {
         return true
     }
 
-    private func requireRoomForUser() throws(Refusal) {
+    private func requireBelowUserLimit() throws(Refusal) {
         guard users.records.values.count(where: { $0.isRemoved != true }) >= UserTable.userLimit else { return }
         throw Refusal(.exhausted, "The cluster has \(UserTable.userLimit) users. `godwit user remove` makes room.")
     }
@@ -219,7 +219,7 @@ extension ClusterState {
     }
 
     private mutating func createUser(_ login: Login, _ provider: LoginProvider) throws(Refusal) -> UserRecord {
-        try requireRoomForUser()
+        try requireBelowUserLimit()
         guard let name = provider.userNames(for: login.name).first(where: { !isTaken($0, at: login.time) }) else {
             throw Refusal(.exhausted, "No user name is free. Ask an administrator.")
         }
@@ -230,9 +230,9 @@ extension ClusterState {
         let mappings = provider.mappings(of: login.groups)
         if let quota = mappings.compactMap(\.quota).first {
             var account = shares.rules(of: AccountID(rawValue: name.rawValue))
-            let timeLimit = account.quota.longestRun
+            let timeLimit = account.quota.timeLimit
             account.quota = quota
-            account.quota.longestRun = timeLimit
+            account.quota.timeLimit = timeLimit
             _ = try accept(ShareCommand.setAccountShare(account, by: Self.leader, time: login.time))
         }
         if let range = provider.unixUsers {

@@ -57,7 +57,7 @@ extension ClusterState {
         var state = self
         state.jobTable = JobTable(limits: limits)
         state.auditLog = AuditLog()
-        state.spentStamps = SpentStamps()
+        state.replayCache = ReplayCache()
         return state
     }
 }

@@ -18,8 +18,8 @@ package struct ClusterState: Sendable, Equatable {
     /// The least that the live nodes know; it never falls. See `Command.requiredVersion`.
     package internal(set) var version = oldestVersion
     /// The version whose files every agent reads.
-    package var versionOfFiles: Int { setsOwnVersion ? Self.newestVersion : version }
-    var spentStamps = SpentStamps()
+    package var usableStateVersion: Int { setsOwnVersion ? Self.newestVersion : version }
+    var replayCache = ReplayCache()
     var jobTable = JobTable()
     var nodeTable = NodeTable()
     /// What holds for sites and between them.
@@ -27,7 +27,7 @@ package struct ClusterState: Sendable, Equatable {
     /// Who has which addresses in the cluster's network.
     package internal(set) var network = NetworkTable()
     /// Its rules and guests.
-    package internal(set) var perimeter = NetworkPolicy()
+    package internal(set) var networkPolicy = NetworkPolicy()
     var trustRecords = TrustRecords()
     /// What administrators allow.
     package internal(set) var access = AccessPolicy()
@@ -101,7 +101,7 @@ package struct ClusterState: Sendable, Equatable {
         case .migration(let command): try jobTable.apply(command, in: context)
         case .site(let command): try accept(command)
         case .network(let command): try accept(command)
-        case .perimeter(let command): try accept(command)
+        case .networkPolicy(let command): try accept(command)
         case .sealing(let command): try accept(command)
         case .secret(let command): try secrets.apply(command, keys: keys, audit: &auditLog)
         case .node(let command): try accept(command)
@@ -129,7 +129,7 @@ package struct ClusterState: Sendable, Equatable {
         var acceptance = try jobTable.apply(command, in: context)
         // What else is over is forgotten together with the jobs.
         if case .prune(let time) = command {
-            spentStamps.prune(at: time)
+            replayCache.prune(at: time)
             shares.prune(at: time)
             invitations.prune(at: time)
             users.prune(at: time)
@@ -151,11 +151,11 @@ extension ClusterState: Codable {
         // From version 4.
         case checkpointKeys
         // From version 8.
-        case access, spentStamps, sealing, sites
+        case access, replayCache, sealing, sites
         // From version 9.
         case shares, usage, machines
         case network
-        case perimeter, secrets
+        case networkPolicy, secrets
         // From version 10.
         case users, lastJobNumber, datasets, volumes
         case runNumbers, handledObjects, invitations
@@ -190,8 +190,8 @@ extension ClusterState: Codable {
         )
         sites = try container.decodeIfPresent(SiteTable.self, forKey: .sites) ?? SiteTable()
         network = try container.decodeIfPresent(NetworkTable.self, forKey: .network) ?? NetworkTable()
-        perimeter = try container.decodeIfPresent(NetworkPolicy.self, forKey: .perimeter) ?? NetworkPolicy()
-        spentStamps = try container.decodeIfPresent(SpentStamps.self, forKey: .spentStamps) ?? SpentStamps()
+        networkPolicy = try container.decodeIfPresent(NetworkPolicy.self, forKey: .networkPolicy) ?? NetworkPolicy()
+        replayCache = try container.decodeIfPresent(ReplayCache.self, forKey: .replayCache) ?? ReplayCache()
         trustRecords = try container.decodeIfPresent(TrustRecords.self, forKey: .trust) ?? TrustRecords()
         access = try container.decodeIfPresent(AccessPolicy.self, forKey: .access) ?? AccessPolicy()
         shares = try container.decodeIfPresent(ShareTable.self, forKey: .shares) ?? ShareTable()
@@ -224,9 +224,9 @@ extension ClusterState: Codable {
         try container.encode(nodes, forKey: .nodes)
         if sites != SiteTable() { try container.encode(sites, forKey: .sites) }
         if network != NetworkTable() { try container.encode(network, forKey: .network) }
-        if perimeter != NetworkPolicy() { try container.encode(perimeter, forKey: .perimeter) }
+        if networkPolicy != NetworkPolicy() { try container.encode(networkPolicy, forKey: .networkPolicy) }
         try container.encode(nodeTable.lastMember, forKey: .lastMember)
-        if spentStamps != SpentStamps() { try container.encode(spentStamps, forKey: .spentStamps) }
+        if replayCache != ReplayCache() { try container.encode(replayCache, forKey: .replayCache) }
         try container.encode(trustRecords, forKey: .trust)
         if access != AccessPolicy() { try container.encode(access, forKey: .access) }
         if shares != ShareTable() { try container.encode(shares, forKey: .shares) }

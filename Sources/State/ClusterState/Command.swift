@@ -18,7 +18,7 @@ package indirect enum Command: Sendable, Equatable {
     case node(NodeCommand)
     case site(SiteCommand)
     case network(NetworkCommand)
-    case perimeter(NetworkPolicyCommand)
+    case networkPolicy(NetworkPolicyCommand)
     case trust(TrustCommand)
     case access(AccessCommand)
     case sealing(SealingCommand)
@@ -46,7 +46,7 @@ package indirect enum Command: Sendable, Equatable {
         case .node(let command): command
         case .site(let command): command
         case .network(let command): command
-        case .perimeter(let command): command
+        case .networkPolicy(let command): command
         case .trust(let command): command
         case .access(let command): command
         case .sealing(let command): command
@@ -67,7 +67,7 @@ package indirect enum Command: Sendable, Equatable {
             reading(Self.attributed), reading(Self.site),
             reading(Self.steer), reading(Self.share), reading(Self.machine),
             reading(Self.network),
-            reading(Self.perimeter), reading(Self.user),
+            reading(Self.networkPolicy), reading(Self.user),
             reading(Self.job), reading(Self.flow), reading(Self.checkpoint), reading(Self.copy),
             reading(Self.migration),
             reading(Self.node), reading(Self.trust), reading(Self.access), reading(Self.sealing),

@@ -46,7 +46,7 @@ package indirect enum DatasetCommand: SubsystemCommand {
     }
 
     /// Whether users ask for it.
-    package var isOfUsers: Bool {
+    package var isUserRequest: Bool {
         switch self {
         case .createDataset, .addDatasetVersion, .manageDataset, .readDataset, .adoptDatasetVersion: true
         case .addDatasetOutput, .expireDatasetGrants, .placeDataset, .holdDataset, .reportImage, .finishWithdrawalMail:

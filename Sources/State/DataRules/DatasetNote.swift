@@ -75,7 +75,7 @@ extension DatasetTable {
         guard noted.withdrawal == nil, version.inputs.allSatisfy({ self[$0]?.withdrawal == nil }) else {
             throw Refusal(.conflict, "\(noted.id) is derived from withdrawn data, so it can only be deleted.")
         }
-        try makeRoomForVersion(of: dataset.owner)
+        try freeVersionSlot(of: dataset.owner)
         update(name) { dataset in
             dataset.versions.insert(version, at: dataset.versions.firstSortedIndex { $0.id.number > number })
             dataset.lastNumber = max(dataset.lastNumber, number)

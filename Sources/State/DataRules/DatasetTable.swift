@@ -110,7 +110,7 @@ package struct DatasetTable: Sendable, Codable, Equatable {
             version.restrictions.append(SiteRestriction(source: nil, sites: sites))
         }
         version.holders = [new.holder]
-        try makeRoomForVersion(of: dataset.owner)
+        try freeVersionSlot(of: dataset.owner)
         update(id.name) {
             $0.versions.append(version)
             $0.lastNumber = id.number
@@ -119,8 +119,8 @@ package struct DatasetTable: Sendable, Codable, Equatable {
     }
 
     /// At a limit, forgets the owner's removed versions from which no other is derived.
-    mutating func makeRoomForVersion(of owner: UserID) throws(Refusal) {
-        while !hasRoomForVersion(of: owner) {
+    mutating func freeVersionSlot(of owner: UserID) throws(Refusal) {
+        while !isBelowVersionLimit(of: owner) {
             let needed = Set(all.flatMap(\.versions).flatMap(\.inputs))
             let before = all
             for index in all.indices where all[index].owner == owner {
@@ -135,7 +135,7 @@ package struct DatasetTable: Sendable, Codable, Equatable {
         }
     }
 
-    private func hasRoomForVersion(of owner: UserID) -> Bool {
+    private func isBelowVersionLimit(of owner: UserID) -> Bool {
         var own = 0
         var total = 0
         for dataset in all {

@@ -32,13 +32,13 @@ extension DatasetTable {
         guard search.lastNumber == dataset.lastNumber else {
             throw Refusal(.conflict, "Data set '\(dataset.name)' got a version during the search. Repeat the command.")
         }
-        var room = WithdrawnFiles.limits
+        var remaining = WithdrawnFiles.limits
         for other in all {
             let count = other.withdrawnFiles?.fingerprints.count ?? 0
-            room.cluster -= count
-            if other.owner == dataset.owner { room.owner -= count }
+            remaining.cluster -= count
+            if other.owner == dataset.owner { remaining.owner -= count }
         }
-        let kept = search.fingerprints.prefix(max(0, min(room.withdrawal, room.owner, room.cluster)))
+        let kept = search.fingerprints.prefix(max(0, min(remaining.withdrawal, remaining.owner, remaining.cluster)))
         var files = dataset.withdrawnFiles ?? WithdrawnFiles()
         files.fingerprints += kept
         if kept.count < search.fingerprints.count { files.isIncomplete = true }

@@ -89,7 +89,7 @@ package struct ClassSettings: Sendable, Codable, Equatable {
     package func number(of node: NodeID) -> Int? {
         guard nodes.isEmpty else { return nodes.firstIndex(of: node) }
         guard node.rawValue.hasPrefix(name + "-"), let number = Int(node.rawValue.dropFirst(name.count + 1)),
-            (1...MachineTable.placeLimit).contains(number), machine(number - 1) == node
+            (1...MachineTable.machineLimit).contains(number), machine(number - 1) == node
         else { return nil }
         return number - 1
     }
@@ -113,7 +113,7 @@ package struct ClassSettings: Sendable, Codable, Equatable {
         try require((0.1...65_536).contains(vcpus.rawValue), "give a machine's --cpus, 0.1 to 65536")
         try require((1 << 20...1 << 50).contains(memory.rawValue), "give a machine's --memory, such as 16GiB")
         try require((0...64).contains(gpus) && gpuKind.model?.utf8.count ?? 0 <= 256, "give --gpus 0 to 64")
-        let most = nodes.isEmpty ? MachineTable.placeLimit : nodes.count
+        let most = nodes.isEmpty ? MachineTable.machineLimit : nodes.count
         try require((0...most).contains(maximum), "give --maximum 0 to \(most)")
         try require((0...maximum).contains(minimum), "give --minimum 0 to the maximum, \(maximum)")
         try require((0...most).contains(spare), "give --spare 0 to \(most)")

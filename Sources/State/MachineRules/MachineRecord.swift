@@ -1,7 +1,7 @@
 package import ClusterModel
 
 /// The power state of a machine.
-package enum Power: String, Sendable, Codable {
+package enum PowerState: String, Sendable, Codable {
     case off, suspended
     /// It was asked for and has not joined.
     case booting
@@ -18,13 +18,13 @@ package enum Power: String, Sendable, Codable {
 /// What the cluster knows of one machine; it is stored before anybody is asked for the machine.
 package struct MachineRecord: Sendable, Codable, Equatable {
     /// What somebody has done to a machine, which the leader does not undo.
-    package enum Hand: String, Sendable, Codable { case started, stopped }
+    package enum ManualOverride: String, Sendable, Codable { case started, stopped }
 
     /// That of its node.
     package let name: NodeID
     /// Of its class.
     package let className: String
-    package var power = Power.off
+    package var power = PowerState.off
     /// When it was last told to start or to stop, or had done so; draining does not count.
     package var since: Timestamp
     /// While it boots, whether it was suspended; while it stops, whether it will be.
@@ -33,7 +33,7 @@ package struct MachineRecord: Sendable, Codable, Equatable {
     package var token = ""
     /// The public key for which it was given its certificate, in PEM; nil before that, and with one of its own.
     package internal(set) var key: String?
-    package var hand: Hand?
+    package var manualOverride: ManualOverride?
     /// Since when it is draining.
     package var drained: Timestamp?
     /// When it was heard that its provider takes it back.

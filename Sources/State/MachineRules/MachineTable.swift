@@ -4,7 +4,7 @@ package import StateCore
 /// The classes of machines that come and go, and those machines.
 package struct MachineTable: Sendable, Codable, Equatable {
     /// Machines that all classes together may have: a cluster has 1,024 nodes at most.
-    package static let placeLimit = 1000
+    package static let machineLimit = 1000
     /// The most classes.
     package static let classLimit = 64
     /// Who the audit says has made the leader's decisions about machines.
@@ -80,7 +80,7 @@ package struct MachineTable: Sendable, Codable, Equatable {
     /// When a machine is given jobs, among all machines: the cheapest vCPUs first.
     package func rank(of node: NodeID, in settings: ClassSettings) -> Int {
         func key(_ one: ClassSettings) -> (Double, String) { (one.price / one.vcpus.rawValue, one.name) }
-        return classes.count { key($0) < key(settings) } * Self.placeLimit + (settings.number(of: node) ?? 0)
+        return classes.count { key($0) < key(settings) } * Self.machineLimit + (settings.number(of: node) ?? 0)
     }
 
     /// The node that has what a job wrote on a machine to which it came at some moment; nil while only that has it.
@@ -103,12 +103,12 @@ package struct MachineTable: Sendable, Codable, Equatable {
         try new.check()
         let old = settings(new.name)
         let others = classes.filter { $0.name != new.name }
-        let room = Self.placeLimit - others.reduce(0) { $0 + places(of: $1).count }
-        guard others.count < Self.classLimit, max(new.maximum, new.nodes.count) <= room else {
+        let available = Self.machineLimit - others.reduce(0) { $0 + places(of: $1).count }
+        guard others.count < Self.classLimit, max(new.maximum, new.nodes.count) <= available else {
             throw Refusal(
                 .exhausted,
-                "A cluster has at most \(Self.classLimit) classes with \(Self.placeLimit) machines in all, of which "
-                    + "\(room) are left. Lower a maximum, or remove a class."
+                "A cluster has at most \(Self.classLimit) classes with \(Self.machineLimit) machines in all, of which "
+                    + "\(available) are left. Lower a maximum, or remove a class."
             )
         }
         try requireOwnNames(new, beside: others, nodes)
@@ -116,8 +116,8 @@ package struct MachineTable: Sendable, Codable, Equatable {
             let isSame = old.provider == new.provider && old.site == new.site && old.nodes.isEmpty == new.nodes.isEmpty
             try release(old) { !isSame || new.number(of: $0) == nil }
             // Such a wish would take the room of others, and start a machine when the maximum is raised one day.
-            for place in all.indices where new.nodes.isEmpty && all[place].hand == .started {
-                if new.number(of: all[place].name) ?? -1 >= new.maximum { all[place].hand = nil }
+            for place in all.indices where new.nodes.isEmpty && all[place].manualOverride == .started {
+                if new.number(of: all[place].name) ?? -1 >= new.maximum { all[place].manualOverride = nil }
             }
             var history = histories[new.name] ?? ClassHistory()
             if old.boot != new.boot {
@@ -196,15 +196,15 @@ package struct MachineTable: Sendable, Codable, Equatable {
     }
 
     /// Forgets machines; one that nobody else would ever stop must be gone.
-    private mutating func release(_ settings: ClassSettings, where isMeant: (NodeID) -> Bool) throws(Refusal) {
-        let meant = all.filter { $0.className == settings.name && isMeant($0.name) }
+    private mutating func release(_ settings: ClassSettings, where isSelected: (NodeID) -> Bool) throws(Refusal) {
+        let selected = all.filter { $0.className == settings.name && isSelected($0.name) }
         let isOwn = !settings.nodes.isEmpty
-        if let left = meant.first(where: { isOwn ? [.booting, .stopping].contains($0.power) : $0.power != .off }) {
+        if let left = selected.first(where: { isOwn ? [.booting, .stopping].contains($0.power) : $0.power != .off }) {
             let options = settings.minimum > 0 ? "--minimum 0 --maximum 0" : "--maximum 0"
             let remedy = isOwn ? "Try again when that is over" : "`godwit scale set \(settings.name) \(options)` first"
             throw Refusal(.conflict, "Machine \(left.name) is \(left.power.rawValue). \(remedy).")
         }
-        all.removeAll { $0.className == settings.name && isMeant($0.name) }
+        all.removeAll { $0.className == settings.name && isSelected($0.name) }
     }
 
     /// A class, or a refusal that names the closest one.
@@ -232,20 +232,20 @@ package struct MachineTable: Sendable, Codable, Equatable {
         switch (verb, owning) {
         case (.start, _) where !name.isEmpty:
             let names = try startable(count, of: chosen[0], only: owning.map { _ in node })
-            for name in names { setHand(.started, on: name, of: chosen[0], at: time) }
+            for name in names { setOverride(.started, on: name, of: chosen[0], at: time) }
             return "Asked to start \(names.map(\.rawValue).joined(separator: ", "))."
         case (.stop, let owning?):
-            setHand(.stopped, on: node, of: owning, at: time)
+            setOverride(.stopped, on: node, of: owning, at: time)
             return "Asked to stop \(node)."
         case (.resume, let owning?):
-            setHand(nil, on: node, of: owning, at: time)
+            setOverride(nil, on: node, of: owning, at: time)
             return "Returned \(node) to autoscaling."
         case (.pause, nil), (.resume, nil):
             for index in classes.indices where chosen.contains(classes[index]) {
                 classes[index].isPaused = verb == .pause
                 guard verb == .resume else { continue }
                 histories[classes[index].name]?.pausedUntil = 0
-                for place in all.indices where all[place].className == classes[index].name { all[place].hand = nil }
+                for place in all.indices where all[place].className == classes[index].name { all[place].manualOverride = nil }
             }
             return "\(verb == .pause ? "Paused" : "Resumed") the scaling of \(name.isEmpty ? "all classes" : name)."
         default:
@@ -255,19 +255,19 @@ package struct MachineTable: Sendable, Codable, Equatable {
     }
 
     private func startable(_ count: Int, of settings: ClassSettings, only: NodeID?) throws(Refusal) -> [NodeID] {
-        if let only, let record = self[only], record.power.isPaid || record.hand == .started,
+        if let only, let record = self[only], record.power.isPaid || record.manualOverride == .started,
             !settings.nodes.isEmpty || settings.number(of: only) ?? 0 < settings.maximum
         {
             return [only]
         }
-        let taken = all.filter { $0.className == settings.name && ($0.power.isPaid || $0.hand == .started) }.map(\.name)
+        let taken = all.filter { $0.className == settings.name && ($0.power.isPaid || $0.manualOverride == .started) }.map(\.name)
         let usable = settings.nodes.isEmpty ? (0..<settings.maximum).map(settings.machine) : settings.nodes
         let free = usable.filter { !taken.contains($0) && (only ?? $0) == $0 }
-        let room = min(free.count, settings.maximum - taken.count)
-        guard (1...max(1, room)).contains(count), room > 0 else {
+        let available = min(free.count, settings.maximum - taken.count)
+        guard (1...max(1, available)).contains(count), available > 0 else {
             throw Refusal(
                 .exhausted,
-                "Class \(settings.name) can start \(max(0, room)) more of at most \(settings.maximum) machines. Ask "
+                "Class \(settings.name) can start \(max(0, available)) more of at most \(settings.maximum) machines. Ask "
                     + "for 1 up to that, or raise its maximum with `godwit scale set \(settings.name) --maximum`."
             )
         }
@@ -277,14 +277,14 @@ package struct MachineTable: Sendable, Codable, Equatable {
         return Array((asleep + off).prefix(count))
     }
 
-    private mutating func setHand(
-        _ hand: MachineRecord.Hand?,
+    private mutating func setOverride(
+        _ manualOverride: MachineRecord.ManualOverride?,
         on name: NodeID,
         of settings: ClassSettings,
         at time: Timestamp
     ) {
         var record = record(name, of: settings, at: time)
-        record.hand = hand
+        record.manualOverride = manualOverride
         put(record)
     }
 

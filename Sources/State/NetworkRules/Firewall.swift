@@ -37,12 +37,12 @@ package struct Firewall: Sendable, Equatable {
     ]
 
     private let plan: NetworkPlan
-    private let rules: [SiteRule]
+    private let rules: [FirewallRule]
     private let expected: [IPv4Address]
     private let machine: Machine
 
     /// `expected` are containers that are about to move here.
-    package init(_ plan: NetworkPlan, rules: [SiteRule], expected: [IPv4Address], on machine: Machine) {
+    package init(_ plan: NetworkPlan, rules: [FirewallRule], expected: [IPv4Address], on machine: Machine) {
         self.plan = plan
         self.rules = rules
         self.expected = expected
@@ -50,7 +50,7 @@ package struct Firewall: Sendable, Equatable {
     }
 
     /// The sets and chains of its table.
-    package var text: String { (sets + hooks + judgement).joined() }
+    package var text: String { (sets + hooks + policyChains).joined() }
 
     private var sets: [String] {
         let settings = plan.settings
@@ -73,11 +73,11 @@ package struct Firewall: Sendable, Equatable {
     }
 
     /// Nodes learn of a move one after the other, so only a worker's packet turns round within a site, at a gateway.
-    private var turns: [String] {
-        let turning = "iifname \"\(NetworkMember.link)\" oifname \"\(NetworkMember.link)\""
-        guard plan.own.isGateway else { return ["\(turning) counter drop"] }
+    private var hairpinRules: [String] {
+        let hairpin = "iifname \"\(NetworkMember.link)\" oifname \"\(NetworkMember.link)\""
+        guard plan.own.isGateway else { return ["\(hairpin) counter drop"] }
         return plan.gateways(of: plan.own.site).filter { $0 != plan.own }.map {
-            "\(turning) ether saddr \(Self.text($0.hardwareAddress)) counter drop"
+            "\(hairpin) ether saddr \(Self.text($0.hardwareAddress)) counter drop"
         }
     }
 
@@ -121,7 +121,7 @@ package struct Firewall: Sendable, Equatable {
             chain(
                 "forward",
                 ["type filter hook forward priority filter"],
-                turns,
+                hairpinRules,
                 fences,
                 ours("iifname", "goto inner"),
                 ours("oifname", "goto outer"),
@@ -168,7 +168,7 @@ package struct Firewall: Sendable, Equatable {
         ]
     }
 
-    private var judgement: [String] {
+    private var policyChains: [String] {
         func all(isAnswer: Bool) -> [String] {
             let given = rules.flatMap { lines(of: $0, isAnswer: isAnswer) }
             // Where nothing is denied the order does not matter, and most packets are done with the first line.
@@ -181,7 +181,7 @@ package struct Firewall: Sendable, Equatable {
         return [
             chain(
                 "judge",
-                closures,
+                workspaceRules,
                 [
                     "meta nfproto ipv4 \(clamp) \(plan.settings.mtu - 40)",
                     "meta nfproto ipv6 \(clamp) \(plan.settings.mtu - 60)", "jump asks", "jump answers",
@@ -213,7 +213,7 @@ package struct Firewall: Sendable, Equatable {
     }
 
     /// A work space has no login of its own, and its owner's connections begin inside its network namespace.
-    private var closures: [String] {
+    private var workspaceRules: [String] {
         let closed = addresses(of: plan.containers.filter(\.refusesConnections))
         return ["ip", "ip6"].compactMap { family in
             Self.list(closed, family).map { "\(family) daddr \($0) tcp flags & (syn | ack) == syn counter drop" }
@@ -241,7 +241,7 @@ package struct Firewall: Sendable, Equatable {
             return kinds.map { "\(ends) \($0)\($0.isEmpty ? "" : " ")accept" }
                 + within.map { "\(family) saddr \($0) \(family) daddr \($0) accept" }
         }
-        let names = [SiteRule(from: .containers, to: .names), SiteRule(from: .guests, to: .names)]
+        let names = [FirewallRule(from: .containers, to: .names), FirewallRule(from: .guests, to: .names)]
         return amongContainers + names.flatMap { lines(of: $0, isAnswer: isAnswer) }
     }
 
@@ -249,7 +249,7 @@ package struct Firewall: Sendable, Equatable {
         containers.flatMap { plan.settings.both($0.address) }
     }
 
-    private func lines(of rule: SiteRule, isAnswer: Bool) -> [String] {
+    private func lines(of rule: FirewallRule, isAnswer: Bool) -> [String] {
         let ports = rule.to == .names ? Self.namePorts.flatMap { [.udp($0), .tcp($0)] } + [.ping] : rule.ports
         // Who may not begin may still answer, but not at a port that is denied by its number.
         let verdict = !rule.denies ? "accept" : ports.isEmpty ? "return" : "drop"
@@ -265,7 +265,7 @@ package struct Firewall: Sendable, Equatable {
         }
     }
 
-    private static func match(_ port: SiteRule.Port, _ family: String, isAnswer: Bool) -> String {
+    private static func match(_ port: FirewallRule.Port, _ family: String, isAnswer: Bool) -> String {
         switch (port, isAnswer) {
         case (.tcp(let range), false): "tcp dport \(range.text)"
         case (.udp(let range), false): "udp dport \(range.text)"
@@ -277,7 +277,7 @@ package struct Firewall: Sendable, Equatable {
     }
 
     /// Nil when the party has no address of this family.
-    private func addresses(of party: SiteRule.Party, _ family: String) -> String? {
+    private func addresses(of party: FirewallRule.Party, _ family: String) -> String? {
         let settings = plan.settings
         let prefixes: [IPPrefix]
         switch party {

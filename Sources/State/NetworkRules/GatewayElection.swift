@@ -40,7 +40,7 @@ package struct GatewayElection: Sendable {
 
     /// What this gateway says.
     package private(set) var own: Heartbeat
-    private var heard: [IPv4Address: (beat: Heartbeat, at: ContinuousClock.Instant)] = [:]
+    private var heard: [IPv4Address: (heartbeat: Heartbeat, at: ContinuousClock.Instant)] = [:]
     private let began: ContinuousClock.Instant
     private var ticked: ContinuousClock.Instant?
     private var announced: ContinuousClock.Instant?
@@ -54,13 +54,13 @@ package struct GatewayElection: Sendable {
     }
 
     /// Whether another gateway is heard.
-    package var hasCompany: Bool { !heard.isEmpty }
+    package var hearsOtherGateway: Bool { !heard.isEmpty }
 
     /// Takes in the beat of another gateway.
-    package mutating func receive(_ beat: Heartbeat, now: ContinuousClock.Instant) {
-        heard[beat.sender] = (beat, now)
+    package mutating func receive(_ heartbeat: Heartbeat, now: ContinuousClock.Instant) {
+        heard[heartbeat.sender] = (heartbeat, now)
         // Whoever is left must have the last word.
-        if beat.holds { repeats = 3 }
+        if heartbeat.holds { repeats = 3 }
     }
 
     /// To be called before each beat, after all that has come was received.
@@ -68,10 +68,10 @@ package struct GatewayElection: Sendable {
         own.rank = rank
         // While this one stood still it could not listen.
         let stall = max(.zero, now - (ticked ?? now) - Self.period * 2)
-        heard = heard.mapValues { ($0.beat, min(now, $0.at + stall)) }
+        heard = heard.mapValues { ($0.heartbeat, min(now, $0.at + stall)) }
         ticked = now
         heard = heard.filter { now - $0.value.at < Self.silence }
-        let better = heard.values.map(\.beat).filter { $0.wins(over: own) }
+        let better = heard.values.map(\.heartbeat).filter { $0.wins(over: own) }
         if own.holds, better.contains(where: \.holds) {
             own.holds = false
             return .release

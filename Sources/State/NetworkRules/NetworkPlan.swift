@@ -70,7 +70,7 @@ package struct NetworkPlan: Sendable, Equatable {
     /// Of all sites, by address.
     package var containers: [PlacedAddress]
     /// Of all gateways, by name.
-    package var guests: [Guest] = []
+    package var guests: [VPNClient] = []
 
     /// Nil while the network is off, or the node has no address in it.
     package init?(of node: NodeID, _ table: NetworkTable, members: [NetworkMember], containers: [PlacedAddress]) {

@@ -3,14 +3,14 @@ package import StateCore
 
 /// Changes the rules and the guests of the cluster's network.
 package enum NetworkPolicyCommand: SubsystemCommand {
-    case addSiteRule(SiteRule, by: UserID, time: Timestamp)
+    case addSiteRule(FirewallRule, by: UserID, time: Timestamp)
     case removeSiteRule(number: Int, by: UserID, time: Timestamp)
     case addGuest(name: String, key: [UInt8], gateway: NodeID, until: Timestamp?, by: UserID, time: Timestamp)
     case removeGuest(name: String, by: UserID, time: Timestamp)
     /// Removes the guests whose date is over.
     case expireGuests(time: Timestamp)
     /// What a gateway says about itself.
-    case reportEntrance(Entrance)
+    case reportEntrance(VPNEndpoint)
 
     /// The names in the stored form.
     package enum CodingKeys: String, CodingKey, CaseIterable {
@@ -32,7 +32,7 @@ package enum NetworkPolicyCommand: SubsystemCommand {
 }
 
 /// Where guests dial a gateway.
-package struct Entrance: Sendable, Codable, Equatable {
+package struct VPNEndpoint: Sendable, Codable, Equatable {
     package let node: NodeID
     /// WireGuard's public key; it stands in the guests' files, so no schedule replaces it.
     package let key: [UInt8]
@@ -53,14 +53,14 @@ package struct Entrance: Sendable, Codable, Equatable {
 }
 
 /// A machine without an agent that has an address in the cluster's network.
-package struct Guest: Sendable, Codable, Equatable {
+package struct VPNClient: Sendable, Codable, Equatable {
     /// A DNS label.
     package let name: String
     /// WireGuard's public key.
     package let key: [UInt8]
     package let address: IPv4Address
     /// As its configuration has it.
-    package let entrance: Entrance
+    package let entrance: VPNEndpoint
     /// Nil means until it is removed.
     package let until: Timestamp?
 
@@ -74,11 +74,11 @@ package struct NetworkPolicy: Sendable, Codable, Equatable {
     package static let limits = (rules: 256, ports: 16, guests: 1024)
 
     /// The newest first; the first that fits decides.
-    package private(set) var rules: [SiteRule] = []
+    package private(set) var rules: [FirewallRule] = []
     /// By name.
-    package private(set) var guests: [Guest] = []
+    package private(set) var guests: [VPNClient] = []
     /// By node.
-    package private(set) var entrances: [Entrance] = []
+    package private(set) var entrances: [VPNEndpoint] = []
     private var lastRule = 0
     /// Addresses go round, so that the next guest does not inherit what others allow the address of the last.
     private var lastGuest: UInt32 = 0
@@ -87,7 +87,7 @@ package struct NetworkPolicy: Sendable, Codable, Equatable {
     package init() {}
 
     /// Nil until the gateway has reported.
-    package func entrance(at node: NodeID) -> Entrance? { entrances.first { $0.node == node } }
+    package func entrance(at node: NodeID) -> VPNEndpoint? { entrances.first { $0.node == node } }
 
     /// Carries a command out, or refuses it and changes nothing.
     package mutating func apply(
@@ -127,7 +127,7 @@ package struct NetworkPolicy: Sendable, Codable, Equatable {
                         "'\(gateway)' is not a gateway that accepts VPN clients. Name one of \(known)."
                     )
             }
-            try add(Guest(name: name, key: key, address: place.address, entrance: entrance, until: until), at: time)
+            try add(VPNClient(name: name, key: key, address: place.address, entrance: entrance, until: until), at: time)
             lastGuest = place.offset
             let end = until.map { ", until \($0)" } ?? ""
             audit.add(
@@ -165,7 +165,7 @@ package struct NetworkPolicy: Sendable, Codable, Equatable {
         rules.removeAll { [$0.from, $0.to].contains(.guest(name)) }
     }
 
-    private mutating func add(_ guest: Guest, at time: Timestamp) throws(Refusal) {
+    private mutating func add(_ guest: VPNClient, at time: Timestamp) throws(Refusal) {
         guard isLabel(guest.name) else {
             throw Refusal(.invalid, "A VPN client's name is 1 to 63 of a-z, 0-9 and '-', such as ada-laptop.")
         }
@@ -198,7 +198,7 @@ package struct NetworkPolicy: Sendable, Codable, Equatable {
         }
     }
 
-    private func check(_ rule: SiteRule, in network: NetworkTable) throws(Refusal) {
+    private func check(_ rule: FirewallRule, in network: NetworkTable) throws(Refusal) {
         _ = try network.requireOn()
         guard rule.ports.count <= Self.limits.ports else {
             throw Refusal(.invalid, "A rule has at most \(Self.limits.ports) ports. Write a range, such as 8000-8099.")

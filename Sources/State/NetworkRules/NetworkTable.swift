@@ -174,7 +174,7 @@ package struct NetworkTable: Sendable, Codable, Equatable {
         guard prefix == prefix.network else {
             throw Refusal(.invalid, "\(prefix) is an address within a network. Write \(prefix.network).")
         }
-        guard prefix.address.ipv4?.isForInterfaces ?? (0x20...0xFD).contains(prefix.address.bytes[0]) else {
+        guard prefix.address.ipv4?.isUnicastHost ?? (0x20...0xFD).contains(prefix.address.bytes[0]) else {
             throw Refusal(.invalid, "\(prefix) cannot be routed. Take a private network.")
         }
     }

@@ -1,7 +1,7 @@
 package import ClusterModel
 
 /// Who may, or may not, begin to talk to whom.
-package struct SiteRule: Sendable, Codable, Equatable {
+package struct FirewallRule: Sendable, Codable, Equatable {
     /// One end of a rule.
     package enum Party: Sendable, Equatable, CodedAsText {
         /// The subnets of all sites; a job without an address of its own has that of its node there.

@@ -83,7 +83,7 @@ package struct FencingConfiguration: Sendable, Equatable {
 /// supervises a container holds the deadline too. The instants are those of `ContinuousClock`, which is one clock for
 /// all processes of a machine and goes on while the machine sleeps. Nothing of this is written to a disk: an agent that
 /// starts has no authority before its first answer.
-package struct NodeAuthority: Sendable, Equatable {
+package struct NodeLease: Sendable, Equatable {
     /// A moment of the node's own clock.
     package typealias Instant = ContinuousClock.Instant
 
@@ -130,7 +130,7 @@ package struct NodeAuthority: Sendable, Equatable {
     }
 
     /// Whether what supervisors were promised is within the site's time; until it is, that time is not confirmed.
-    package func allows(_ promise: Instant, at now: Instant) -> Bool { promise <= now + siteTimeout }
+    package func allows(_ lease: Instant, at now: Instant) -> Bool { lease <= now + siteTimeout }
 
     /// Whether containers may run, be started or be restored now.
     ///

@@ -1,6 +1,6 @@
 package import ClusterModel
 
-/// Which nodes may be declared lost, as a leader knows it; the twin of ``NodeAuthority``.
+/// Which nodes may be declared lost, as a leader knows it; the twin of ``NodeLease``.
 ///
 /// One value belongs to one reign: a leader that was elected again begins a new one, since it does not know what others
 /// answered meanwhile. Compare ``term`` with the present one before each use.

@@ -96,7 +96,7 @@ extension NodeTable {
         lastMember = max(lastMember, registration.member)
         guard record != known else { return false }
         self[node] = record
-        tell(record, after: known, at: registration.time, audit: &audit)
+        auditRegistration(record, after: known, at: registration.time, audit: &audit)
         record.auditGPUHealth(since: known, at: registration.time, in: &audit)
         return true
     }
@@ -145,7 +145,7 @@ extension NodeTable {
         try require(longest <= 1024 && registration.version.utf8.count <= 64, "a text of it is too long")
     }
 
-    private func tell(_ record: NodeRecord, after known: NodeRecord?, at time: Timestamp, audit: inout AuditLog) {
+    private func auditRegistration(_ record: NodeRecord, after known: NodeRecord?, at time: Timestamp, audit: inout AuditLog) {
         let place = "member \(record.member), site \(record.site), \(record.role.rawValue), \(record.address)"
         let what: String? =
             switch (known?.state, record.state) {
@@ -221,12 +221,12 @@ extension NodeTable {
 
     /// Takes note of the labels that administrators gave a node, and of its queues; says whether that is news.
     package mutating func bind(_ node: NodeID, labels: [Label], queues: [QueueID], rank: Int?) -> Bool {
-        let isNews = try? change(node) {
+        let isChanged = try? change(node) {
             $0.machineRank = rank
             $0.givenLabels = labels.isEmpty ? nil : labels
             $0.queues = queues.isEmpty ? nil : queues
         }
-        return isNews ?? false
+        return isChanged ?? false
     }
 
     /// Says whose jobs an owned node takes; says whether that is news.

@@ -62,7 +62,7 @@ package struct Amounts: Sendable, Codable, Hashable, AdditiveArithmetic {
     }
 
     /// Whether there is as much of each resource.
-    package func fits(into room: Amounts) -> Bool {
-        vcpus <= room.vcpus + 1e-6 && memory <= room.memory && gpus <= room.gpus
+    package func fits(into capacity: Amounts) -> Bool {
+        vcpus <= capacity.vcpus + 1e-6 && memory <= capacity.memory && gpus <= capacity.gpus
     }
 }

@@ -23,9 +23,9 @@ package enum ShareCommand: SubsystemCommand {
         return account.sharesWork != nil || account.quota.gpus != account.quota.gpus?.rounded() ? 10 : 9
     }
 
-    package var time: Timestamp? { act.time }
+    package var time: Timestamp? { origin.time }
 
-    var act: (by: UserID, time: Timestamp) {
+    var origin: (by: UserID, time: Timestamp) {
         switch self {
         case .setAccountShare(_, let by, let time), .removeAccountShare(_, let by, let time),
             .setHalfLife(_, let by, let time), .setQueue(_, let by, let time), .removeQueue(_, let by, let time),

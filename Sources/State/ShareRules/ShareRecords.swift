@@ -49,20 +49,20 @@ package struct Quota: Sendable, Codable, Equatable {
     /// Those that wait do not count.
     package var jobs: Int?
     /// Of each job.
-    package var longestRun: Duration?
+    package var timeLimit: Duration?
 
     package init(
         vcpus: VCPUCount? = nil,
         memory: ByteCount? = nil,
         gpus: Double? = nil,
         jobs: Int? = nil,
-        longestRun: Duration? = nil
+        timeLimit: Duration? = nil
     ) {
         self.vcpus = vcpus
         self.memory = memory
         self.gpus = gpus
         self.jobs = jobs
-        self.longestRun = longestRun
+        self.timeLimit = timeLimit
     }
 
     /// The first limit that these amounts are over, such as `4.00 vCPUs`; nil when they fit.
@@ -82,7 +82,7 @@ package struct JobQueue: Sendable, Codable, Equatable {
     package var labels: [Label]
     /// Added to that of each job.
     package var priority: Int
-    package var longestRun: Duration?
+    package var timeLimit: Duration?
     /// Who may use it, sorted; empty means all.
     package var accounts: [AccountID] = []
     /// The accounts that had work in it when it was closed to them, sorted; version 11.

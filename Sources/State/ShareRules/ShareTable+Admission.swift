@@ -13,31 +13,31 @@ extension ShareTable {
         before: SchedulingOptions? = nil,
         at time: Timestamp
     ) throws(Refusal) -> JobSpecification {
-        var terms = specification.scheduling
-        try check(priority: terms.priority, longestRun: terms.timeLimit)
-        let isNewAccount = before == nil || before?.account != terms.account
-        if isNewAccount { terms.account = try choose(terms.account, for: user, isAdministrator: isAdministrator) }
-        let rules = rules(of: terms.account ?? AccountID(rawValue: user.rawValue))
-        if isNewAccount { try requireRoom(for: specification, in: rules) }
-        if !isAdministrator, terms.priority > max(rules.highestPriority, isNewAccount ? 0 : before?.priority ?? 0) {
+        var options = specification.scheduling
+        try check(priority: options.priority, timeLimit: options.timeLimit)
+        let isNewAccount = before == nil || before?.account != options.account
+        if isNewAccount { options.account = try choose(options.account, for: user, isAdministrator: isAdministrator) }
+        let rules = rules(of: options.account ?? AccountID(rawValue: user.rawValue))
+        if isNewAccount { try requireCapacity(for: specification, in: rules) }
+        if !isAdministrator, options.priority > max(rules.highestPriority, isNewAccount ? 0 : before?.priority ?? 0) {
             throw Refusal(
                 .invalid,
                 "Account '\(rules.name)' allows priorities up to \(rules.highestPriority). Ask for less, or have an "
-                    + "administrator run `godwit account set \(rules.name) --highest-priority \(terms.priority)`."
+                    + "administrator run `godwit account set \(rules.name) --highest-priority \(options.priority)`."
             )
         }
         // Where the highest is below 0, a job that names none is lowered and not refused.
-        if !isAdministrator, isNewAccount { terms.priority = min(terms.priority, rules.highestPriority) }
-        let isNewQueue = isNewAccount || before?.queue != terms.queue
+        if !isAdministrator, isNewAccount { options.priority = min(options.priority, rules.highestPriority) }
+        let isNewQueue = isNewAccount || before?.queue != options.queue
         if isNewQueue {
-            terms.queue = terms.queue ?? queues.first(where: \.isDefault)?.name
-            if let name = terms.queue { try requireQueue(name, openTo: isAdministrator ? nil : rules.name) }
+            options.queue = options.queue ?? queues.first(where: \.isDefault)?.name
+            if let name = options.queue { try requireQueue(name, openTo: isAdministrator ? nil : rules.name) }
         }
         // An administrator may give one job more time than its account has.
-        let isNewRun = before?.timeLimit != terms.timeLimit
+        let isNewRun = before?.timeLimit != options.timeLimit
         if specification.type.servesRequests {
             // A service never ends: a limit would kill its instances, and to ignore it would let anybody evade it.
-            if isNewQueue, !isAdministrator, let (_, whose) = timeLimit(of: terms, by: rules) {
+            if isNewQueue, !isAdministrator, let (_, whose) = timeLimit(of: options, by: rules) {
                 throw Refusal(
                     .invalid,
                     "A service cannot run in \(whose), which has a time limit. Choose another, or have an administrator "
@@ -45,12 +45,12 @@ extension ShareTable {
                 )
             }
         } else if before != nil && isNewRun ? !isAdministrator : isNewQueue {
-            try boundRun(&terms, by: rules)
+            try applyTimeLimit(&options, by: rules)
         }
-        if let name = terms.reservation, isNewAccount || before?.reservation != name {
+        if let name = options.reservation, isNewAccount || before?.reservation != name {
             try requireReservation(name, for: specification, openTo: isAdministrator ? nil : rules.name, at: time)
         }
-        if before == nil, let run = terms.timeLimit, case .cpuTime(let work, _) = specification.objective {
+        if before == nil, let run = options.timeLimit, case .cpuTime(let work, _) = specification.objective {
             let least = specification.declaredRunTime ?? work / specification.resources.cpus.rawValue
             try require(
                 least <= run,
@@ -60,7 +60,7 @@ extension ShareTable {
             )
         }
         var admitted = specification
-        admitted.scheduling = terms
+        admitted.scheduling = options
         return admitted
     }
 
@@ -85,7 +85,7 @@ extension ShareTable {
         return wanted
     }
 
-    private func requireRoom(for job: JobSpecification, in rules: ShareAccount) throws(Refusal) {
+    private func requireCapacity(for job: JobSpecification, in rules: ShareAccount) throws(Refusal) {
         try require(
             rules.quota.memory == nil || job.resources.memory != nil,
             "Account '\(rules.name)' has a quota of memory. Say what the job needs with `resources.memory`."
@@ -105,19 +105,19 @@ extension ShareTable {
     }
 
     /// The shorter of the account's and the queue's time limit.
-    private func timeLimit(of terms: SchedulingOptions, by rules: ShareAccount) -> (most: Duration, whose: String)? {
-        var bounds = rules.quota.longestRun.map { [($0, "account '\(rules.name)'")] } ?? []
-        if let queue = terms.queue.flatMap(queue), let most = queue.longestRun {
+    private func timeLimit(of options: SchedulingOptions, by rules: ShareAccount) -> (most: Duration, whose: String)? {
+        var bounds = rules.quota.timeLimit.map { [($0, "account '\(rules.name)'")] } ?? []
+        if let queue = options.queue.flatMap(queue), let most = queue.timeLimit {
             bounds.append((most, "queue '\(queue.name)'"))
         }
         return bounds.min { $0.0 < $1.0 }
     }
 
-    private func boundRun(_ terms: inout SchedulingOptions, by rules: ShareAccount) throws(Refusal) {
-        guard let (most, whose) = timeLimit(of: terms, by: rules) else { return }
-        let wanted = terms.timeLimit ?? most
+    private func applyTimeLimit(_ options: inout SchedulingOptions, by rules: ShareAccount) throws(Refusal) {
+        guard let (most, whose) = timeLimit(of: options, by: rules) else { return }
+        let wanted = options.timeLimit ?? most
         try require(wanted <= most, "The time limit of \(whose) is \(most.documentText). Ask for that or less.")
-        terms.timeLimit = wanted
+        options.timeLimit = wanted
     }
 
     private func requireReservation(

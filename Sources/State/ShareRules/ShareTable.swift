@@ -53,9 +53,9 @@ package struct ShareTable: Sendable, Codable, Equatable {
     }
 
     /// Refuses a reservation for which a node has no room beside the others.
-    package func requireRoom(for new: Reservation, on node: NodeID, of room: Amounts) throws(Refusal) {
+    package func requireCapacity(for new: Reservation, on node: NodeID, of capacity: Amounts) throws(Refusal) {
         try require(
-            (new.each ?? room).fits(into: room),
+            (new.each ?? capacity).fits(into: capacity),
             "Node \(node) has less than that; see `godwit node show \(node)`."
         )
         let others = reservations.filter {
@@ -65,7 +65,7 @@ package struct ShareTable: Sendable, Codable, Equatable {
             // The most is reserved when one begins.
             let moment = max(other.start, new.start)
             let together = others.filter { $0.start <= moment && moment < $0.end } + [new]
-            if together.reduce(Amounts.zero, { $0 + ($1.each ?? room) }).fits(into: room) { continue }
+            if together.reduce(Amounts.zero, { $0 + ($1.each ?? capacity) }).fits(into: capacity) { continue }
             throw Refusal(
                 .conflict,
                 "Reservation '\(other.name)' has node \(node) then. Choose another time, or end it with `godwit queue "
@@ -110,7 +110,7 @@ package struct ShareTable: Sendable, Codable, Equatable {
             labels[node.rawValue] = given.isEmpty ? nil : given
             sentence = "Node \(node) has the labels: \(list(given.map { "\($0.key)=\($0.value)" }) ?? "none")."
         }
-        audit.add(sentence, by: command.act.by.rawValue, at: command.act.time)
+        audit.add(sentence, by: command.origin.by.rawValue, at: command.origin.time)
     }
 
     private mutating func set(_ account: ShareAccount) throws(Refusal) -> String {
@@ -121,7 +121,7 @@ package struct ShareTable: Sendable, Codable, Equatable {
             min(quota.gpus ?? 0, Double(quota.jobs ?? 0)) >= 0 && quota.memory ?? .zero >= .zero,
             "A quota is at least 0."
         )
-        try check(priority: account.highestPriority, longestRun: quota.longestRun)
+        try check(priority: account.highestPriority, timeLimit: quota.timeLimit)
         try check(names: account.members, limit: account.isGroup == true ? 10_000 : 1024)
         try require(
             account.name != ShareAccount.standard || account.members.isEmpty,
@@ -138,14 +138,14 @@ package struct ShareTable: Sendable, Codable, Equatable {
                 "weight": account.weight, "vCPUs": quota.vcpus, "memory": quota.memory,
                 "GPUs": quota.gpus?.documentText,
                 "jobs": quota.jobs,
-                "longest run": quota.longestRun?.text, "highest priority": account.highestPriority,
+                "longest run": quota.timeLimit?.text, "highest priority": account.highestPriority,
                 "members": list(account.members), "work": account.sharesWork.map { _ in "shared" },
             ]
         )
     }
 
     private mutating func set(_ queue: JobQueue) throws(Refusal) -> String {
-        try check(priority: queue.priority, longestRun: queue.longestRun)
+        try check(priority: queue.priority, timeLimit: queue.timeLimit)
         try check(queue.labels)
         try check(names: queue.accounts)
         try queues.put(queue, at: \.name, "queue", limit: 64)
@@ -154,7 +154,7 @@ package struct ShareTable: Sendable, Codable, Equatable {
             "\(queue.isDefault ? "The default queue" : "Queue") '\(queue.name)'",
             [
                 "labels": list(queue.labels.map { "\($0.key)=\($0.value)" }), "priority": queue.priority,
-                "longest run": queue.longestRun?.text, "accounts": list(queue.accounts),
+                "longest run": queue.timeLimit?.text, "accounts": list(queue.accounts),
                 "state": queue.isStopped ? "stopped" : nil,
             ]
         )
@@ -180,9 +180,9 @@ package struct ShareTable: Sendable, Codable, Equatable {
         )
     }
 
-    func check(priority: Int, longestRun: Duration?) throws(Refusal) {
+    func check(priority: Int, timeLimit: Duration?) throws(Refusal) {
         try require(SchedulingOptions.priorities.contains(priority), "A priority is -1000 to 1000.")
-        try require(longestRun.map(SchedulingOptions.timeLimits.contains) ?? true, "A time limit is 1 s to 10 years.")
+        try require(timeLimit.map(SchedulingOptions.timeLimits.contains) ?? true, "A time limit is 1 s to 10 years.")
     }
 
     private func check(names: [some Identifier], limit: Int = 1024) throws(Refusal) {

@@ -5,7 +5,7 @@ import StateCore
 package struct SiteRecord: Sendable, Codable, Equatable {
     package let site: SiteID
     /// How long its jobs go on without a leader, where that is longer than `cluster.partitionTimeout`.
-    package internal(set) var partitionTimeout = AgreedTime()
+    package internal(set) var partitionTimeout = TwoPhaseTimeout()
     /// When a leader last heard one of its nodes; nil while it does.
     package internal(set) var cutOffSince: Timestamp?
     /// Nil while nothing is set.
@@ -15,7 +15,7 @@ package struct SiteRecord: Sendable, Codable, Equatable {
 }
 
 /// A time that one side keeps and the other relies on, so that it changes in two steps: wanted, then settled.
-package struct AgreedTime: Sendable, Codable, Equatable {
+package struct TwoPhaseTimeout: Sendable, Codable, Equatable {
     /// What was set last.
     package private(set) var wanted = Duration.zero
     /// What all who must know it have confirmed.

@@ -13,7 +13,7 @@ package struct SiteTable: Sendable, Codable, Equatable {
     /// By the names of their sites.
     package private(set) var links: [LinkLimit] = []
     /// How long voters wait for a leader, where that is longer than the built-in time.
-    package private(set) var electionTimeout = AgreedTime()
+    package private(set) var electionTimeout = TwoPhaseTimeout()
     /// Rises whenever a time is set; nodes tell the leader which one they keep to.
     package private(set) var revision: UInt64 = 0
 

@@ -1,15 +1,15 @@
 package import ClusterModel
 
 /// A user's request for a change, as the leader took it in.
-package struct Act: Sendable, Codable, Equatable {
+package struct UserRequest: Sendable, Codable, Equatable {
     package var user: UserID
     /// By the leader's clock.
     package var time: Timestamp
-    package var origin: ActOrigin
+    package var origin: RequestOrigin
     /// Of the signature; nil when there is none, or no other agent has seen it.
-    package var stamp: ActStamp?
+    package var stamp: RequestStamp?
 
-    package init(user: UserID, time: Timestamp, origin: ActOrigin, stamp: ActStamp? = nil) {
+    package init(user: UserID, time: Timestamp, origin: RequestOrigin, stamp: RequestStamp? = nil) {
         self.user = user
         self.time = time
         self.origin = origin
@@ -18,7 +18,7 @@ package struct Act: Sendable, Codable, Equatable {
 }
 
 /// From where an act came.
-package struct ActOrigin: Sendable, Codable, Equatable {
+package struct RequestOrigin: Sendable, Codable, Equatable {
     /// The agent that the user asked.
     package var agent: NodeID
     /// The user's IP address as that agent tells it; empty when it does not.
@@ -34,7 +34,7 @@ package struct ActOrigin: Sendable, Codable, Equatable {
 }
 
 /// What an act is about, unless that is the whole cluster.
-package enum ActSubject: Sendable, Codable, Equatable {
+package enum AuditSubject: Sendable, Codable, Equatable {
     /// With its name, since the audit outlives the job's record, and with the node that had it.
     case job(id: JobID, name: String, node: NodeID?)
     case node(name: NodeID)
@@ -43,7 +43,7 @@ package enum ActSubject: Sendable, Codable, Equatable {
 }
 
 /// What tells one signature from all others of its user.
-package struct ActStamp: Sendable, Codable, Equatable {
+package struct RequestStamp: Sendable, Codable, Equatable {
     /// How far a signature's time may be from the clock of who checks it; five minutes, as in Kerberos (RFC 4120).
     package static let tolerance: Duration = .seconds(300)
 

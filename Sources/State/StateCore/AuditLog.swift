@@ -10,9 +10,9 @@ package struct AuditEntry: Sendable, Codable, Equatable {
     /// One sentence; never a secret.
     package var what: String
     /// How a user's act came in; nil for what the cluster did by itself, and for entries before version 8.
-    package var origin: ActOrigin?
+    package var origin: RequestOrigin?
     /// What a user's act was about.
-    package var subject: ActSubject?
+    package var subject: AuditSubject?
     /// What happened, for programs; nil in entries from before state version 10.
     @Rare package var reason: Reason?
 
@@ -58,14 +58,14 @@ package struct AuditLog: Sendable, Codable, Equatable {
     }
 
     /// Adds what a user did under the next number.
-    package mutating func add(_ what: String, reason: Reason? = nil, of act: Act, on subject: ActSubject?) {
+    package mutating func add(_ what: String, reason: Reason? = nil, of request: UserRequest, on subject: AuditSubject?) {
         last += 1
-        let entry = AuditEntry(sequence: last, time: act.time, by: act.user.rawValue, what: what, reason: reason)
-        keep(entry, of: act, on: subject)
+        let entry = AuditEntry(sequence: last, time: request.time, by: request.user.rawValue, what: what, reason: reason)
+        keep(entry, of: request, on: subject)
     }
 
     /// Adds what a user's job did; any number of these cannot push out what administrators did.
-    package mutating func add(_ what: String, reason: Reason, by user: UserID, at time: Timestamp, in job: ActSubject) {
+    package mutating func add(_ what: String, reason: Reason, by user: UserID, at time: Timestamp, in job: AuditSubject) {
         last += 1
         let entry = AuditEntry(sequence: last, time: time, by: user.rawValue, what: what, subject: job, reason: reason)
         jobActs = (jobActs.take() ?? Pages()).adding(entry)
@@ -83,7 +83,7 @@ package struct AuditLog: Sendable, Codable, Equatable {
                 time: note.time,
                 by: note.user.rawValue,
                 what: note.what,
-                origin: ActOrigin(agent: node, address: note.address, isProved: false),
+                origin: RequestOrigin(agent: node, address: note.address, isProved: false),
                 reason: Reason(note.kind.code)
             )
             jobActs = (jobActs.take() ?? Pages()).adding(entry)
@@ -106,15 +106,15 @@ package struct AuditLog: Sendable, Codable, Equatable {
     }
 
     /// Marks the entries behind a number as what came of an act.
-    package mutating func attribute(after sequence: UInt64, to act: Act, on subject: ActSubject?) {
-        let told = Array(entries[entries.firstSortedIndex { $0.sequence > sequence }...])
-        entries.removeLast(told.count)
-        for entry in told { keep(entry, of: act, on: subject) }
+    package mutating func attribute(after sequence: UInt64, to request: UserRequest, on subject: AuditSubject?) {
+        let added = Array(entries[entries.firstSortedIndex { $0.sequence > sequence }...])
+        entries.removeLast(added.count)
+        for entry in added { keep(entry, of: request, on: subject) }
     }
 
-    private mutating func keep(_ entry: AuditEntry, of act: Act, on subject: ActSubject?) {
+    private mutating func keep(_ entry: AuditEntry, of request: UserRequest, on subject: AuditSubject?) {
         var entry = entry
-        entry.origin = act.origin
+        entry.origin = request.origin
         entry.subject = subject
         switch subject {
         // What the right submit can cause.

@@ -3,47 +3,47 @@ package import ClusterModel
 /// The signatures that have had their effect, for as long as a leader would take them.
 ///
 /// Part of the replicated state, so that the next leader knows them too.
-package struct SpentStamps: Sendable, Codable, Equatable {
+package struct ReplayCache: Sendable, Codable, Equatable {
     /// Stamps of one user that are kept; what that user signed before all of them is refused.
     package static let limit = 4096
 
     /// By user, then by time.
-    private var stamps: [String: [ActStamp]] = [:]
+    private var stamps: [String: [RequestStamp]] = [:]
 
     /// Knows none.
     package init() {}
 
     /// Whether an act's signature has had its effect.
-    package func contains(_ act: Act) -> Bool {
-        guard let stamp = act.stamp, let known = stamps[act.user.rawValue] else { return false }
+    package func contains(_ request: UserRequest) -> Bool {
+        guard let stamp = request.stamp, let known = stamps[request.user.rawValue] else { return false }
         return known[known.firstSortedIndex { $0.time >= stamp.time }...].contains(stamp)
     }
 
     /// Refuses an act that may have had its effect and been forgotten.
-    package func requireRecent(_ act: Act) throws(Refusal) {
-        guard let stamp = act.stamp, let known = stamps[act.user.rawValue], known.count >= Self.limit,
+    package func requireRecent(_ request: UserRequest) throws(Refusal) {
+        guard let stamp = request.stamp, let known = stamps[request.user.rawValue], known.count >= Self.limit,
             stamp.time <= known[0].time
         else { return }
         throw Refusal(
             .conflict,
-            "\(Self.limit) requests that \(act.user) signed after this one were carried out before it. Try again, and set "
+            "\(Self.limit) requests that \(request.user) signed after this one were carried out before it. Try again, and set "
                 + "the clock of this machine if it is behind."
         )
     }
 
     /// Takes note of an act's signature.
-    package mutating func spend(_ act: Act) {
-        guard let stamp = act.stamp else { return }
-        var known = stamps.removeValue(forKey: act.user.rawValue) ?? []
+    package mutating func spend(_ request: UserRequest) {
+        guard let stamp = request.stamp else { return }
+        var known = stamps.removeValue(forKey: request.user.rawValue) ?? []
         known.insert(stamp, at: known.firstSortedIndex { $0.time > stamp.time })
         if known.count > Self.limit { known.removeFirst() }
-        stamps[act.user.rawValue] = known
+        stamps[request.user.rawValue] = known
     }
 
     /// Forgets users whose signatures are all too old, even for a leader whose clock is an hour behind.
     package mutating func prune(at time: Timestamp) {
         guard !stamps.isEmpty else { return }
-        let oldest = time - (ActStamp.tolerance + .seconds(3600))
+        let oldest = time - (RequestStamp.tolerance + .seconds(3600))
         stamps = stamps.filter { $0.value.last?.time ?? oldest > oldest }
     }
 }

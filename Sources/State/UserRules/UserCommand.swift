@@ -53,7 +53,7 @@ package enum UserCommand: SubsystemCommand {
     }
 
     /// Whether a known user asks for it, so that the audit log attributes it.
-    package var isOfUsers: Bool {
+    package var isUserRequest: Bool {
         switch self {
         case .createKey, .revokeKey, .setLoginProvider, .removeLoginProvider, .disableUser, .transferData, .removeUser:
             true

@@ -49,7 +49,7 @@ extension FileService {
         of user: UserID,
         isConfined: Bool
     ) async throws -> Bucket {
-        let isIsolated = await replica.state.access.isClosed(.privacy) && isConfined
+        let isIsolated = await replica.state.access.isEnforced(.privacy) && isConfined
         var account = isIsolated ? AccountID(rawValue: user.rawValue) : nil
         // The containers of a group with the user's name are not that user's.
         if let own = account, await !replica.state.shares.rules(of: own).hasMember(user) {
@@ -65,7 +65,7 @@ extension FileService {
 
     /// A check that throws unless so much more fits into a folder, within the reserve and a user's share.
     package func spaceCheck(in folder: String, of user: UserID) async -> @Sendable (DiskUse) throws -> Void {
-        let isLimited = await replica.state.access.isClosed(.privacy) && store.sharesDisk(with: folder)
+        let isLimited = await replica.state.access.isEnforced(.privacy) && store.sharesDisk(with: folder)
         let share = isLimited ? await share(of: user) : nil
         return { more in
             let space = try FileSystem.space(at: folder)

@@ -204,7 +204,7 @@ extension FileService {
         defer { busyOutputs.withLock { $0.subtract(ids) } }
         // Nothing else of this changes the replicated state, so the audit log would not see it.
         if let act = RunningAct.present, let first = reply.outputs.first {
-            let subject = ActSubject.job(
+            let subject = AuditSubject.job(
                 id: JobID(rawValue: first.job),
                 name: first.name,
                 node: NodeID(rawValue: first.node)

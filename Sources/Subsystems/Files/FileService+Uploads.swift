@@ -29,7 +29,7 @@ extension FileService {
         let entry = store.entry(request.sha256, of: owner)
         try await failing {
             if !entry.hasContent {
-                let isLimited = await replica.state.access.isClosed(.privacy) && replies.call.peer.right != .admin
+                let isLimited = await replica.state.access.isEnforced(.privacy) && replies.call.peer.right != .admin
                 await limitStorage(of: owner, isLimited: isLimited)
                 // Before its folder is made, which takes an inode even if nothing follows.
                 try store.requireSpace(for: size - min(size, entry.partSize), of: owner)

@@ -106,7 +106,7 @@ package struct ClusterEndpoint: Sendable {
         let state = await replica.state
         let cluster = own.cluster.rawValue
         var groups = [TargetGroup(targets: [host], labels: ["cluster": cluster, "instance": cluster])]
-        for record in state.members where record.state != .left && !state.isMeantToBeAway(record.node) {
+        for record in state.members where record.state != .left && !state.isExpectedOffline(record.node) {
             let name = record.node.rawValue
             let labels = [
                 "__metrics_path__": "/nodes/\(name)/metrics", "cluster": cluster, "instance": name, "node": name,

@@ -94,7 +94,7 @@ package actor NetworkService: Service {
             return false
         }
         replan(state, changed: changed)
-        plan?.guests = state.perimeter.guests
+        plan?.guests = state.networkPolicy.guests
         var isReady = false
         var problems = [String]()
         if let plan {

@@ -50,7 +50,7 @@ final class PortService: Sendable {
         _ = try PortTarget(wanted)
         if let job {
             let what = "Asked to forward to port \(request.port) of job '\(job.specification.name)'."
-            return try await allow(wanted, on: holder(of: job, call), ActSubject(job), what, call)
+            return try await allow(wanted, on: holder(of: job, call), AuditSubject(job), what, call)
         }
         let from = request.node.isEmpty ? act.origin.agent : NodeID(rawValue: request.node)
         guard from == node || state.node(from) != nil else { throw RPCFailure.noNode(from.rawValue, state) }
@@ -74,10 +74,10 @@ final class PortService: Sendable {
             $0.command = request.isOwn ? [] : request.command
             $0.isOwn = request.isOwn
         }
-        return try await allow(wanted, on: holder, ActSubject(job), what, call)
+        return try await allow(wanted, on: holder, AuditSubject(job), what, call)
     }
 
-    private func presentAct() throws -> Act {
+    private func presentAct() throws -> UserRequest {
         guard let act = RunningAct.present else {
             throw RPCFailure(.unavailable, "the cluster was just upgraded; try again", wasNotBegun: true)
         }
@@ -114,7 +114,7 @@ final class PortService: Sendable {
     private func allow(
         _ request: WirePortPassRequest,
         on from: NodeID,
-        _ subject: ActSubject,
+        _ subject: AuditSubject,
         _ what: String,
         _ call: RPCCall
     ) async throws -> WirePortOpenReply {

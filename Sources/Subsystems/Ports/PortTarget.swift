@@ -37,7 +37,7 @@ enum PortTarget: Sendable, Equatable {
             self = .job(JobID(rawValue: job), port: port)
             return
         }
-        guard let address = IPv4Address(address), address.isForInterfaces || address.bytes[0] == 127 else {
+        guard let address = IPv4Address(address), address.isUnicastHost || address.bytes[0] == 127 else {
             throw RPCFailure(.invalid, "write the IPv4 address of one machine, such as 10.1.2.3")
         }
         self = .address(address, port: port)

@@ -54,12 +54,12 @@ struct OutputFetch: Sendable {
         guard let output = dependencies.output else { return }
         // What this node has fetched before is not sent again; clocks may differ.
         let last = await dependencies.replica.state.machines.lastKeeper(of: record.name)
-        let since = last.flatMap { $0.keeper == dependencies.facts.node ? $0.until - ActStamp.tolerance : nil } ?? .epoch
+        let since = last.flatMap { $0.keeper == dependencies.facts.node ? $0.until - RequestStamp.tolerance : nil } ?? .epoch
         let request = WireOutputFetchRequest.with { $0.sinceUnixSeconds = since.seconds }
         let tooSlow = RPCFailure(.unavailable, "its output was not fetched within \(Self.timeLimit.text)")
         try await withTimeout(Self.timeLimit, throwing: tooSlow) {
             var lack: String?
-            if await dependencies.replica.state.version >= NodeRecord.keptOutputMovesSince {
+            if await dependencies.replica.state.has(.keptOutputTransfer) {
                 lack = try await output.kept.takeAll(from: record.name, through: dependencies.link) {
                     try await check($0, on: record)
                     return await dependencies.spaceCheck(JobID(rawValue: $0.job))

@@ -98,7 +98,7 @@ struct ProviderCalls: Sendable {
                         $0.provider == settings.provider && $0.via == settings.via
                     } == true
                 }
-                func marks(_ powers: Power...) -> [MachineMark] {
+                func marks(_ powers: PowerState...) -> [MachineMark] {
                     own.filter { powers.contains($0.power) }.map {
                         MachineMark(owner: mark.owner, name: $0.name.rawValue, token: $0.token)
                     }

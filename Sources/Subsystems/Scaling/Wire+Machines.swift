@@ -84,7 +84,7 @@ extension WireScaleReply {
             classes.append(wire)
             for name in table.places(of: settings) {
                 let record = table.record(name, of: settings, at: .epoch)
-                guard record.power != .off || record.hand != nil || !settings.nodes.isEmpty else { continue }
+                guard record.power != .off || record.manualOverride != nil || !settings.nodes.isEmpty else { continue }
                 var machine = WireMachine()
                 machine.name = name.rawValue
                 machine.className = settings.name
@@ -92,7 +92,7 @@ extension WireScaleReply {
                 machine.sinceUnixSeconds = (record.drained ?? record.since).seconds
                 machine.reason = record.reason
                 machine.jobCount = UInt32(state.jobsLeft(on: name).count)
-                machine.byHand = record.hand?.rawValue ?? ""
+                machine.byHand = record.manualOverride?.rawValue ?? ""
                 if record.power == .on || record.power == .draining, let end = state.node(name)?.allocationEnd {
                     machine.allocationEndUnixSeconds = end.seconds
                 }

@@ -22,7 +22,7 @@ final class Link {
     let certificate: CertificateSummary
     /// Nil at the end that accepted the connection.
     let approach: Approach?
-    var pulse: Pulse
+    var pulse: LinkHealth
     var isLive = false
     /// The round-trip time that this node last advertised for the link.
     var advertised = Duration.zero
@@ -43,7 +43,7 @@ final class Link {
         self.peer = peer
         self.certificate = certificate
         self.approach = approach
-        pulse = Pulse(now: channel.eventLoop.uptime)
+        pulse = LinkHealth(now: channel.eventLoop.uptime)
     }
 
     /// Sends a message, or closes the link if the peer has left megabytes unread.

@@ -127,7 +127,7 @@ extension Relay {
     /// Recomputes all routes, closes streams on broken routes, and reports the nodes that have become reachable.
     func updateRoutes() {
         if exchange(&isAdvertDue, with: false) { advertise() }
-        let (before, ways, stations) = (ways, map.ways(from: own), map.stations)
+        let (before, ways, stations) = (ways, map.routes(from: own), map.stations)
         shared.withLock { $0.ways = ways }
         plan = DialPlan(Set(stations + links.values.map(\.peer) + [own]).sorted { $0.node < $1.node })
         let reached = Set(ways.values.compactMap(\.stations.last?.site))

@@ -51,7 +51,7 @@ extension Relay {
             for text in [seen] + advert.addresses.reversed().map({ try? PeerAddress($0).host }) {
                 // A dual-stack socket reports an IPv4 peer as ::ffff:A.B.C.D.
                 guard let host = text?.split(separator: ":").last.flatMap({ IPv4Address($0) }) else { continue }
-                if host.isForInterfaces, !hosts.contains(host) { hosts.append(host) }
+                if host.isUnicastHost, !hosts.contains(host) { hosts.append(host) }
             }
             attachment = Attachment(site: signer.site, bytes: Array(advert.attachment), hosts: hosts)
         }

@@ -39,9 +39,9 @@ extension Relay {
         let ways = ways
         let due = targets().filter { target in
             guard let attempt = attempts[target] else { return true }
-            let hasWay = (target.station ?? attempt.answered).map { ways[$0.node] != nil } ?? !roster.isLeaderless
+            let hasRoute = (target.station ?? attempt.answered).map { ways[$0.node] != nil } ?? !roster.isLeaderless
             return attempt.task == nil
-                && now - attempt.at >= DialPlan.pause(afterFailures: attempt.count, hasWay: hasWay && owner == nil)
+                && now - attempt.at >= DialPlan.pause(afterFailures: attempt.count, hasRoute: hasRoute && owner == nil)
         }
         let freeSlots = Self.dialLimit - attempts.values.count { $0.task != nil }
         for target in due.sorted(by: { attempts[$0]?.at ?? .zero < attempts[$1]?.at ?? .zero }).prefix(freeSlots) {
@@ -114,7 +114,7 @@ extension Relay {
             links.values.filter { $0.isLive || $0.pulse.roundTrip == nil && $0.approach != nil }.map(\.peer)
         )
         guard !others.contains(peer),
-            peer.site == own.site || ways[peer.node] == nil || plan.hasRoom(own, linked: others)
+            peer.site == own.site || ways[peer.node] == nil || plan.wantsMoreLinks(own, linked: others)
         else { return }
         add(link)
     }

@@ -31,7 +31,7 @@ extension Relay {
         for known in adverts.values where !isUplink(link) { link.send(.advert(known.signed)) }
         guard ticker == nil else { return }
         tickedAt = eventLoop.uptime
-        let period = TimeAmount(Pulse.period)
+        let period = TimeAmount(LinkHealth.period)
         ticker = eventLoop.scheduleRepeatedTask(initialDelay: period, delay: period) { _ in
             self.assumeIsolated { $0.tick() }
         }
@@ -110,7 +110,7 @@ extension Relay {
     private func tick() {
         let moment = eventLoop.uptime
         // Time during which this agent was stalled does not count as silence of its peers.
-        let stall = max(.zero, moment - tickedAt - Pulse.period)
+        let stall = max(.zero, moment - tickedAt - LinkHealth.period)
         tickedAt = moment
         var queueing: [SiteID: Duration] = [:]
         var sharers: [String: Set<NodeID>] = [:]

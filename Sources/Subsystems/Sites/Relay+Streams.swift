@@ -20,7 +20,7 @@ final class Segment {
     let confirmed: EventLoopPromise<Void>
     var channel: (any Channel)?
     /// The whole route; set only on the node that opened the stream.
-    var way: Way?
+    var way: SourceRoute?
     var isOpen = false
 
     init(_ ticket: [UInt8], on link: Link, isBulk: Bool) {
@@ -48,7 +48,7 @@ extension Relay {
     private static let datagramByteLimit = 16 << 10
 
     /// Opens a raw connection to the RPC server of a route's last node; throws `RPCFailure`.
-    func stream(along way: Way, isBulk: Bool) async throws -> any Channel {
+    func stream(along way: SourceRoute, isBulk: Bool) async throws -> any Channel {
         let segment = try extend(way.nodes.map(\.rawValue), to: way.nodes[1], over: link(to: way.nodes[1]), isBulk: isBulk)
         segment.way = way
         return try await segment.opened()
@@ -72,7 +72,7 @@ extension Relay {
     ///
     /// A route names nodes and follows existing links, so nobody can make a gateway connect to an arbitrary address.
     private func next(on way: [String], from link: Link) throws -> NodeID? {
-        guard way.count <= Way.nodeLimit, Set(way).count == way.count, way.allSatisfy(isLabel),
+        guard way.count <= SourceRoute.nodeLimit, Set(way).count == way.count, way.allSatisfy(isLabel),
             let position = way.firstIndex(of: own.node.rawValue), position > 0, way[position - 1] == link.peer.node.rawValue
         else { throw RPCFailure(.invalid, "that is not a route from \(link.peer.node) through \(own.node)") }
         let isLast = position == way.count - 1

@@ -62,7 +62,7 @@ package actor Relay {
 
     /// The state that other threads read without entering the actor.
     struct Shared {
-        var ways: [NodeID: Way] = [:]
+        var ways: [NodeID: SourceRoute] = [:]
         var owned = OwnedLinks()
         var receive: (@Sendable ([UInt8], NodeID) -> Void)?
         var seedProblems: [String] = []
@@ -119,7 +119,7 @@ package actor Relay {
     var unpaced: [ObjectIdentifier: (site: SiteID, client: RPCClient)] = [:]
 
     nonisolated var settings: RelaySettings { dialler.settings }
-    nonisolated var ways: [NodeID: Way] { shared.withLock { $0.ways } }
+    nonisolated var ways: [NodeID: SourceRoute] { shared.withLock { $0.ways } }
 
     /// Makes the relay of the node that the TLS contexts identify; it does nothing before `start`.
     package init(

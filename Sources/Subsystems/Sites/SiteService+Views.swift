@@ -196,7 +196,7 @@ extension Relay {
     /// Describes the route in use, or else the best one; nil if there is none or the connection is direct.
     func trace(from: Station, to: Station, isConnected: Bool) -> WireSiteTraceReply? {
         let used = segments.values.filter { !$0.isBulk }.compactMap(\.way).first { $0.stations.last == to }
-        let best = ways[from.node] == nil ? nil : map.ways(from: from)[to.node]
+        let best = ways[from.node] == nil ? nil : map.routes(from: from)[to.node]
         guard let way = isConnected ? used : best else { return nil }
         var reply = WireSiteTraceReply()
         reply.roundTripSeconds = way.roundTrip.inSeconds
@@ -224,7 +224,7 @@ extension Relay {
     }
 }
 
-extension Way {
+extension SourceRoute {
     fileprivate var sitesBetween: [String] {
         var seen = Set([stations.first?.site, stations.last?.site])
         return stations.filter { seen.insert($0.site).inserted }.map(\.site.rawValue)

@@ -52,7 +52,7 @@ final class Splice: ChannelDuplexHandler {
 
 /// The rate limiter that all bulk streams to one site share.
 final class SharedPace {
-    var pace = Pace()
+    var pace = BulkPacer()
 }
 
 /// Delays writes to keep to a shared rate; the splice or RPC flow control bounds its queue.

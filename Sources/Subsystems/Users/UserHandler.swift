@@ -127,7 +127,7 @@ struct UserHandler: Sendable {
         }
     }
 
-    private static func list(_ possessions: [Possession], in reply: inout WireUserReply) {
+    private static func list(_ possessions: [UserResource], in reply: inout WireUserReply) {
         let jobs = possessions.filter { $0.kind == .job }
         reply.omittedJobs = UInt32(clamping: jobs.count - jobLimit)
         reply.possessions = (jobs.prefix(jobLimit) + possessions.filter { $0.kind != .job }).map { possession in

@@ -2,7 +2,7 @@ import ClusterState
 
 /// The cases of `Command`; a new one does not compile until ``RandomCluster/draw(_:)`` has it.
 enum CommandFamily: CaseIterable {
-    case attributed, job, flow, checkpoint, copy, steer, share, machine, migration, node, site, network, perimeter
+    case attributed, job, flow, checkpoint, copy, steer, share, machine, migration, node, site, network, networkPolicy
     case trust, access, sealing, secret, user, invitation, service, function, gang, dataset, volume
 
     init(_ command: Command) {
@@ -19,7 +19,7 @@ enum CommandFamily: CaseIterable {
         case .node: self = .node
         case .site: self = .site
         case .network: self = .network
-        case .perimeter: self = .perimeter
+        case .networkPolicy: self = .networkPolicy
         case .trust: self = .trust
         case .access: self = .access
         case .sealing: self = .sealing
@@ -51,7 +51,7 @@ extension RandomCluster {
         case .node: .node(nodeCommand())
         case .site: .site(siteCommand())
         case .network: .network(networkCommand())
-        case .perimeter: .perimeter(perimeterCommand())
+        case .networkPolicy: .networkPolicy(networkPolicyCommand())
         case .trust: .trust(trustCommand())
         case .access: .access(accessCommand())
         case .sealing: .sealing(sealingCommand())

@@ -21,9 +21,9 @@ extension RandomCluster {
         for command in commands { try propose(command) }
     }
 
-    func act() -> Act {
-        let origin = ActOrigin(agent: permanentNodes[0], address: "", isProved: true)
-        return Act(user: admin, time: now, origin: origin, stamp: ActStamp(time: now, nonce: UInt64(nextNumber())))
+    func act() -> UserRequest {
+        let origin = RequestOrigin(agent: permanentNodes[0], address: "", isProved: true)
+        return UserRequest(user: admin, time: now, origin: origin, stamp: RequestStamp(time: now, nonce: UInt64(nextNumber())))
     }
 
     func attributedCommand() -> AttributedCommand {
@@ -40,7 +40,7 @@ extension RandomCluster {
             memory: dice.value(nil, or: dice.bytes),
             gpus: dice.value(nil, or: 0, 0.5, 1e9),
             jobs: dice.value(nil, or: 0, 2, .max),
-            longestRun: dice.value(nil, or: dice.duration)
+            timeLimit: dice.value(nil, or: dice.duration)
         )
         let account = ShareAccount(
             name: AccountID(rawValue: name),
@@ -93,9 +93,9 @@ extension RandomCluster {
         return dice.pick([.setNetwork(settings, by: admin, time: now), .setSiteNetwork(change, by: admin, time: now)])
     }
 
-    func perimeterCommand() -> NetworkPolicyCommand {
-        let parties: [SiteRule.Party] = [.containers, .guests, .site(dice.site), .job("job-a", of: dice.user)]
-        let rule = SiteRule(
+    func networkPolicyCommand() -> NetworkPolicyCommand {
+        let parties: [FirewallRule.Party] = [.containers, .guests, .site(dice.site), .job("job-a", of: dice.user)]
+        let rule = FirewallRule(
             from: dice.pick(parties),
             to: dice.pick(parties),
             ports: [.tcp(1...65535)],
@@ -127,7 +127,7 @@ extension RandomCluster {
 
     func accessCommand() -> AccessCommand {
         dice.pick([
-            .setGates([dice.pick(AccessGate.allCases)], closed: dice.oneIn(2), by: admin, time: now),
+            .setGates([dice.pick(SecuritySetting.allCases)], closed: dice.oneIn(2), by: admin, time: now),
             .setRequestRate(perSecond: dice.value(100, or: 0, .max), by: admin, time: now),
             .setRecordRetention(dice.duration, by: admin, time: now), .allowVoters([anyNode], by: admin, time: now),
         ])

@@ -97,7 +97,7 @@ final class RandomCluster {
     func propose(_ command: Command, from node: NodeID? = nil) throws -> Bool {
         guard state.objection(to: command) == nil else { return false }
         if let node { return try apply(.attributed(.ofNode(node: node, command: command))) }
-        return try apply(command.isOfUsers ? .attributed(.ofUser(act: act(), command: command)) : command)
+        return try apply(command.isUserRequest ? .attributed(.ofUser(act: act(), command: command)) : command)
     }
 
     func require(_ holds: Bool, _ rule: @autoclosure () -> String) throws {

@@ -77,7 +77,7 @@ final class Simulation {
         // One entry at a time, so that reigns end between the old entries and the new one.
         if profile.theme == .shortReigns { (configuration.appendByteLimit, configuration.inflightLimit) = (40, 1) }
         configuration.applyByteLimit = 400
-        configuration.restDelay = .milliseconds(100)
+        configuration.quiescenceDelay = .milliseconds(100)
         self.configuration = configuration
         let count = profile.voterCount + profile.spareCount
         let voters = (1...profile.voterCount).map { RaftMemberID(rawValue: UInt64($0)) }
@@ -198,7 +198,7 @@ final class Simulation {
                 seed: generator.next(),
                 now: localTime(number)
             )
-            (node.plantedBugs, node.mayRest) = (bugs, rests)
+            (node.plantedBugs, node.mayQuiesce) = (bugs, rests)
             if node.term < statistics.terms[number, default: .zero] {
                 checkers.report("hard state: member \(number + 1) went back to term \(node.term)")
             }

@@ -84,7 +84,7 @@ extension MachineInventory {
         }
         if let why = state.obstacle(to: settings) { return ClassStatus(kind: .unavailable, message: why, error: why) }
         let absent = fleet.machines(of: kind).filter { records[$0].power != .on && !isSurplus($0) }
-        if !absent.isEmpty, absent.allSatisfy({ records[$0].hand == .stopped }) {
+        if !absent.isEmpty, absent.allSatisfy({ records[$0].manualOverride == .stopped }) {
             let message =
                 "An administrator stopped the machines of class \(name); `godwit scale resume \(name)` allows them again."
             return ClassStatus(kind: .stopped, message: message)

@@ -46,9 +46,9 @@ struct MachineInventory {
                 shown,
                 as: number,
                 lastUsed: (lastUsed[record.name] ?? now).seconds,
-                isScaleDownDisabled: mustStop || record.hand == .started || isCordonedByHand(number) || isRenewing
+                isScaleDownDisabled: mustStop || record.manualOverride == .started || isCordonedByHand(number) || isRenewing
                     || observation.voters.contains(record.name),
-                isScaleUpDisabled: record.hand == .stopped || isSurplus(number) || isTaken
+                isScaleUpDisabled: record.manualOverride == .stopped || isSurplus(number) || isTaken
             )
             // A node may get jobs before a pass notices that its machine is on.
             guard node?.state.isLive == true else { continue }
@@ -65,7 +65,7 @@ struct MachineInventory {
     func forcedReason(toStop number: Int) -> Order.Reason? {
         if records[number].reclaimed != nil { return .reclaimed }
         // The maximum takes precedence: a machine that is only stopped may keep its disk, and so keep its class in use.
-        return isSurplus(number) ? .maximum : records[number].hand == .stopped ? .asked : nil
+        return isSurplus(number) ? .maximum : records[number].manualOverride == .stopped ? .asked : nil
     }
 
     /// Whether a machine is beyond a maximum that was lowered.
@@ -77,10 +77,10 @@ struct MachineInventory {
         // In a class that lists its nodes, any may be on. Those started by hand are kept first, then the lowest
         // indices.
         func runs(_ one: Int) -> Bool {
-            [.on, .draining].contains(records[one].power) && records[one].hand != .stopped
+            [.on, .draining].contains(records[one].power) && records[one].manualOverride != .stopped
         }
-        guard numbers.count > maximum, runs(number), records[number].hand == nil else { return false }
-        return numbers.count { runs($0) && ($0 < number || records[$0].hand == .started) } >= maximum
+        guard numbers.count > maximum, runs(number), records[number].manualOverride == nil else { return false }
+        return numbers.count { runs($0) && ($0 < number || records[$0].manualOverride == .started) } >= maximum
     }
 
     /// Whether an administrator has cordoned a machine, which is then kept for inspection until its node is removed.

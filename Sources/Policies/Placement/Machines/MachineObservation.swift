@@ -23,7 +23,7 @@ package struct MachineStep: Sendable, Hashable {
     /// The machine's name.
     package let name: NodeID
     private let token: String
-    private let power: Power
+    private let power: PowerState
     private let since: Timestamp
     private let drained: Timestamp?
 

@@ -65,7 +65,7 @@ struct ScalingPass {
                 "Machine \(record.name) \(record.suspends ? "is suspended" : "was destroyed")."
             )
         case (.on, .suspended) where !isReachable, (.draining, .suspended) where !isReachable:
-            inventory.records[number].hand = .stopped
+            inventory.records[number].manualOverride = .stopped
             transition(number, as: .suspended, "Machine \(record.name) was stopped at its provider, and stays stopped.")
         case (.on, let report), (.draining, let report):
             // Jobs may run on in a site that is cut off.
@@ -94,7 +94,7 @@ struct ScalingPass {
         else {
             return
         }
-        if isKnown { inventory.records[number].hand = .started }
+        if isKnown { inventory.records[number].manualOverride = .started }
         inventory.fleet.adopt(number, now: now.seconds)
         transition(number, as: .on, "Machine \(record.name) \(isKnown ? "was started by hand, and stays" : "is") on.")
     }
@@ -112,13 +112,13 @@ struct ScalingPass {
         if let order { apply(order) }
     }
 
-    private mutating func transition(_ number: Int, as power: Power, _ message: String) {
+    private mutating func transition(_ number: Int, as power: PowerState, _ message: String) {
         inventory.fleet.change(number, to: power, now: now.seconds)
         (inventory.records[number].power, inventory.records[number].since) = (power, now)
         // This pass may request a new machine of the same name, which the provider must not mistake for the old one.
         if power == .off { inventory.records[number].token = "" }
         // After an ordinary transition, the reason for the start or stop is more useful than this message.
-        if failures[inventory.records[number].name] != nil || inventory.records[number].hand != nil {
+        if failures[inventory.records[number].name] != nil || inventory.records[number].manualOverride != nil {
             inventory.records[number].reason = message
         }
         audit(inventory.records[number], message)
@@ -138,10 +138,10 @@ struct ScalingPass {
         let moment = now.seconds
         guard let reason = inventory.forcedReason(toStop: number) else {
             let settings = inventory.fleet.classes[machine.classIndex]
-            guard !machine.power.isPaid, !machine.isScaleUpDisabled || record.hand == .started, settings.isAvailable,
+            guard !machine.power.isPaid, !machine.isScaleUpDisabled || record.manualOverride == .started, settings.isAvailable,
                 !inventory.fleet.isBackingOff(machine.classIndex, now: moment), inventory.fleet.isBelowMaximum(machine.classIndex)
             else { return }
-            if record.hand == .started {
+            if record.manualOverride == .started {
                 apply(inventory.fleet.start(number, because: .asked, now: moment))
             } else if machine.power == .suspended, !settings.isFrozen, isDueForRenewal(number) {
                 apply(inventory.fleet.start(number, because: .renewal, now: moment))
@@ -226,7 +226,7 @@ struct ScalingPass {
             return blocked("a permanent node has a copy of its data sets")
         }
         let keepsOutput = state.node(record.name)?.labels.contains(NodeRecord.keptOutputLabel) == true
-        if keepsOutput, state.version < NodeRecord.keptOutputMovesSince {
+        if keepsOutput, !state.has(.keptOutputTransfer) {
             return blocked("the output that it could not store is taken from its folder kept-output")
         }
         guard case .emptied(let keeper) = observation.reports[MachineStep(record)] else {

@@ -18,7 +18,7 @@ extension Gateway {
         if let hop = hop(to: other) { effects.append(.send(message, to: other, over: hop)) }
     }
 
-    private func hop(to other: NodeID) -> Hop? { places[other].flatMap { peers[$0].link.hop } }
+    private func hop(to other: NodeID) -> Hop? { peerIndices[other].flatMap { peers[$0].link.hop } }
 
     mutating func pass(_ message: PathMessage, from sender: NodeID, now: Duration) {
         switch message {
@@ -43,24 +43,24 @@ extension Gateway {
 
     /// Passes an answer on towards the beginning of its path; true if that is here.
     private mutating func hasReturned(_ message: PathMessage, along path: [NodeID], from sender: NodeID) -> Bool {
-        guard let place = path.dropLast().firstIndex(of: node), path[place + 1] == sender else { return false }
-        if place > 0 { send(message, to: path[place - 1]) }
-        return place == 0
+        guard let position = path.dropLast().firstIndex(of: node), path[position + 1] == sender else { return false }
+        if position > 0 { send(message, to: path[position - 1]) }
+        return position == 0
     }
 
     private mutating func grant(_ claim: PathMessage.Claim, from sender: NodeID, now: Duration) {
         let id = claim.tunnel
         let path = claim.path
         let old = grants[claim.tunnel]
-        guard let place = path.dropFirst().firstIndex(of: node), path[place - 1] == sender, let hop = hop(to: sender),
-            path.first == id.near.node, path.last == id.far.node, path.allSatisfy({ $0 == node || places[$0] != nil }),
+        guard let position = path.dropFirst().firstIndex(of: node), path[position - 1] == sender, let hop = hop(to: sender),
+            path.first == id.near.node, path.last == id.far.node, path.allSatisfy({ $0 == node || peerIndices[$0] != nil }),
             old != nil || grants.count < Self.grantLimit, claim.indices.allSatisfy({ owners[$0] ?? id == id })
         else { return }
         // So a packet only ever goes to one who has a later claim, or has had the same one earlier.
         guard claim.version >= old?.claim.version ?? 0 else { return }
         grants[id] = Grant(claim: claim, next: sender, until: now + Self.grantLife)
         if old?.claim.version != claim.version { steer(claim.indices, of: id, .onward(hop), for: old?.claim.indices) }
-        guard id.far.node == node else { return send(.claim(claim), to: path[place + 1]) }
+        guard id.far.node == node else { return send(.claim(claim), to: path[position + 1]) }
         if old?.claim.path != path { chooseAt = .zero }
         // Without an answer it comes again, until this end has learnt of the key.
         guard let isNew = tunnels[id.reversed]?.accepts(claim.handshake, leads: node < id.near.node, now: now) else {

@@ -16,27 +16,27 @@ extension Gateway {
 
     /// Notes that WireGuard knows both keys of a tunnel.
     package mutating func open(_ id: TunnelID, now: Duration) {
-        guard tunnels[id] == nil, let place = places[id.far.node] else { return }
+        guard tunnels[id] == nil, let position = peerIndices[id.far.node] else { return }
         tunnels[id] = Tunnel()
-        peers[place].tunnels.append(id)
-        watch(place)
+        peers[position].tunnels.append(id)
+        watch(position)
         restart(id, now: now)
         chooseAt = .zero
     }
 
     /// Ends a tunnel.
     package mutating func close(_ id: TunnelID) {
-        guard let tunnel = tunnels.removeValue(forKey: id), let place = places[id.far.node] else { return }
+        guard let tunnel = tunnels.removeValue(forKey: id), let position = peerIndices[id.far.node] else { return }
         steer([], of: id, nil, for: tunnel.claimed)
-        peers[place].tunnels.removeAll { $0 == id }
+        peers[position].tunnels.removeAll { $0 == id }
         chooseAt = .zero
     }
 
     /// Takes a handshake of this end's WireGuard to the far end.
     package mutating func carry(_ handshake: [UInt8], through id: TunnelID, now: Duration) {
-        guard let place = places[id.far.node], tunnels[id]?.send(handshake, now: now) == true else { return }
+        guard let position = peerIndices[id.far.node], tunnels[id]?.send(handshake, now: now) == true else { return }
         renewClaim(id)
-        tend(id, of: place, now: now)
+        sendDueMessages(id, of: position, now: now)
     }
 
     /// Notes the answer to an echo.
@@ -101,8 +101,8 @@ extension Gateway {
     }
 
     /// Sends the claim and the echo that are due.
-    mutating func tend(_ id: TunnelID, of place: Int, now: Duration) {
-        let path = peers[place].path
+    mutating func sendDueMessages(_ id: TunnelID, of position: Int, now: Duration) {
+        let path = peers[position].path
         guard path.count > 1, var tunnel = tunnels[id], now >= min(tunnel.claimAt, tunnel.echoAt) else { return }
         let time = map.measure(path).roundTrip
         if now >= tunnel.claimAt {
@@ -136,11 +136,11 @@ extension Gateway {
         chooseAt = now + .milliseconds(500)
         var offers: [SiteID: [(tunnel: TunnelID, cost: Int)]] = exits.mapValues { _ in [] }
         var broken: Set<NodeID> = []
-        for place in watched where !peers[place].tunnels.isEmpty {
-            if !choosePath(to: place, now: now) { broken.insert(peers[place].node) }
-            let peer = peers[place]
+        for position in watched where !peers[position].tunnels.isEmpty {
+            if !choosePath(to: position, now: now) { broken.insert(peers[position].node) }
+            let peer = peers[position]
             guard let id = readyTunnel(to: peer), let cost = map.cost(peer.path) else { continue }
-            offers[peer.site, default: []].append((id, cost + (now < peer.doubtedUntil ? cost / 2 : 0)))
+            offers[peer.site, default: []].append((id, cost + (now < peer.penalizedUntil ? cost / 2 : 0)))
         }
         let before = exits.compactMapValues(\.tunnel)
         for (site, offers) in offers {
@@ -162,9 +162,9 @@ extension Gateway {
     }
 
     /// Returns false if the path that the peer had has broken.
-    private mutating func choosePath(to place: Int, now: Duration) -> Bool {
-        var peer = peers[place]
-        defer { peers[place] = peer }
+    private mutating func choosePath(to position: Int, now: Duration) -> Bool {
+        var peer = peers[position]
+        defer { peers[position] = peer }
         if now > peer.shunned.until { peer.shunned.links = [] }
         if isMute(peer) {
             let links = zip(peer.path, peer.path.dropFirst()).map { [$0, $1] }
@@ -183,7 +183,7 @@ extension Gateway {
         else { return true }
         let hasBroken = present == nil && !peer.path.isEmpty
         // If it has died, the news of its other links is still under way.
-        if hasBroken { peer.doubtedUntil = now + .seconds(1) }
+        if hasBroken { peer.penalizedUntil = now + .seconds(1) }
         peer.path = best
         for id in peer.tunnels {
             restart(id, now: now)

@@ -67,7 +67,7 @@ extension Gateway {
             return
                 "No gateway there has published its key: see `godwit site show \(other)`, and `godwitd doctor` on them."
         }
-        if let peer = theirs.first(where: { !$0.path.isEmpty }) { return swallowed(peer) }
+        if let peer = theirs.first(where: { !$0.path.isEmpty }) { return packetLossMessage(peer) }
         if let peer = theirs.first(where: { $0.link.state == .oneWay }) { return oneWay(peer) }
         let endpoint = first.link.hop?.endpoint ?? first.advert.endpoints.first
         return "Nothing comes from its gateways. If they run, a firewall seems to block UDP port "
@@ -80,7 +80,7 @@ extension Gateway {
             + "\(peer.link.hop?.endpoint.description ?? ""): allow it outgoing at site \(site) and incoming at site \(peer.site)."
     }
 
-    private func swallowed(_ peer: Peer) -> String {
+    private func packetLossMessage(_ peer: Peer) -> String {
         "Probes get from \(node) to \(peer.node), but packets do not. The firewalls of the gateways must accept ICMPv6 echo "
             + "on the interfaces gwt*, and those of relays must forward UDP from their tunnel port."
     }
@@ -94,7 +94,7 @@ extension Gateway {
             // Without any path, that is told with its cause.
             if exits[peer.site]?.tunnel != nil || peer.site == site {
                 if link.state == .oneWay, age > Self.grace { lines.append(oneWay(peer)) }
-                if isMute(peer) { lines.append(swallowed(peer)) }
+                if isMute(peer) { lines.append(packetLossMessage(peer)) }
             }
             if link.state == .silent, link.roundTrip != nil, node < peer.node, readyTunnel(to: peer) != nil,
                 age > Self.grace, age < .seconds(3600), let endpoint = link.hop?.endpoint

@@ -33,7 +33,7 @@ package struct Gateway: Sendable {
         /// From here to there; the peer's packets come back along it.
         var path: [NodeID] = []
         var hysteresis = Hysteresis()
-        var doubtedUntil = Duration.zero
+        var penalizedUntil = Duration.zero
         /// Links of paths on which probes came through and packets did not.
         var shunned: (links: Set<[NodeID]>, until: Duration) = ([], .zero)
         var shunTime = Duration.zero
@@ -48,7 +48,7 @@ package struct Gateway: Sendable {
     package private(set) var advert: GatewayAdvert
     /// In the order of their names.
     var peers: [Peer] = []
-    var places: [NodeID: Int] = [:]
+    var peerIndices: [NodeID: Int] = [:]
     var map = PathMap()
     /// Nil when the map has changed.
     var shortest: [NodeID: [NodeID]]?
@@ -89,44 +89,44 @@ package struct Gateway: Sendable {
     /// Takes in what another gateway has signed.
     package mutating func take(_ advert: GatewayAdvert, of other: NodeID, site: SiteID, now: Duration) {
         guard other != node else { return }
-        if let place = places[other], peers[place].site == site {
-            if peers[place].advert.probeKey != advert.probeKey {
-                peers[place].link = ProbedLink(now: now)
+        if let position = peerIndices[other], peers[position].site == site {
+            if peers[position].advert.probeKey != advert.probeKey {
+                peers[position].link = ProbedLink(now: now)
                 isAdvertDue = true
                 searchAt = .zero
             }
-            if !advert.keys.contains(where: peers[place].advert.keys.contains) { peers[place].shunned.links = [] }
-            peers[place].advert = advert
+            if !advert.keys.contains(where: peers[position].advert.keys.contains) { peers[position].shunned.links = [] }
+            peers[position].advert = advert
         } else {
             forget(other)
-            let place = peers.lastIndex { $0.node < other }.map { $0 + 1 } ?? 0
-            peers.insert(Peer(node: other, site: site, advert: advert, link: ProbedLink(now: now)), at: place)
-            renumber(from: place)
+            let position = peers.lastIndex { $0.node < other }.map { $0 + 1 } ?? 0
+            peers.insert(Peer(node: other, site: site, advert: advert, link: ProbedLink(now: now)), at: position)
+            renumber(from: position)
         }
-        chart(advert, of: other)
+        updateMap(advert, of: other)
     }
 
     /// Has nothing more to do with a gateway, and relays nothing more for it.
     package mutating func forget(_ other: NodeID) {
-        guard let place = places[other] else { return }
-        for id in peers[place].tunnels { close(id) }
+        guard let position = peerIndices[other] else { return }
+        for id in peers[position].tunnels { close(id) }
         withdraw { $0.next == other || $0.claim.tunnel.near.node == other || $0.claim.tunnel.far.node == other }
-        peers.remove(at: place)
-        places[other] = nil
+        peers.remove(at: position)
+        peerIndices[other] = nil
         isAdvertDue = true
-        renumber(from: place)
-        chart(nil, of: other)
+        renumber(from: position)
+        updateMap(nil, of: other)
     }
 
     private mutating func renumber(from first: Int) {
-        for place in first..<peers.count { places[peers[place].node] = place }
+        for position in first..<peers.count { peerIndices[peers[position].node] = position }
         watched = []
         searchAt = .zero
     }
 
-    mutating func watch(_ place: Int) { if !watched.contains(place) { watched.append(place) } }
+    mutating func watch(_ position: Int) { if !watched.contains(position) { watched.append(position) } }
 
-    private mutating func chart(_ advert: GatewayAdvert?, of node: NodeID) {
+    private mutating func updateMap(_ advert: GatewayAdvert?, of node: NodeID) {
         map.take(advert, of: node)
         shortest = nil
         chooseAt = .zero
@@ -134,14 +134,14 @@ package struct Gateway: Sendable {
 
     /// Takes a message that `sender` has sealed, later than all that came from it before.
     package mutating func receive(_ message: PathMessage, from sender: NodeID, over hop: Hop, now: Duration) {
-        guard let place = places[sender] else { return }
+        guard let position = peerIndices[sender] else { return }
         guard case .probe(let probe) = message else { return pass(message, from: sender, now: now) }
-        let state = peers[place].link.state
-        let before = peers[place].link.hop
-        peers[place].link.receive(probe, over: hop, leads: node < sender, now: now)
-        if state == .silent { watch(place) }
-        if (state == .up) != (peers[place].link.state == .up) { isAdvertDue = true }
-        guard peers[place].link.hop != before else { return }
+        let state = peers[position].link.state
+        let before = peers[position].link.hop
+        peers[position].link.receive(probe, over: hop, leads: node < sender, now: now)
+        if state == .silent { watch(position) }
+        if (state == .up) != (peers[position].link.state == .up) { isAdvertDue = true }
+        guard peers[position].link.hop != before else { return }
         for index in grants.values.filter({ $0.next == sender }).flatMap(\.claim.indices).sorted() {
             effects.append(.steer(index, .onward(hop)))
         }
@@ -154,14 +154,14 @@ package struct Gateway: Sendable {
         if now >= searchAt { search(now: now) }
         let isDue = now >= probeAt
         if isDue { probeAt = now + .milliseconds(Int(probeMilliseconds) - 5) }
-        for place in watched {
-            let wasUp = peers[place].link.state == .up
-            peers[place].link.tick(now: now, standstill: standstill)
-            let link = peers[place].link
+        for position in watched {
+            let wasUp = peers[position].link.state == .up
+            peers[position].link.tick(now: now, standstill: standstill)
+            let link = peers[position].link
             if wasUp, link.state != .up { isAdvertDue = true }
             // For a while after the silence too: the other end may hear that it is not heard.
             guard isDue, let hop = link.hop, link.state != .silent || now - link.since < .seconds(3) else { continue }
-            probe(place, over: [hop], now: now)
+            probe(position, over: [hop], now: now)
         }
         if now >= reviewAt {
             reviewAt = now + .seconds(1)
@@ -170,19 +170,19 @@ package struct Gateway: Sendable {
         }
         if exchange(&isAdvertDue, with: false) {
             advert.links = measuredLinks
-            chart(advert, of: node)
+            updateMap(advert, of: node)
             effects.append(.advertise(advert))
         }
         if now >= chooseAt { choose(now: now) }
-        for place in watched { for id in peers[place].tunnels { tend(id, of: place, now: now) } }
+        for position in watched { for id in peers[position].tunnels { sendDueMessages(id, of: position, now: now) } }
     }
 
     /// Many links are probed less often, but so that their silence is still noticed within 0.35 s.
     private var probeMilliseconds: UInt8 { UInt8(min(50, max(20, advert.links.count / 10 * 10))) }
 
-    private mutating func probe(_ place: Int, over hops: [Hop], now: Duration) {
-        let probe = peers[place].link.makeProbe(periodMilliseconds: probeMilliseconds, now: now)
-        for hop in hops { effects.append(.send(probe, to: peers[place].node, over: hop)) }
+    private mutating func probe(_ position: Int, over hops: [Hop], now: Duration) {
+        let probe = peers[position].link.makeProbe(periodMilliseconds: probeMilliseconds, now: now)
+        for hop in hops { effects.append(.send(probe, to: peers[position].node, over: hop)) }
     }
 
     /// Tries all addresses of those to whom there is no link.
@@ -191,25 +191,25 @@ package struct Gateway: Sendable {
     private mutating func search(now: Duration) {
         searchAt = now + .milliseconds(200)
         watched = []
-        for place in peers.indices {
-            let link = peers[place].link
-            if link.hop != nil || !peers[place].tunnels.isEmpty { watched.append(place) }
+        for position in peers.indices {
+            let link = peers[position].link
+            if link.hop != nil || !peers[position].tunnels.isEmpty { watched.append(position) }
             guard link.state != .up, now >= link.searchAt else { continue }
-            peers[place].link.searchAt = now + min(.milliseconds(900), now - link.since)
+            peers[position].link.searchAt = now + min(.milliseconds(900), now - link.since)
             var hops = link.hop.map { [$0] } ?? []
-            for endpoint in peers[place].advert.endpoints.prefix(8) + map.endpoints(of: peers[place].node) {
+            for endpoint in peers[position].advert.endpoints.prefix(8) + map.endpoints(of: peers[position].node) {
                 if hops.count < 12, !hops.contains(Hop(to: endpoint)) { hops.append(Hop(to: endpoint)) }
             }
-            probe(place, over: hops, now: now)
+            probe(position, over: hops, now: now)
         }
     }
 
     private var measuredLinks: [GatewayAdvert.Link] {
-        watched.sorted().compactMap { place in
-            let link = peers[place].link
+        watched.sorted().compactMap { position in
+            let link = peers[position].link
             guard link.state == .up, let hop = link.hop, let time = link.roundTrip else { return nil }
             return GatewayAdvert.Link(
-                node: peers[place].node,
+                node: peers[position].node,
                 microseconds: UInt32(clamping: time.nanoseconds / 1000),
                 lostPerMille: UInt16(link.loss * 1000),
                 endpoint: hop.endpoint

@@ -70,7 +70,7 @@ struct PathMap: Sendable {
             let path = (done[best.before] ?? []) + [node]
             open[node] = nil
             done[node] = path
-            guard path.count < Way.nodeLimit else { continue }
+            guard path.count < SourceRoute.nodeLimit else { continue }
             for (next, cost) in costs[node] ?? [:] where done[next] == nil {
                 let sum = best.cost + cost + toll(node, next, shunned)
                 if sum < open[next]?.cost ?? .max { open[next] = (sum, node) }

@@ -151,7 +151,7 @@ private struct Reader {
     }
 
     mutating func path() throws -> [NodeID] {
-        let path = try list(limit: Way.nodeLimit) { try $0.node() }
+        let path = try list(limit: SourceRoute.nodeLimit) { try $0.node() }
         guard Set(path).count == path.count else { throw Malformed() }
         return path
     }

@@ -23,7 +23,7 @@ extension ClusterSimulation {
     func inflictFault() {
         guard now >= quietUntil else { return }
         // A group whose voter is cut off never rests.
-        let awaitsRest = profile.name == .rest && !agents.contains { $0.raft?.isResting == true }
+        let awaitsRest = profile.name == .rest && !agents.contains { $0.raft?.isQuiescent == true }
         let fault = awaitsRest ? .mend : profile.faults[draw(0..<profile.faults.count)]
         statistics.faults[fault.rawValue, default: 0] += 1
         // Half of the cuts last until a node is lost.

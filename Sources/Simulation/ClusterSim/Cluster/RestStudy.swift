@@ -68,7 +68,7 @@ package struct RestStudy: Sendable, Encodable {
 
     /// What saying so little has cost; nil when nothing.
     private static func trouble(in world: ClusterSimulation, under leading: SimulatedAgent) -> String? {
-        guard leading.raft?.isResting == true, let liveness = leading.liveness else { return "the leader is awake" }
+        guard leading.raft?.isQuiescent == true, let liveness = leading.liveness else { return "the leader is awake" }
         if let node = leading.suspects(by: liveness).min() { return "the leader doubts \(node)" }
         return world.agents.first { !$0.mayRun || $0.raft?.leader != leading.member }
             .map { "\($0.node) has lost its leader or its right to run" }

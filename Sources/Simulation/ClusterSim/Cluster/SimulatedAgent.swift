@@ -36,7 +36,7 @@ final class SimulatedAgent {
     private var work: [Ready] = []
     var machine = ReplicatedMachine()
     private var previousState = ClusterState()
-    var authority: NodeAuthority
+    var authority: NodeLease
     var liveness: NodeLiveness?
     var calm = SimulatedCalm()
     var sitePlan = SitePlan()
@@ -78,7 +78,7 @@ final class SimulatedAgent {
         timing = TimingPlan(builtIn: world.raftConfiguration.electionTimeout)
         identity = "spiffe://cluster/site/\(site)/node/node-\(number + 1)"
         disk = SimulatedDisk(founding: membership, bugs: world.options.bugs)
-        authority = NodeAuthority(configuration: world.fencing)
+        authority = NodeLease(configuration: world.fencing)
     }
 
     /// What its certificate says.
@@ -111,7 +111,7 @@ final class SimulatedAgent {
             state: world.values.state(durable.snapshot.data) ?? ClusterState()
         )
         previousState = machine.state
-        authority = NodeAuthority(configuration: world.fencing)
+        authority = NodeLease(configuration: world.fencing)
         followState()
         (liveness, calm, nextTick, busyUntil) = (nil, SimulatedCalm(), .max, world.now)
         saidTerm = durable.hardState.term
@@ -294,10 +294,10 @@ final class SimulatedAgent {
 
     private func followState() {
         calm.stir(at: now)
-        raft?.mayRest = world.rests
+        raft?.mayQuiesce = world.rests
         let election = machine.state.sites.electionTimeout
         raft?.stretch(waiting: election.longer, leading: election.shorter)
-        raft?.yieldsToRivals = machine.state.sites.firstJoined != nil
+        raft?.defersToOtherCandidates = machine.state.sites.firstJoined != nil
         authority.keep(to: machine.state.timeout(keptBy: node, member: member.rawValue, at: site), at: now)
         authority.applied(through: machine.applied)
     }

@@ -100,7 +100,7 @@ extension ClusterState {
             for id in Set(pinned.inputs).sorted() {
                 let sentence = "Job '\(job.specification.name)' reads data set \(id) on node \(node)."
                 let reason = Reason(.datasetUsed, node: node, names: ["dataset": id.name.rawValue])
-                auditLog.add(sentence, reason: reason, by: job.submitter, at: time, in: ActSubject(job))
+                auditLog.add(sentence, reason: reason, by: job.submitter, at: time, in: AuditSubject(job))
                 datasets.addReader(job.submitter, to: id)
             }
             jobTable.updateDatasets(of: job.id) { $0.firstUse = time }
@@ -147,12 +147,12 @@ extension ProvenanceRecord {
 
     /// The words that fit the limit; the last one ends with `...` if any are cut.
     private static func shortened(_ words: [String]) -> [String] {
-        var room = commandLimit
+        var remaining = commandLimit
         for (index, word) in words.enumerated() {
-            guard word.utf8.count < room else {
-                return Array(words[..<index]) + [String(decoding: word.utf8.prefix(room), as: UTF8.self) + "..."]
+            guard word.utf8.count < remaining else {
+                return Array(words[..<index]) + [String(decoding: word.utf8.prefix(remaining), as: UTF8.self) + "..."]
             }
-            room -= word.utf8.count + 1
+            remaining -= word.utf8.count + 1
         }
         return words
     }

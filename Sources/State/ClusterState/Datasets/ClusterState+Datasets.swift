@@ -77,7 +77,7 @@ extension ClusterState {
             try addOutput(content, of: id, incarnation, to: &table, at: time)
             acceptance.changed = [id]
         case .manageDataset(let change, let name, let user, let isAdministrator, let time):
-            let events = try carryOut(change, on: name, in: &table, by: user, isAdministrator, at: time)
+            let events = try execute(change, on: name, in: &table, by: user, isAdministrator, at: time)
             log(events, by: user, at: time)
         case .readDataset(let id, let user, let time):
             _ = try readableVersion(DatasetReference(id.name, id.number), for: user, at: time)
@@ -149,11 +149,11 @@ extension ClusterState {
             producer: (id, pinned.inputs, job.specification.allowedSites)
         )
         let event = try added(version)
-        auditLog.add(event.sentence, reason: event.reason, by: job.submitter, at: time, in: ActSubject(job))
+        auditLog.add(event.sentence, reason: event.reason, by: job.submitter, at: time, in: AuditSubject(job))
         jobTable.updateDatasets(of: id) { $0.outputs.append(version.id) }
     }
 
-    private func carryOut(
+    private func execute(
         _ change: DatasetChange,
         on name: DatasetID,
         in table: inout DatasetTable,

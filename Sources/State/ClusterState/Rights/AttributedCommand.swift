@@ -3,9 +3,9 @@ package import JobModel
 /// A command together with whose it is; only a leader writes these, after it has seen who asks.
 package indirect enum AttributedCommand: SubsystemCommand {
     /// What a user asked for: done once for each signature, and told to the audit.
-    case ofUser(act: Act, command: Command)
+    case ofUser(act: UserRequest, command: Command)
     /// An act that the leader lets a node carry out: a resize where the job runs, or a node's leaving.
-    case handedOn(act: Act, subject: ActSubject, what: String)
+    case handedOn(act: UserRequest, subject: AuditSubject, what: String)
     /// What a node without a vote says; it counts as far as the state gives that node the jobs that it names.
     case ofNode(node: NodeID, command: Command)
 
@@ -28,19 +28,19 @@ extension ClusterState {
     mutating func accept(_ command: AttributedCommand) throws(Refusal) -> Acceptance {
         switch command {
         case .ofUser(let act, let command): return try accept(command, of: act)
-        case .ofNode(let node, let command): return try carryOut(narrowed(command, to: node))
+        case .ofNode(let node, let command): return try execute(narrowed(command, to: node))
         case .handedOn(let act, let subject, let what):
-            try requireUnspent(act)
-            spentStamps.spend(act)
+            try requireNotReplayed(act)
+            replayCache.spend(act)
             auditLog.add(what, reason: requestReason(nil), of: act, on: subject)
             return Acceptance()
         }
     }
 
     /// Refuses an act whose signature has had its effect.
-    package func requireUnspent(_ act: Act) throws(Refusal) {
-        try spentStamps.requireRecent(act)
-        guard spentStamps.contains(act) else { return }
+    package func requireNotReplayed(_ act: UserRequest) throws(Refusal) {
+        try replayCache.requireRecent(act)
+        guard replayCache.contains(act) else { return }
         throw Refusal(
             .conflict,
             "This request of \(act.user) was carried out before, and a signature counts once. `godwit cluster events "
@@ -48,27 +48,27 @@ extension ClusterState {
         )
     }
 
-    private mutating func accept(_ command: Command, of act: Act) throws(Refusal) -> Acceptance {
+    private mutating func accept(_ command: Command, of act: UserRequest) throws(Refusal) -> Acceptance {
         // An agent asks the next leader again when one falls silent: it hears of success, and nothing is done twice.
-        if spentStamps.contains(act) {
+        if replayCache.contains(act) {
             var acceptance = Acceptance()
             if case .job(.submit(let submission)) = command, let key = submission.idempotencyKey {
                 acceptance.submitted = job(submittedBy: submission.submitter, withKey: key)
             }
             return acceptance
         }
-        try spentStamps.requireRecent(act)
+        try replayCache.requireRecent(act)
         let before = auditLog.last
-        let acceptance = try carryOut(command)
-        spentStamps.spend(act)
-        switch command.userAct {
+        let acceptance = try execute(command)
+        replayCache.spend(act)
+        switch command.auditAction {
         case .onJob(let id, let what):
             guard acceptance.changed.contains(id), let record = job(id) else { break }
             auditLog.add(
                 "\(what) job '\(record.specification.name)'.",
                 reason: requestReason(command),
                 of: act,
-                on: ActSubject(record)
+                on: AuditSubject(record)
             )
         case .onJobs(let ids, let what):
             for record in Set(ids).intersection(acceptance.changed).sorted().compactMap(job) {
@@ -76,13 +76,13 @@ extension ClusterState {
                     "\(what) job '\(record.specification.name)'.",
                     reason: requestReason(command),
                     of: act,
-                    on: ActSubject(record)
+                    on: AuditSubject(record)
                 )
             }
         case .onParent(let id, let what):
             guard let record = (id ?? acceptance.submitted).flatMap(job) else { break }
             let sentence = "\(what) \(record.role.noun) '\(record.specification.name)'."
-            auditLog.add(sentence, reason: requestReason(command), of: act, on: ActSubject(record))
+            auditLog.add(sentence, reason: requestReason(command), of: act, on: AuditSubject(record))
         case .onNode(let node): auditLog.attribute(after: before, to: act, on: .node(name: node))
         case .onCluster, nil: auditLog.attribute(after: before, to: act, on: nil)
         }
@@ -97,7 +97,7 @@ extension ClusterState {
         return Reason(code, node: order.to)
     }
 
-    private mutating func carryOut(_ command: Command) throws(Refusal) -> Acceptance {
+    private mutating func execute(_ command: Command) throws(Refusal) -> Acceptance {
         switch apply(command) {
         case .accepted(let acceptance): return acceptance
         case .refused(let refusal): throw refusal
@@ -105,7 +105,7 @@ extension ClusterState {
     }
 }
 
-extension ActSubject {
+extension AuditSubject {
     /// A job as it is now.
     package init(_ job: JobRecord) { self = .job(id: job.id, name: job.specification.name, node: job.node) }
 }

@@ -1,7 +1,7 @@
 package import JobModel
 
 /// Something that belongs to a user, or that is allowed to that user by name.
-package struct Possession: Sendable, Equatable {
+package struct UserResource: Sendable, Equatable {
     /// What it is.
     package enum Kind: String, Sendable {
         case job, schedule, service, workspace, function, dataset, volume, secret, grant, node, machineClass
@@ -18,10 +18,10 @@ package struct Possession: Sendable, Equatable {
 // What a user owns, and its transfer or removal when that user leaves.
 extension ClusterState {
     /// All that the state has under a user's name, except keys, memberships and ended jobs.
-    package func possessions(of user: UserID) -> [Possession] {
-        var all = work { $0.submitter == user }.map(Possession.init)
-        func add(_ kind: Possession.Kind, _ name: some CustomStringConvertible, _ detail: String = "") {
-            all.append(Possession(kind: kind, name: name.description, detail: detail))
+    package func possessions(of user: UserID) -> [UserResource] {
+        var all = work { $0.submitter == user }.map(UserResource.init)
+        func add(_ kind: UserResource.Kind, _ name: some CustomStringConvertible, _ detail: String = "") {
+            all.append(UserResource(kind: kind, name: name.description, detail: detail))
         }
         for dataset in datasets.all where dataset.owner == user {
             add(.dataset, dataset.name, dataset.removed == nil ? "" : "removed; the name is reserved")
@@ -172,7 +172,7 @@ extension ClusterState {
     }
 }
 
-extension Possession {
+extension UserResource {
     fileprivate init(_ job: JobRecord) {
         let kind: Kind =
             if job.specification.isWorkspace {

@@ -18,7 +18,7 @@ extension Command {
         case .share: .accountChanged
         case .machine: .machineChanged
         case .site: .siteChanged
-        case .network, .perimeter: .networkChanged
+        case .network, .networkPolicy: .networkChanged
         case .access: .accessChanged
         case .secret: .secretChanged
         case .invitation: .invitationChanged

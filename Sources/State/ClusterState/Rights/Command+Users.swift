@@ -3,7 +3,7 @@ import JobModel
 // Which commands users ask for, and how the audit tells them.
 extension Command {
     /// What a user does with a command; the rules of nodes and of the cluster write their own sentences.
-    enum UserAct {
+    enum AuditAction {
         /// With the beginning of a sentence that ends with the job.
         case onJob(JobID, String)
         case onJobs([JobID], String)
@@ -14,9 +14,9 @@ extension Command {
     }
 
     /// Whether users ask for this; the rest is what agents decide or see, also while they serve a user.
-    package var isOfUsers: Bool { userAct != nil }
+    package var isUserRequest: Bool { auditAction != nil }
 
-    var userAct: UserAct? {
+    var auditAction: AuditAction? {
         switch self {
         case .job(.submit(let submission)): .onJob(submission.id, "Submitted")
         case .flow(.submitTogether(let first, _)): .onJob(first.id, "Submitted")
@@ -36,9 +36,9 @@ extension Command {
         case .checkpoint(.removeCheckpoint(let removal)):
             .onJob(removal.job, "Removed checkpoint \(removal.generation) of")
         case .migration(.beginMigration(let order)): .onJob(order.job, "Asked node \(order.to) to take over")
-        case .steer(.steer(let steering, let jobs)): .onJobs(jobs, steering.verb.past)
+        case .steer(.steer(let control, let jobs)): .onJobs(jobs, control.verb.past)
         case .steer: nil
-        case .service(let command): command.userAct
+        case .service(let command): command.auditAction
         case .function(.applyFunction): .onParent(nil, "Applied")
         case .function(.callFunction(let function, _)): .onParent(function, "Called")
         case .function(.settleCalls(let function, _, let retries, _, _)):
@@ -50,13 +50,13 @@ extension Command {
         case .machine: nil
         case .site(.setSite): .onCluster
         case .site, .network(.reportNetwork): nil
-        case .perimeter(.reportEntrance), .perimeter(.expireGuests): nil
-        case .network, .perimeter: .onCluster
+        case .networkPolicy(.reportEntrance), .networkPolicy(.expireGuests): nil
+        case .network, .networkPolicy: .onCluster
         case .node(.cordon(let node, _, _)), .node(.drain(let node, _, _, _)), .node(.undrain(let node, _, _)):
             .onNode(node)
         case .node(.nodeLeft(let departure)): .onNode(departure.node)
-        case .user(let command): command.isOfUsers ? .onCluster : nil
-        case .dataset(let command): command.isOfUsers ? .onCluster : nil
+        case .user(let command): command.isUserRequest ? .onCluster : nil
+        case .dataset(let command): command.isUserRequest ? .onCluster : nil
         case .volume: claim == nil ? .onCluster : nil
         case .secret(.resealSecret), .invitation(.redeemInvitation): nil
         case .trust, .access, .secret, .invitation: .onCluster
@@ -66,7 +66,7 @@ extension Command {
 }
 
 extension ServiceCommand {
-    fileprivate var userAct: Command.UserAct? {
+    fileprivate var auditAction: Command.AuditAction? {
         switch self {
         case .applyService: .onParent(nil, "Applied a version of")
         case .restartService(let service, nil, _, _): .onParent(service, "Restarted")

@@ -55,7 +55,7 @@ extension Parts {
             return address
         }
         // The tunnels stop last: until then this gateway may hold the address of its site.
-        return (service, [.paths(paths), .network(service), .perimeter(replica: base.replica, now: base.now)])
+        return (service, [.paths(paths), .network(service), .networkPolicy(replica: base.replica, now: base.now)])
     }
 }
 
@@ -63,7 +63,7 @@ extension Parts {
 func underlay(of host: String) throws -> IPAddress? {
     let found = try SocketAddress.makeAddressResolvingHost(host, port: 0).ipAddress.flatMap { IPAddress($0) }
     // Debian's /etc/hosts gives a machine's own name a loopback address, which is another machine to each node.
-    if IPAddress(host) == nil, let found, found.ipv4?.isForInterfaces == false || found == IPAddress("::1") {
+    if IPAddress(host) == nil, let found, found.ipv4?.isUnicastHost == false || found == IPAddress("::1") {
         throw LoopbackName(description: "\(host) is \(found) on this machine, where no other node finds it")
     }
     return found

@@ -23,8 +23,8 @@ struct AccessService: Sendable {
         // A rule for another user reveals something about that user's work.
         func isShown(_ user: UserID?) -> Bool { !viewer.isRestricted || user == nil || user == viewer.user }
         var reply = WireAccessReply()
-        reply.closedGates = AccessGate.allCases.filter(policy.isClosed).map(\.name)
-        reply.openGates = AccessGate.allCases.filter { !policy.isClosed($0) }.map(\.name)
+        reply.closedGates = SecuritySetting.allCases.filter(policy.isEnforced).map(\.name)
+        reply.openGates = SecuritySetting.allCases.filter { !policy.isEnforced($0) }.map(\.name)
         reply.paths = policy.paths.filter { isShown($0.user) }.map { allowed in
             .with {
                 $0.path = allowed.path
@@ -72,13 +72,13 @@ struct AccessService: Sendable {
     }
 
     func setGates(_ request: WireAccessGatesRequest, _ call: RPCCall) async throws -> WireAccessReply {
-        let names = AccessGate.allCases.map(\.name)
+        let names = SecuritySetting.allCases.map(\.name)
         guard request.gates.allSatisfy(names.contains), !(request.open && request.gates.isEmpty) else {
             throw RPCFailure(.invalid, "name a security setting: \(names.joined(separator: " or "))")
         }
         // "All" keeps working in a cluster with older nodes, and leaves out what they do not know.
         let isUpgraded = await replica.state.mayUse(.privacy)
-        let gates = AccessGate.allCases.filter {
+        let gates = SecuritySetting.allCases.filter {
             request.gates.isEmpty ? $0 != .privacy || isUpgraded : request.gates.contains($0.name)
         }
         return try await change(call) { .setGates(gates, closed: !request.open, by: $0, time: $1) }

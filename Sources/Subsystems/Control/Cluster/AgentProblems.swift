@@ -45,7 +45,7 @@ package struct AgentProblems: Sendable {
         }
         let statuses = await controller.allRuntimeStatuses
         let state = await replica.state
-        if state.access.isClosed(.privacy),
+        if state.access.isEnforced(.privacy),
             let lack = node.capabilities.first(where: { $0.name == UserNamespace.capabilityName && !$0.isPresent })
         {
             add(.noUserNamespaces, "\(lack.cost) \(lack.remedy)")

@@ -41,7 +41,7 @@ extension StatusHandler {
     /// Asks the other agents for their status: voters first, then workers that take no jobs, then the rest.
     func survey(_ state: ClusterState, _ group: ReplicaStatus, for call: RPCCall) async -> Survey {
         guard let others = others?.asked(by: call) else { return Survey() }
-        let nodes = state.members.filter { $0.state.isLive && $0.node != node.node && !state.isMeantToBeAway($0.node) }
+        let nodes = state.members.filter { $0.state.isLive && $0.node != node.node && !state.isExpectedOffline($0.node) }
         func rank(_ record: NodeRecord) -> Int {
             if group.membership.isVoter(RaftMemberID(rawValue: record.member)) { return 0 }
             return record.role == .worker && !record.takesJobs ? 1 : 2
@@ -77,7 +77,7 @@ extension StatusHandler {
         }
         health.silentVoters = silent.compactMap { replica.name(of: $0, on: node, state) }.sorted()
         health.votersAnswering = health.voterCount - UInt32(min(silent.count, Int(health.voterCount)))
-        let nodes = state.members.filter { !state.isMeantToBeAway($0.node) }
+        let nodes = state.members.filter { !state.isExpectedOffline($0.node) }
         for record in nodes where record.state == .active && record.node != node.node {
             if survey.isSilent(record.node) ?? doubted.contains(record.node) {
                 health.suspectNodes.append(record.node.rawValue)

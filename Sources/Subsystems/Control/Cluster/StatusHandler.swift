@@ -81,7 +81,7 @@ struct StatusHandler: Sendable {
     /// Security settings that are not enforced, jobs without a network, and voters that administrators have not named.
     static func warnings(_ state: ClusterState, voters: [String]) -> [String] {
         var lines: [String] = []
-        let open = AccessGate.allCases.filter { !state.access.isClosed($0) }
+        let open = SecuritySetting.allCases.filter { !state.access.isEnforced($0) }
         let relaxed = open.map { gate in
             switch gate {
             case .unsignedActs: "Any agent can act in a user's name."

@@ -158,7 +158,7 @@ struct ShareHandler: Sendable {
             }
             for name in new.nodes {
                 guard let capacity = capacities[name] else { throw RPCFailure.noNode(name.rawValue, state) }
-                try state.shares.requireRoom(for: new, on: name, of: capacity.amounts)
+                try state.shares.requireCapacity(for: new, on: name, of: capacity.amounts)
             }
             if !request.force { try requireNoDeadline(in: new, state) }
             return .reserve(new, by: call.user, time: now())

@@ -35,7 +35,7 @@ extension ShareAccount {
         if wire.hasWeight { new.weight = try bounded(wire.weight, atMost: 1e9) ?? 0 }
         if wire.hasSharesWork { new.sharesWork = wire.sharesWork ? true : nil }
         if wire.hasHighestPriority { new.highestPriority = Int(wire.highestPriority) }
-        if wire.hasLongestRunSeconds { new.quota.longestRun = try Duration(limit: wire.longestRunSeconds) }
+        if wire.hasLongestRunSeconds { new.quota.timeLimit = try Duration(limit: wire.longestRunSeconds) }
         if limits.hasVcpus { new.quota.vcpus = try bounded(limits.vcpus, atMost: 1e9).map { VCPUCount($0) } }
         if limits.hasGpus { new.quota.gpus = try bounded(limits.gpus, atMost: 1e9) }
         if limits.hasJobs { new.quota.jobs = try bounded(limits.jobs, atMost: 1e9).map { Int($0) } }
@@ -52,7 +52,7 @@ extension JobQueue {
         var new = self
         let wire = request.queue
         if wire.hasPriority { new.priority = Int(wire.priority) }
-        if wire.hasLongestRunSeconds { new.longestRun = try Duration(limit: wire.longestRunSeconds) }
+        if wire.hasLongestRunSeconds { new.timeLimit = try Duration(limit: wire.longestRunSeconds) }
         if wire.hasIsDefault { new.isDefault = wire.isDefault }
         if wire.hasIsStopped { new.isStopped = wire.isStopped }
         new.labels = try labels.setting(wire.labels, removing: request.removeLabels, called: "label")
@@ -150,7 +150,7 @@ extension ShareAccount {
         if let memory = quota.memory { wire.quota.memoryBytes = Double(memory.rawValue) }
         if let gpus = quota.gpus { wire.quota.gpus = gpus }
         if let jobs = quota.jobs { wire.quota.jobs = Double(jobs) }
-        if let run = quota.longestRun { wire.longestRunSeconds = run.inSeconds }
+        if let run = quota.timeLimit { wire.longestRunSeconds = run.inSeconds }
         return wire
     }
 }
@@ -164,7 +164,7 @@ extension JobQueue {
         wire.priority = Int32(priority)
         wire.isDefault = isDefault
         wire.isStopped = isStopped
-        if let longestRun { wire.longestRunSeconds = longestRun.inSeconds }
+        if let timeLimit { wire.longestRunSeconds = timeLimit.inSeconds }
         return wire
     }
 }

@@ -63,7 +63,7 @@ extension ContentService {
 
     private func open(_ path: String, for user: UserID, isConfined: Bool) async throws -> GuardedFolder {
         let access = await replica.state.access
-        let account = isConfined && access.isClosed(.paths) ? try access.requireAccount(of: user) : nil
+        let account = isConfined && access.isEnforced(.paths) ? try access.requireAccount(of: user) : nil
         let context = account.map { access.securityContext(of: user, boundTo: $0) }
         let held = try await tryOnThread { [nodeFiles] in try nodeFiles?.userFiles.openFolder(path, under: context) }
         guard let held, held.status?.kind == .folder else {

@@ -26,7 +26,7 @@ package actor FirewallPart: NetworkPart {
             unforwarded: context.unforwarded
         )
         let expected = state.activeJobs(on: plan.own.node).compactMap(\.routedAddress)
-        let firewall = Firewall(plan, rules: state.perimeter.rules, expected: expected, on: machine)
+        let firewall = Firewall(plan, rules: state.networkPolicy.rules, expected: expected, on: machine)
         let text = last.flatMap { $0.firewall == firewall ? $0.text : nil } ?? firewall.text
         last = (firewall, text)
         try await filter.replace(FilterTable(Self.name, text))

@@ -29,7 +29,7 @@ package actor NamePart: NetworkPart {
         }
         try await server.serve(last.hosts.shared, at: plan.settings.gateway)
         // Start it before the first isolated container, whose first query would otherwise be refused.
-        if state.access.isClosed(.privacy) || plan.containers.contains(where: \.isIsolated) {
+        if state.access.isEnforced(.privacy) || plan.containers.contains(where: \.isIsolated) {
             try await isolatedServer.serve(last.hosts.isolated, at: plan.settings.gateway)
         } else {
             await isolatedServer.stop()

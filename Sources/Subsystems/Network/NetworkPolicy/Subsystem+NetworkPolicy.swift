@@ -12,7 +12,7 @@ import Transport
 
 extension Subsystem {
     /// Answers `godwit site firewall` and `godwit site vpn`.
-    package static func perimeter(replica: Replica, now: @escaping @Sendable () -> Timestamp) -> Subsystem {
+    package static func networkPolicy(replica: Replica, now: @escaping @Sendable () -> Timestamp) -> Subsystem {
         let policy = NetworkPolicyEndpoint(replica: replica, now: now)
         return Subsystem(
             "perimeter",
@@ -32,8 +32,8 @@ struct VPNClientExpiryController: LeaderController {
     let name = "guests"
 
     func steps(_ view: LeaderView) -> [LeaderStep] {
-        view.state.perimeter.guests.contains { $0.hasEnded(at: view.now) }
-            ? [.propose(.perimeter(.expireGuests(time: view.now)))] : []
+        view.state.networkPolicy.guests.contains { $0.hasEnded(at: view.now) }
+            ? [.propose(.networkPolicy(.expireGuests(time: view.now)))] : []
     }
 }
 
@@ -51,7 +51,7 @@ private struct NetworkPolicyEndpoint: Sendable {
             return value
         }
         let state = await replica.state
-        func party(_ text: String) throws -> SiteRule.Party {
+        func party(_ text: String) throws -> FirewallRule.Party {
             guard case let name = String(text.dropFirst(4)), text.hasPrefix("job:"), isLabel(name) else {
                 return try read(
                     text,
@@ -64,14 +64,14 @@ private struct NetworkPolicyEndpoint: Sendable {
             return .job(name, of: job.submitter)
         }
         let ports = request.ports.prefix(NetworkPolicy.limits.ports + 1)
-        let rule = try SiteRule(
+        let rule = try FirewallRule(
             from: party(request.from),
             to: party(request.to),
             ports: ports.map { try read($0, "a port as 443, 5000-5009/udp or ping") },
             denies: request.denies
         )
         try await propose(.addSiteRule(rule, by: user(call), time: now()))
-        guard let added = await replica.state.perimeter.rules.first(where: { $0.sentence == rule.sentence }) else {
+        guard let added = await replica.state.networkPolicy.rules.first(where: { $0.sentence == rule.sentence }) else {
             throw Self.gone
         }
         return wire(added)
@@ -84,7 +84,7 @@ private struct NetworkPolicyEndpoint: Sendable {
 
     func rules() async -> WireSiteRuleListReply {
         let viewer = await replica.visibility
-        let rules = await replica.state.perimeter.rules.filter { rule in
+        let rules = await replica.state.networkPolicy.rules.filter { rule in
             [rule.from, rule.to].allSatisfy {
                 if case .job(_, let owner) = $0 { viewer.includes(owner: owner) } else { true }
             }
@@ -98,7 +98,7 @@ private struct NetworkPolicyEndpoint: Sendable {
         }
         var state = await replica.state
         let fit = state.networkMembers.filter { $0.isGateway && $0.isLive && !$0.isDraining }.compactMap {
-            state.perimeter.entrance(at: $0.node)
+            state.networkPolicy.entrance(at: $0.node)
         }
         let chosen = request.gateway.isEmpty ? (fit.first(where: \.isPublic) ?? fit.first)?.node : nil
         try await propose(
@@ -112,7 +112,7 @@ private struct NetworkPolicyEndpoint: Sendable {
             )
         )
         state = await replica.state
-        guard let guest = state.perimeter.guests.first(where: { $0.name == request.name }),
+        guard let guest = state.networkPolicy.guests.first(where: { $0.name == request.name }),
             let plan = state.networkPlan(of: guest.entrance.node)
         else { throw Self.gone }
         let entrance = guest.entrance
@@ -135,16 +135,16 @@ private struct NetworkPolicyEndpoint: Sendable {
 
     func guests() async -> WireGuestListReply {
         let state = await replica.state
-        return .with { $0.guests = state.perimeter.guests.map { wire($0, in: state) } }
+        return .with { $0.guests = state.networkPolicy.guests.map { wire($0, in: state) } }
     }
 
     private func user(_ call: RPCCall) -> UserID { UserID(rawValue: call.peer.commonName) }
 
     private func propose(_ command: NetworkPolicyCommand) async throws {
-        if let refusal = try await replica.propose(.perimeter(command)).refusal { throw RPCFailure(refusal) }
+        if let refusal = try await replica.propose(.networkPolicy(command)).refusal { throw RPCFailure(refusal) }
     }
 
-    private func wire(_ rule: SiteRule) -> WireSiteRule {
+    private func wire(_ rule: FirewallRule) -> WireSiteRule {
         .with {
             $0.number = UInt32(clamping: rule.number)
             $0.from = "\(rule.from)"
@@ -154,7 +154,7 @@ private struct NetworkPolicyEndpoint: Sendable {
         }
     }
 
-    private func wire(_ guest: Guest, in state: ClusterState) -> WireGuest {
+    private func wire(_ guest: VPNClient, in state: ClusterState) -> WireGuest {
         let gateway = guest.entrance.node
         return .with {
             $0.name = guest.name
@@ -163,7 +163,7 @@ private struct NetworkPolicyEndpoint: Sendable {
             $0.untilUnixSeconds = guest.until?.seconds ?? 0
             $0.addresses = state.network.settings?.both(guest.address).map(\.description) ?? []
             if state.network.attachment(of: gateway) == nil
-                || state.perimeter.entrance(at: gateway)?.key != guest.entrance.key
+                || state.networkPolicy.entrance(at: gateway)?.key != guest.entrance.key
             {
                 $0.problem =
                     "its gateway has left, changed its role or has a new key: remove the VPN client and add it again"

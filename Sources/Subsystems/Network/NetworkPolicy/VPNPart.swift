@@ -42,13 +42,13 @@ package actor VPNPart: NetworkPart {
         }
         let keys = try keys ?? readKeys()
         self.keys = keys
-        let entrance = Entrance(
+        let entrance = VPNEndpoint(
             node: plan.own.node,
             key: keys.publicKey,
             address: outside.address ?? plan.own.underlay,
             port: outside.port
         )
-        if state.perimeter.entrance(at: entrance.node) != entrance { report(entrance) }
+        if state.networkPolicy.entrance(at: entrance.node) != entrance { report(entrance) }
 
         let name = Self.prefix + keys.publicKey.prefix(5).map { String($0, radix: 16) }.joined()
         let layout = layout(plan, on: name)
@@ -110,10 +110,10 @@ package actor VPNPart: NetworkPart {
     }
 
     /// Proposes the endpoint in the background, because reconciliation must not wait for a leader.
-    private func report(_ entrance: Entrance) {
+    private func report(_ entrance: VPNEndpoint) {
         guard !exchange(&isReporting, with: true) else { return }
         Task(name: "network.entrance") {
-            _ = try? await context.replica.propose(.perimeter(.reportEntrance(entrance)))
+            _ = try? await context.replica.propose(.networkPolicy(.reportEntrance(entrance)))
             try? await Task.sleep(for: .seconds(1))
             isReporting = false
         }

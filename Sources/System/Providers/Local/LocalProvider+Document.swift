@@ -16,7 +16,7 @@ extension LocalProvider {
         }
         let subnet =
             read("subnet", "an IPv4 network from /8 to /30, such as \(Self.defaultSubnet)") {
-                IPv4Prefix($0).flatMap { (8...30).contains($0.length) && $0.address.isForInterfaces ? $0 : nil }
+                IPv4Prefix($0).flatMap { (8...30).contains($0.length) && $0.address.isUnicastHost ? $0 : nil }
             } ?? Self.defaultSubnet
         let range = read("range", "FIRST-LAST within \(subnet)") {
             IPv4Range($0).flatMap { subnet.contains($0.first) && subnet.contains($0.last) ? $0 : nil }
