@@ -106,7 +106,7 @@ struct SystemAgent: Sendable {
             supplier: fileServices.files,
             datasets: fileServices.content,
             mirroring: mirroring,
-            clusterVersion: { [replica = base.replica] in await replica.state.versionOfFiles },
+            clusterVersion: { [replica = base.replica] in await replica.state.usableStateVersion },
             logger: base.logger
         )
         await host.gpus.refresh()

@@ -54,7 +54,7 @@ extension ClusterNode: PeerDelegate {
         }
         // The state would turn privacy off for such a node, and must keep doing so when it replays recorded logs.
         if !StateFeature.privacy.exists(in: request.speaks), await request.speaks >= replica.state.version,
-            await replica.state.access.isClosed(.privacy)
+            await replica.state.access.isEnforced(.privacy)
         {
             throw RPCFailure(
                 .conflict,

@@ -445,7 +445,7 @@ package final class ClusterNode: CallRouting, Service {
         if let user = facts.owner, let uplink = follower?.uplink() {
             registration = registration.owned(by: NodeOwner(user: user), through: uplink)
         }
-        return registration.reduced(to: state.versionOfFiles)
+        return registration.reduced(to: state.usableStateVersion)
     }
 
     // MARK: Where a call belongs
@@ -484,7 +484,7 @@ package final class ClusterNode: CallRouting, Service {
 
     package func requestRate() async -> Int? {
         let access = await replica.state.access
-        return access.isClosed(.privacy) ? access.requestRate : nil
+        return access.isEnforced(.privacy) ? access.requestRate : nil
     }
 
     package func holder(ofJob reference: String, for viewer: Viewer) async -> JobHolder {

@@ -10,7 +10,7 @@ import Synchronization
 /// A single node has an unlimited lease, because no other node could start its jobs a second time.
 package final class LeaderFence: Fence {
     private struct State {
-        var authority: NodeAuthority
+        var authority: NodeLease
         /// Whether this was the only member at the last pass.
         var isAlone: Bool
         /// The expiry that the shims know, written by this process or the previous one.
@@ -43,7 +43,7 @@ package final class LeaderFence: Fence {
             promised += .nanoseconds(max(0, nanoseconds - BootClock.nanoseconds()))
         }
         state = Mutex(
-            State(authority: NodeAuthority(configuration: configuration), isAlone: isAlone, promised: promised)
+            State(authority: NodeLease(configuration: configuration), isAlone: isAlone, promised: promised)
         )
         if isAlone || found == .unlimited { write(newlyJoined: !isAlone) }
     }

@@ -72,7 +72,7 @@ struct AgentBase: Sendable {
         // Before any other command, so that a crash leaves the cluster secured or still new; earlier releases stored a
         // key at once.
         if await replica.state == ClusterState() {
-            let gates = AccessGate.allCases.filter { $0 != .privacy }
+            let gates = SecuritySetting.allCases.filter { $0 != .privacy }
             try await replica.propose(
                 .access(.setGates(gates, closed: true, by: nil, time: now(), startsPrivate: true))
             )
