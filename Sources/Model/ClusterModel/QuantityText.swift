@@ -144,7 +144,8 @@ extension Duration {
                 throw wrong
             }
             rest = rest.dropFirst()
-            let (place, factor): (Int, Int128)
+            let place: Int
+            let factor: Int128
             switch (unit, isTime) {
             case ("W", false):
                 place = 1

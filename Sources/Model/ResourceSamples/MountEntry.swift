@@ -66,12 +66,12 @@ package struct MountEntry: Sendable, Equatable {
 
     /// Blank, tab, line end and backslash are written as three octal digits after a backslash.
     private static func unescape(_ text: String) -> String {
-        guard text.utf8.contains(92) else { return text }
+        guard text.utf8.contains(UInt8(ascii: "\\")) else { return text }
         let bytes = Array(text.utf8)
         var result: [UInt8] = []
         var index = 0
         while index < bytes.count {
-            if bytes[index] == 92, index + 3 < bytes.count,
+            if bytes[index] == UInt8(ascii: "\\"), index + 3 < bytes.count,
                 let value = UInt8(String(decoding: bytes[index + 1...index + 3], as: UTF8.self), radix: 8)
             {
                 result.append(value)
@@ -102,10 +102,10 @@ package struct CgroupMembership: Sendable, Equatable {
         var cursor = LineCursor()
         var entries: [CgroupMembership] = []
         while let line = cursor.next(in: text), !line.isEmpty {
-            guard let first = line.first(where: { text[$0] == 58 }),
-                let second = (first + 1..<line.upperBound).first(where: { text[$0] == 58 }),
+            guard let first = line.first(where: { text[$0] == UInt8(ascii: ":") }),
+                let second = (first + 1..<line.upperBound).first(where: { text[$0] == UInt8(ascii: ":") }),
                 let hierarchy = text.unsigned(line.lowerBound..<first), second + 1 < line.upperBound,
-                text[second + 1] == 47
+                text[second + 1] == UInt8(ascii: "/")
             else { throw text.failure("/proc/PID/cgroup", cursor, line, "hierarchy:controllers:/path") }
             entries.append(
                 CgroupMembership(

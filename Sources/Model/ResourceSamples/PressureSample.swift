@@ -19,7 +19,8 @@ package struct PressureSample: Sendable, Equatable, Codable {
     /// Reads the text of /proc/pressure/X or of a cgroup's X.pressure.
     package init(parsing text: Span<UInt8>) throws(SampleError) {
         var cursor = LineCursor()
-        var (some, full): (Line?, Line?)
+        var some: Line?
+        var full: Line?
         while let line = cursor.next(in: text) {
             var words = WordCursor(line)
             guard let kind = words.next(in: text) else { continue }
@@ -45,7 +46,7 @@ package struct PressureSample: Sendable, Equatable, Codable {
 
     private static func value(_ key: String, _ words: inout WordCursor, _ text: Span<UInt8>) -> Double? {
         guard let word = words.next(in: text), let digits = suffix(of: word, after: key, text),
-            let point = digits.first(where: { text[$0] == 46 }),
+            let point = digits.first(where: { text[$0] == UInt8(ascii: ".") }),
             let whole = text.unsigned(digits.lowerBound..<point), whole <= 1000,
             let hundredths = text.unsigned(point + 1..<digits.upperBound), digits.upperBound - point == 3
         else { return nil }

@@ -129,7 +129,7 @@ package struct LoadAverage: Sendable, Equatable, Codable {
             }
             averages.append(value)
         }
-        guard let threads = words.next(in: text), let slash = threads.first(where: { text[$0] == 47 }),
+        guard let threads = words.next(in: text), let slash = threads.first(where: { text[$0] == UInt8(ascii: "/") }),
             let running = text.unsigned(threads.lowerBound..<slash),
             let total = text.unsigned(slash + 1..<threads.upperBound)
         else { throw failure() }

@@ -14,7 +14,7 @@ package struct LineCursor: Sendable {
         guard offset < text.count else { return nil }
         let start = offset
         var end = start
-        while end < text.count, text[end] != 10 { end += 1 }
+        while end < text.count, text[end] != UInt8(ascii: "\n") { end += 1 }
         offset = end + 1
         number += 1
         return start..<end
@@ -49,7 +49,7 @@ package struct WordCursor: Sendable {
     /// The next word as text.
     package mutating func string(in text: Span<UInt8>) -> String? { next(in: text).map { text.string($0) } }
 
-    private static func isBlank(_ byte: UInt8) -> Bool { byte == 32 || byte == 9 }
+    private static func isBlank(_ byte: UInt8) -> Bool { byte == UInt8(ascii: " ") || byte == UInt8(ascii: "\t") }
 }
 
 extension Span<UInt8> {
@@ -58,7 +58,7 @@ extension Span<UInt8> {
         guard !range.isEmpty else { return nil }
         var value: UInt64 = 0
         for index in range {
-            let digit = self[index] &- 48
+            let digit = self[index] &- UInt8(ascii: "0")
             guard digit < 10 else { return nil }
             let (scaled, overflowed) = value.multipliedReportingOverflow(by: 10)
             let (sum, overflowedAgain) = scaled.addingReportingOverflow(UInt64(digit))
@@ -93,7 +93,7 @@ extension Span<UInt8> {
     var trimmedBounds: Range<Int> {
         var start = 0
         var end = count
-        func isSpace(_ byte: UInt8) -> Bool { byte == 32 || (9...13).contains(byte) }
+        func isSpace(_ byte: UInt8) -> Bool { byte == UInt8(ascii: " ") || (UInt8(ascii: "\t")...UInt8(ascii: "\r")).contains(byte) }
         while start < end, isSpace(self[start]) { start += 1 }
         while end > start, isSpace(self[end - 1]) { end -= 1 }
         return start..<end

@@ -4,6 +4,7 @@ package import ClusterModel
 package enum TCPTable {
     /// ESTABLISHED, SYN_RECV, and CLOSE_WAIT, in which the client may still wait for its answer.
     private static let openStates: Set<Substring> = ["01", "03", "08"]
+    private static let listenState: Substring = "0A"
 
     /// How many connections to a local port are open, apart from those of some peers.
     package static func connectionCount(to port: Int, in table: String, ignoring peers: Set<IPv4Address>) -> Int {
@@ -19,7 +20,7 @@ package enum TCPTable {
     package static func listeners(in table: String) -> [(port: Int, isLoopback: Bool)] {
         table.split(separator: "\n").compactMap { line in
             let fields = line.split(separator: " ", maxSplits: 4)
-            guard fields.count > 3, fields[3] == "0A", let port = Int(fields[1].suffix(4), radix: 16) else {
+            guard fields.count > 3, fields[3] == listenState, let port = Int(fields[1].suffix(4), radix: 16) else {
                 return nil
             }
             let isIPv6Loopback = fields[1].hasPrefix("00000000000000000000000001000000")

@@ -11,7 +11,7 @@ package enum SecuritySetting: String, Sendable, Codable, CaseIterable {
     case privacy
 
     /// The version of the state that all nodes must know before it can be changed.
-    package var since: Int { self == .privacy ? 10 : 8 }
+    package var since: Int { self == .privacy ? StateFeature.privacy.version : StateFeature.attributedCommands.version }
 
     /// What administrators call it.
     package var name: String {
@@ -179,7 +179,7 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
         return Acceptance()
     }
 
-    // MARK: Changes, each with its sentence for the audit
+    // MARK: Changes; each returns its message for the audit log
 
     private mutating func set(_ claim: RouteClaim, isAllowed: Bool) throws(Refusal) -> String {
         try claim.check()

@@ -59,7 +59,7 @@ package struct ClusterState: Sendable, Equatable {
         let before = version
         let required = command.requiredVersion
         // From here on no older agent can join.
-        if setsOwnVersion, required >= 4 { version = max(version, required) }
+        if setsOwnVersion, required >= StateVersion.firstRaisedByCommands { version = max(version, required) }
         // Logs hold such commands from leaders that did not ask for an objection first.
         guard required <= version else { return .refused(upgradeNeeded(to: required)) }
         do throws(Refusal) {
@@ -151,11 +151,11 @@ extension ClusterState: Codable {
         // From version 4.
         case checkpointKeys
         // From version 8.
-        case access, replayCache, sealing, sites
+        case access, sealing, sites
+        case replayCache = "spentStamps"
         // From version 9.
-        case shares, usage, machines
-        case network
-        case networkPolicy, secrets
+        case shares, usage, machines, network, secrets
+        case networkPolicy = "perimeter"
         // From version 10.
         case users, lastJobNumber, datasets, volumes
         case runNumbers, handledObjects, invitations

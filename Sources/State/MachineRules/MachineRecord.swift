@@ -41,6 +41,11 @@ package struct MachineRecord: Sendable, Codable, Equatable {
     /// The last decision about it, as a sentence.
     package var reason = ""
 
+    private enum CodingKeys: String, CodingKey {
+        case name, className, power, since, suspends, token, key, drained, reclaimed, reason
+        case manualOverride = "hand"
+    }
+
     /// Of a machine that is off.
     package init(_ name: NodeID, of className: String, at time: Timestamp) {
         self.name = name

@@ -224,7 +224,8 @@ package struct Firewall: Sendable, Equatable {
     private func defaults(isAnswer: Bool) -> [String] {
         let accounts = Dictionary(grouping: plan.containers.filter(\.isIsolated), by: \.account).values
             .filter { $0.count > 1 }.sorted { $0[0].address < $1[0].address }
-        let (from, to) = isAnswer ? ("daddr", "saddr") : ("saddr", "daddr")
+        let from = isAnswer ? "daddr" : "saddr"
+        let to = isAnswer ? "saddr" : "daddr"
         let amongContainers = ["ip", "ip6"].flatMap { family -> [String] in
             let ends =
                 "\(family) \(from) @containers_\(family) \(family) \(from) != @isolated_\(family) "

@@ -41,7 +41,7 @@ package enum NodeCommand: SubsystemCommand {
     package var safeVersion: Int {
         // Version 6 would drop the length of a page, and place memory where it cannot go on.
         if case .registerNode(let registration) = self, registration.platform?.largePageBytes != nil {
-            return max(7, requiredVersion)
+            return max(StateFeature.hugePageSizes.version, requiredVersion)
         }
         return requiredVersion
     }

@@ -19,9 +19,6 @@ extension NodeRecord {
 
     /// Of an agent with output of jobs that could not be stored.
     package static let keptOutputLabel = Label(key: "godwit-output", value: "kept")
-    /// The version of the state from which the leader takes that output off a machine that is to stop.
-    package static let keptOutputMovesSince = 10
-
     /// Of an agent that can call a provider.
     package static func label(provider: String) -> Label {
         .init(key: "godwit-provider-\(provider)", value: "yes")
@@ -54,7 +51,8 @@ extension NodeRecord {
     }
 
     private static let allocationKey = "godwit-allocation-end"
-    private static let (renewalKey, diskKey) = ("godwit-renewal", "godwit-disk-size")
+    private static let renewalKey = "godwit-renewal"
+    private static let diskKey = "godwit-disk-size"
     private static let containersKey = "godwit-containers"
 
     /// How many containers it runs at once; the default of `limits.containers` when it did not say.

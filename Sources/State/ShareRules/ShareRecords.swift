@@ -48,8 +48,13 @@ package struct Quota: Sendable, Codable, Equatable {
     package var gpus: Double?
     /// Those that wait do not count.
     package var jobs: Int?
-    /// Of each job.
+    /// The time limit of each job.
     package var timeLimit: Duration?
+
+    private enum CodingKeys: String, CodingKey {
+        case vcpus, memory, gpus, jobs
+        case timeLimit = "longestRun"
+    }
 
     package init(
         vcpus: VCPUCount? = nil,
@@ -91,6 +96,11 @@ package struct JobQueue: Sendable, Codable, Equatable {
     package var isDefault = false
     /// Whether it takes jobs and starts none.
     package var isStopped = false
+
+    private enum CodingKeys: String, CodingKey {
+        case name, labels, priority, accounts, formerAccounts, isDefault, isStopped
+        case timeLimit = "longestRun"
+    }
 
     package init(name: QueueID, labels: [Label] = [], priority: Int = 0) {
         self.name = name

@@ -87,6 +87,8 @@ package enum StateFeature: Sendable {
     case compressedEntries
     /// One log entry holds several commands.
     case sharedEntries
+    /// The leader takes unstored output off a machine before it stops.
+    case keptOutputTransfer
 
     /// The work of disabled users, revoked users and former members of accounts is locked.
     case accessLocks
@@ -134,7 +136,8 @@ package enum StateFeature: Sendable {
             9
         case .privacy, .encryptedJobParts, .storedReasons, .jobNumbers, .extendedDependencies, .extendedSchedules,
             .startTimeouts, .usageIntervals, .checkedAssignments, .drainsByNode, .listsInStateSize, .finalDepartures,
-            .shutdownExits, .gpuDevices, .idleGPUNotices, .siteOutages, .compressedEntries, .sharedEntries:
+            .shutdownExits, .gpuDevices, .idleGPUNotices, .siteOutages, .compressedEntries, .sharedEntries,
+            .keptOutputTransfer:
             10
         case .accessLocks, .credentialOrigins, .limitedReadKeys, .reservedGranteeNames, .grantsAfterRemoval,
             .requestAudit, .exclusiveVolumes, .volumeDepartureCheck, .checkpointAdoption, .restoreAttemptLimit,

@@ -8,6 +8,8 @@ package enum StateVersion {
     package static let initial = 9
     /// What every node of a cluster knows: before it, a cluster had one node.
     package static let oldest = 2
+    /// From this version on, a command raises the version of a single node to the one that it requires.
+    package static let firstRaisedByCommands = 4
 }
 
 /// The commands of one capability: an enum whose cases are stored under their own names.

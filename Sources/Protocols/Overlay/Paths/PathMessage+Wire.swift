@@ -37,7 +37,8 @@ extension PathMessage {
         do {
             switch try reader.integer() as UInt8 {
             case 1:
-                let (number, period): (UInt32, UInt8) = try (reader.integer(), reader.integer())
+                let number: UInt32 = try reader.integer()
+                let period: UInt8 = try reader.integer()
                 self = try .probe(
                     Probe(number: number, periodMilliseconds: period, sent: reader.integer(), echo: reader.integer())
                 )
@@ -74,7 +75,8 @@ extension GatewayAdvert {
     package init?(_ bytes: [UInt8]) {
         var reader = Reader(bytes: bytes)
         do {
-            let (key, flags) = try (reader.key(), reader.integer() as UInt8)
+            let key = try reader.key()
+            let flags: UInt8 = try reader.integer()
             self.init(probeKey: key, port: try reader.integer())
             isDraining = flags & 1 != 0
             endpoints = try reader.list(limit: 4) { try $0.endpoint() }

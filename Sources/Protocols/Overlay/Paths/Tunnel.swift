@@ -9,6 +9,11 @@ struct Tunnel: Sendable {
     /// WireGuard has given up a handshake by then (whitepaper, section 6.1).
     static let handshakeLife = Duration.milliseconds(5500)
 
+    /// WireGuard's message types (whitepaper, section 5.4).
+    private static let initiationType: UInt8 = 1
+    private static let responseType: UInt8 = 2
+    private static let cookieReplyType: UInt8 = 3
+
     private(set) var sessions: [UInt32] = []
     private var initiation: (index: UInt32, at: Duration)?
     private var delivered: [UInt8] = []
@@ -32,7 +37,7 @@ struct Tunnel: Sendable {
 
     /// Initiation, response and cookie reply (whitepaper, section 5.4).
     private static func isHandshake(_ bytes: [UInt8]) -> Bool {
-        [148: 1, 92: 2, 64: 3][bytes.count] == bytes.first ?? 0
+        [148: initiationType, 92: responseType, 64: cookieReplyType][bytes.count] == bytes.first ?? 0
     }
 
     private static func index(_ bytes: ArraySlice<UInt8>) -> UInt32 { bytes.reduce(0) { $0 << 8 | UInt32($1) } }
@@ -40,8 +45,8 @@ struct Tunnel: Sendable {
     /// Notes what this end's WireGuard sends; false if it is no handshake.
     mutating func send(_ bytes: [UInt8], now: Duration) -> Bool {
         guard Self.isHandshake(bytes) else { return false }
-        if bytes[0] == 1 { initiation = (Self.index(bytes[4..<8]), now) }
-        if bytes[0] == 2 { begin(Self.index(bytes[4..<8])) }
+        if bytes[0] == Self.initiationType { initiation = (Self.index(bytes[4..<8]), now) }
+        if bytes[0] == Self.responseType { begin(Self.index(bytes[4..<8])) }
         handshake = (bytes, now)
         return true
     }
@@ -50,9 +55,9 @@ struct Tunnel: Sendable {
     mutating func accepts(_ bytes: [UInt8], leads: Bool, now: Duration) -> Bool {
         guard Self.isHandshake(bytes), exchange(&delivered, with: bytes) != bytes else { return false }
         guard let initiation else { return true }
-        if bytes[0] == 2, Self.index(bytes[8..<12]) == initiation.index { begin(initiation.index) }
+        if bytes[0] == Self.responseType, Self.index(bytes[8..<12]) == initiation.index { begin(initiation.index) }
         // Initiations that cross undo each other, which costs five seconds.
-        return bytes[0] != 1 || !leads || now - initiation.at > Self.handshakeLife
+        return bytes[0] != Self.initiationType || !leads || now - initiation.at > Self.handshakeLife
     }
 
     private mutating func begin(_ index: UInt32) {
