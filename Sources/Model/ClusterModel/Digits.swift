@@ -21,7 +21,8 @@ package func base64URL(_ bytes: [UInt8]) -> String {
     var bits = 0
     var count = 0
     for byte in bytes {
-        (bits, count) = ((bits << 8 | Int(byte)) & 0xFFFF, count + 8)
+        bits = (bits << 8 | Int(byte)) & 0xFFFF
+count += 8
         while count >= 6 {
             count -= 6
             digits.append(base64URLDigits[bits >> count & 63])
@@ -40,7 +41,8 @@ extension [UInt8] {
         let padding = text.utf8.reversed().prefix { $0 == UInt8(ascii: "=") }.count
         for digit in text.utf8.dropLast(padding) {
             guard let value = base64URLDigits.firstIndex(of: digit) else { return nil }
-            (bits, count) = ((bits << 6 | value) & 0xFFFF, count + 6)
+            bits = (bits << 6 | value) & 0xFFFF
+count += 6
             guard count >= 8 else { continue }
             count -= 8
             append(UInt8(truncatingIfNeeded: bits >> count))

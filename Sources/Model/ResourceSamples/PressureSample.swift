@@ -41,7 +41,8 @@ package struct PressureSample: Sendable, Equatable, Codable {
         guard let some else {
             throw SampleError(file: "pressure", line: 0, text: "", expected: "a line that begins with \"some\"")
         }
-        (self.some, self.full) = (some, full)
+        self.some = some
+self.full = full
     }
 
     private static func value(_ key: String, _ words: inout WordCursor, _ text: Span<UInt8>) -> Double? {

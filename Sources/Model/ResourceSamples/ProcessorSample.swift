@@ -55,7 +55,10 @@ package struct ProcessorSample: Sendable, Equatable, Codable {
             guard let key = words.next(in: text) else { continue }
             if key.count >= 3, text.equals(key.lowerBound..<key.lowerBound + 3, "cpu") {
                 let times = try Self.times(&words, text, cursor, line)
-                if key.count == 3 { (all, hasTotal) = (times, true) } else { each.append(times) }
+                if key.count == 3 {
+all = times
+hasTotal = true
+} else { each.append(times) }
                 continue
             }
             let known = ["ctxt", "btime", "processes", "procs_running", "procs_blocked"]

@@ -16,7 +16,10 @@ package struct LinkHealth: Sendable {
     package init(now: Duration) { heard = now }
 
     /// Takes note that something has arrived.
-    package mutating func hear(at now: Duration) { (pause, heard) = (max(pause, now - heard), now) }
+    package mutating func hear(at now: Duration) {
+pause = max(pause, now - heard)
+heard = now
+}
 
     /// Does not count a time for which this end stood still.
     package mutating func excuse(_ time: Duration, now: Duration) { heard = min(now, heard + time) }

@@ -82,7 +82,10 @@ struct Progress: Sendable {
     }
 
     /// Takes note that it was told something that it must show to have heard, by answering a later round.
-    mutating func noteNews(round: UInt64, at now: ContinuousClock.Instant) { (newsRound, newsAt) = (round, now) }
+    mutating func noteNews(round: UInt64, at now: ContinuousClock.Instant) {
+newsRound = round
+newsAt = now
+}
 
     /// Whether it has shown that it has everything up to the last entry, and knows what it was told.
     func isSettled(at lastIndex: LogIndex) -> Bool { isReplicating && match >= lastIndex && round > newsRound }

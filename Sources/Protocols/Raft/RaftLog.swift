@@ -92,7 +92,8 @@ struct RaftLog: Sendable {
         offset = metadata.index
         offsetTerm = metadata.term
         byteCount = 0
-        (handed, persisted) = (metadata.index, min(persisted, metadata.index))
+        handed = metadata.index
+persisted = min(persisted, metadata.index)
     }
 
     /// What the shell has not been given yet.

@@ -87,7 +87,8 @@ extension RaftNode {
             return last
         }
         let entries = Array(log.slice(first...log.lastIndex, byteLimit: configuration.appendByteLimit))
-        (asLeader.lastBatch, asLeader.lastBatchEnd) = (entries, log.lastIndex)
+        asLeader.lastBatch = entries
+asLeader.lastBatchEnd = log.lastIndex
         return entries
     }
 

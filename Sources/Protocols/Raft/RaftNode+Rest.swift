@@ -44,7 +44,8 @@ extension RaftNode {
     mutating func wake() {
         asLeader.quiescence.busyAt = now
         guard asLeader.quiescence.isQuiescent else { return }
-        (asLeader.quiescence.isQuiescent, asLeader.quiescence.wokeAt) = (false, now)
+        asLeader.quiescence.isQuiescent = false
+asLeader.quiescence.wokeAt = now
         asLeader.heartbeatDeadline = now
         // From now on only answers show that a learner is there.
         for position in asLeader.progress.indices { endPause(at: position) }
@@ -116,7 +117,10 @@ extension RaftNode {
     /// `pause` is the one that it announced with the question.
     package mutating func wasAnswered(by member: RaftMemberID, pause: Duration = .zero, now: Instant) {
         self.now = max(self.now, now)
-        if !mayCampaign, !isLeader, leader == member { (leaderContact, pauseEnd) = (self.now, self.now + pause) }
+        if !mayCampaign, !isLeader, leader == member {
+leaderContact = self.now
+pauseEnd = self.now + pause
+}
     }
 
     /// Stops waiting longer for a leader that rests, or a learner that pauses, since the connection to it has ended.

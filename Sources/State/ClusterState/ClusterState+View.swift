@@ -19,7 +19,8 @@ extension ClusterState {
         view.keys = CheckpointKeys(
             keys.all.map { key in
                 var key = key
-                (key.secret, key.shares) = (SecretBytes([]), key.shares.map { _ in [] })
+                key.secret = SecretBytes([])
+key.shares = key.shares.map { _ in [] }
                 return key
             }
         )

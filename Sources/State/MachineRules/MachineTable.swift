@@ -344,7 +344,9 @@ package struct MachineTable: Sendable, Codable, Equatable {
         guard var record = self[name], [.on, .draining].contains(record.power), record.reclaimed == nil else {
             return false
         }
-        (record.power, record.drained, record.reclaimed) = (.draining, record.drained ?? time, time)
+        record.power = .draining
+record.drained = record.drained ?? time
+record.reclaimed = time
         let isPilot = settings(record.className)?.timeLimit != nil
         record.reason = "Drain \(name): \(isPilot ? "its allocation ends" : "its provider reclaims it")."
         put(record)

@@ -81,7 +81,8 @@ package struct GatewayElection: Sendable {
             repeats = 3
         }
         guard own.holds, repeats > 0 || announced.map({ now - $0 >= .seconds(1) }) ?? true else { return nil }
-        (announced, repeats) = (now, max(0, repeats - 1))
+        announced = now
+repeats = max(0, repeats - 1)
         return .hold
     }
 }

@@ -75,5 +75,9 @@ package struct NodeLiveness: Sendable, Equatable {
     }
 
     /// Forgets a node that has left, so that the table does not grow.
-    package mutating func forget(_ node: NodeID) { (contacts[node], pauses[node], revisions[node]) = (nil, nil, nil) }
+    package mutating func forget(_ node: NodeID) {
+contacts[node] = nil
+pauses[node] = nil
+revisions[node] = nil
+}
 }

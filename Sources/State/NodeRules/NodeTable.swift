@@ -208,7 +208,10 @@ extension NodeTable {
 
     /// Begins or ends a drain, and with it the cordon; says whether that is news.
     package mutating func setDraining(_ node: NodeID, _ drains: Bool) throws(Refusal) -> Bool {
-        try change(node) { ($0.isCordoned, $0.isDraining) = (drains, drains) }
+        try change(node) {
+$0.isCordoned = drains
+$0.isDraining = drains
+}
     }
 
     private mutating func change(_ node: NodeID, _ body: (inout NodeRecord) -> Void) throws(Refusal) -> Bool {

@@ -30,7 +30,10 @@ package struct TwoPhaseTimeout: Sendable, Codable, Equatable {
     /// Rises with the first step and falls with the second.
     package var longer: Duration { max(wanted, settled) }
 
-    mutating func want(_ time: Duration, revision: UInt64) { (wanted, self.revision) = (time, revision) }
+    mutating func want(_ time: Duration, revision: UInt64) {
+wanted = time
+self.revision = revision
+}
 
     mutating func settle(_ revision: UInt64) throws(Refusal) {
         guard revision == self.revision else { throw Refusal(.stale, "The partition timeout was changed meanwhile.") }

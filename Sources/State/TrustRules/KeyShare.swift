@@ -49,7 +49,10 @@ extension CheckpointKeys {
             throw Refusal(.stale, "Checkpoint key \(number) is not there, or no encrypted one follows it.")
         }
         try Self.require(shares)
-        defer { (all[index].secret, all[index].shares) = (SecretBytes([]), shares) }
+        defer {
+all[index].secret = SecretBytes([])
+all[index].shares = shares
+}
         return all[index]
     }
 

@@ -127,7 +127,8 @@ extension ProvenanceRecord {
         state = job.state
         ended = job.ended
         inputs = Set(pinned?.inputs ?? []).sorted()
-        (outputs, imageDigests) = (pinned?.outputs ?? [], pinned?.imageDigests ?? [])
+        outputs = pinned?.outputs ?? []
+imageDigests = pinned?.imageDigests ?? []
         switch specification.image {
         case .registry(let text), .rootFolder(let text), .rootArchive(let text): image = text
         case .ociFolder(let path, let tag), .ociArchive(let path, let tag): image = path + (tag.map { ":\($0)" } ?? "")
