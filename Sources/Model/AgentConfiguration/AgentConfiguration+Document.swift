@@ -4,9 +4,9 @@ package import ClusterModel
 extension AgentConfiguration {
     /// A value given outside the file, with where it came from: `GODWIT_LISTEN_PORT`, `--set listen.port`.
     package struct Override: Sendable, Equatable {
-        /// `section.key`.
+        /// The key, as `section.key`.
         package var path: String
-        /// The value as it would stand in the file.
+        /// The value, in the syntax of the file.
         package var value: String
         /// What the user wrote, for messages.
         package var origin: String
@@ -36,7 +36,7 @@ extension AgentConfiguration {
         let (fromFlags, malformed) = overrides(flags: flags)
         problems += unknown + malformed
         for override in fromEnvironment + fromFlags { problems += configuration.apply(override) }
-        // Only what each key says alone can be compared with the others.
+        // Keys are checked against each other only if each is valid by itself.
         if problems.isEmpty { problems += configuration.network.problems }
         guard problems.isEmpty else { throw DocumentProblems(problems) }
         return configuration
@@ -55,7 +55,7 @@ extension AgentConfiguration {
         }
     }
 
-    /// The remedy for a key that is like no other.
+    /// The advice for an unknown key that resembles no known one.
     private static let listOfKeys = "`godwitd config default --role worker` lists every key"
 
     /// Sets one value; the problems name where it came from.
@@ -89,8 +89,8 @@ extension AgentConfiguration {
                 overrides.append(Override(path: field.path, value: value, origin: name))
                 continue
             }
-            // Other programs of ours have variables too; only one that names a section, or nearly a key, is meant for
-            // us.
+            // Godwit's other programs use the same prefix, so a variable is reported only if it names a section or
+            // resembles a key.
             let isOurs = ConfigurationSection.allCases.contains { name.hasPrefix($0.variablePrefix) }
             let bare = closestText(
                 to: String(name.dropFirst(prefix.count)),

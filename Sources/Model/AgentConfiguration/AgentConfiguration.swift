@@ -1,10 +1,10 @@
 package import ClusterModel
 
-/// How one agent is set up: a struct for each concern.
+/// The configuration of one agent, with a struct for each section.
 ///
 /// Values come from the file, then the environment (`GODWIT_<SECTION>_<KEY>`), then flags (`--set section.key=value`).
-/// What a key means, its unit, default and range stand once, in `ConfigurationField.all`, from which the shipped files
-/// are made.
+/// Each key's meaning, unit and range are declared once, in `ConfigurationField.all`, from which the shipped files are
+/// generated.
 package struct AgentConfiguration: Sendable, Equatable {
     package var identity = IdentityConfiguration()
     package var listen = ListenConfiguration()
@@ -37,9 +37,9 @@ package struct AgentConfiguration: Sendable, Equatable {
     }
 }
 
-/// Who the agent is.
+/// The agent's certificate, and the CA with which it may issue others.
 package struct IdentityConfiguration: Sendable, Equatable {
-    /// PEM file with the private key, the certificate and the trusted authorities, as `godwit ca issue` writes it.
+    /// The PEM file with the private key, the certificate and the trusted CAs, as `godwit ca issue` writes it.
     package var bundle = "/etc/godwit/node.pem"
     /// Folder with `ca.crt` and `ca.key` from which the agent renews the certificates of nodes; empty: it does not.
     package var issuer = ""
@@ -57,32 +57,32 @@ package struct ListenConfiguration: Sendable, Equatable {
     package var tunnelPort = 7421
 }
 
-/// The cluster that the agent is a member of; which one that is says the certificate.
+/// Cluster membership; the cluster's name comes from the certificate.
 package struct ClusterConfiguration: Sendable, Equatable {
-    /// Whether the agent may get a vote in consensus.
+    /// Whether the agent may become a Raft voter.
     package enum Voter: String, Sendable, CaseIterable { case auto, never }
 
-    /// Longest list of agents to join through.
+    /// The maximum number of addresses in ``join``.
     package static let joinLimit = 64
 
-    /// Agents of the cluster, any of which lets this one in; empty makes a new cluster of one.
+    /// The agents through which to join, of which one must answer; an empty list creates a single-node cluster.
     ///
-    /// An agent that is a member already does not need them.
+    /// An existing member does not need them.
     package var join: [PeerAddress] = []
-    /// Where others reach this agent; nil leaves it to the agent.
+    /// The address at which other agents reach this one.
     ///
-    /// It takes `listen.address`, or when that means every address the first one of the machine that is not loopback.
-    /// Without a port it is that of `listen.port`.
+    /// The default is `listen.address` or, if that is a wildcard, the machine's first address that is not loopback. The
+    /// default port is `listen.port`.
     package var advertise: PeerAddress?
     /// The HTTP proxy through which other sites are dialled.
     package var proxy: PeerAddress?
-    /// A file with `USER:PASSWORD` for it.
+    /// A file with `USER:PASSWORD` for the proxy.
     package var proxyCredentials: String?
     /// Where other sites reach the tunnel port, if a router forwards it.
     package var tunnelAddress: PeerAddress?
-    /// How often a gateway replaces its key of WireGuard.
+    /// How often a gateway rotates its WireGuard key.
     package var tunnelKeyPeriod = Duration.seconds(86_400)
-    /// How long containers may run without a leader, and how much longer than that a silent node is waited for.
+    /// How long containers may run without contact to a leader; a silent node's jobs restart elsewhere only after this.
     package var partitionTimeout: Duration = .seconds(30)
     /// Whether the leader may make this agent a voter.
     package var voter: Voter = .auto
@@ -90,9 +90,9 @@ package struct ClusterConfiguration: Sendable, Equatable {
     package var voterAfter: Duration = .seconds(60)
 }
 
-/// How agents notice that one of them is gone.
+/// Failure detection between agents.
 package struct GossipConfiguration: Sendable, Equatable {
-    /// What the network between agents is like.
+    /// The timing profile for the network between agents.
     package enum Profile: String, Sendable, CaseIterable {
         /// `lan` while all members are of one site, `wan` else.
         case auto
@@ -102,15 +102,15 @@ package struct GossipConfiguration: Sendable, Equatable {
     package var profile: Profile = .auto
 }
 
-/// Where the agent keeps things.
+/// The agent's folders.
 package struct FolderConfiguration: Sendable, Equatable {
-    /// Durable: jobs, decisions, checkpoints, images, containers and their output.
+    /// The folder for durable data: jobs, history, checkpoints, images, containers and their output.
     package var state = "/var/lib/godwit"
-    /// Gone at a reboot: the runtime's own state.
+    /// The folder for the container runtime's state, which need not survive a reboot.
     package var runtime = "/run/godwit"
 }
 
-/// Where containers stand in the cgroup tree.
+/// The containers' place in the cgroup tree.
 package struct CgroupConfiguration: Sendable, Equatable {
     /// Path below each controller's root.
     package var parent = "/godwit"
@@ -135,13 +135,13 @@ package struct ProgramConfiguration: Sendable, Equatable {
     package var umoci = "umoci"
     /// Fetches images from registries.
     package var skopeo = "skopeo"
-    /// Takes the mails about the ends of jobs.
+    /// Sends mail notifications.
     package var sendmail = "/usr/sbin/sendmail"
 }
 
 /// Prometheus metrics.
 package struct MetricsConfiguration: Sendable, Equatable {
-    /// Whether they are served.
+    /// Whether the metrics are served.
     package var isEnabled = true
     /// An IP address of this node.
     package var address = "127.0.0.1"
@@ -169,15 +169,15 @@ package struct HTTPSConfiguration: Sendable, Equatable {
 
 /// How often cgroups and devices are read.
 package struct SamplingConfiguration: Sendable, Equatable {
-    /// Between two readings of each container.
+    /// The interval between samples of each container.
     package var period: Duration = .seconds(1)
-    /// Between two samples that are kept.
+    /// The interval between the samples that are stored.
     package var recordPeriod: Duration = .seconds(1)
 }
 
-/// How CPU is given to jobs: what an administrator may want to change of the policies' numbers.
+/// The parameters of the policies that allocate CPU to jobs.
 package struct AllocationConfiguration: Sendable, Equatable {
-    /// Between two decisions about all jobs; events in between decide at once.
+    /// The interval between allocation passes; a job's start, end or resize triggers one at once.
     package var controlPeriod: Duration = .seconds(1)
     /// vCPUs that jobs may be given; 0 means every one of the node, less `reserve`.
     package var capacity: VCPUCount = .zero
@@ -185,11 +185,11 @@ package struct AllocationConfiguration: Sendable, Equatable {
     package var reserve: VCPUCount = .zero
     /// How wrong declared work may be: 0.5 means that 100 CPU seconds may turn out to be anything from 50 to 150.
     package var workUncertainty = 0.5
-    /// Deadlines are aimed at this much early.
+    /// How much earlier than its deadline a job is planned to end.
     package var deadlineGuard: Duration = .seconds(2)
     /// What every running job is guaranteed, so that it can answer, flush and end.
     package var minimumAllocation: VCPUCount = 0.01
-    /// Between two evaluations of a job with the `paper` policy.
+    /// The interval between evaluations of a job with the `paper` policy.
     package var paperInterval: Duration = .seconds(120)
 }
 
@@ -205,22 +205,21 @@ package struct CheckpointConfiguration: Sendable, Equatable {
     package var compressionThreads = 0
     /// Checkpoints that may be taken at once.
     package var concurrency = 2
-    /// Bytes a second that are sent to other nodes that keep copies; 0 means no bound.
+    /// The bytes per second for replicating checkpoints; 0 means no limit.
     package var copyRate: ByteCount = .mebibytes(128)
-    /// What jobs that move to other nodes may take of the network, in bytes a second and all together; 0 means no
-    /// bound.
+    /// The bytes per second for all live migrations together; 0 means no limit.
     package var migrationRate: ByteCount = .zero
-    /// In which every checkpoint is read once, to find what a disk has lost; zero means never.
+    /// The period in which every checkpoint is read once to detect corruption; zero disables scrubbing.
     package var scrubPeriod: Duration = .seconds(7 * 86400)
-    /// Bytes a second that are read for that; 0 means no bound.
+    /// The bytes per second that scrubbing reads; 0 means no limit.
     package var scrubRate: ByteCount = .mebibytes(32)
 }
 
 /// Container images of this node.
 package struct ImageConfiguration: Sendable, Equatable {
-    /// Bytes of unpacked images that may be kept; the longest unused go first.
+    /// The disk space for unpacked images; the least recently used are evicted first.
     package var cacheLimit: ByteCount = .gibibytes(20)
-    /// Longest that fetching and unpacking one image may take.
+    /// The timeout for pulling and unpacking one image.
     package var pullTimeout: Duration = .seconds(900)
 }
 
@@ -236,44 +235,44 @@ package struct ContainerLogConfiguration: Sendable, Equatable {
 
 /// The agent's own log.
 package struct LogConfiguration: Sendable, Equatable {
-    /// What is written.
+    /// The minimum severity that is logged.
     package enum Level: String, Sendable, CaseIterable { case trace, debug, info, notice, warning, error, critical }
-    /// How it is written.
+    /// The format of a log line.
     package enum Format: String, Sendable, CaseIterable { case text, json }
 
     package var level: Level = .info
     package var format: Format = .text
 }
 
-/// How the agent ends; containers run on, and its next start takes them over.
+/// The agent's shutdown; containers keep running, and the next start adopts them.
 package struct ShutdownConfiguration: Sendable, Equatable {
-    /// Longest that requests in flight may take to end.
+    /// How long the agent waits for requests in flight.
     package var grace: Duration = .seconds(10)
-    /// Longest that a shutdown of the machine waits for the checkpoints of its jobs.
+    /// How long a shutdown of the machine waits for the checkpoints of its jobs.
     package var checkpointTime: Duration = .seconds(60)
 }
 
-/// Bounds of what the agent takes on.
+/// Limits on jobs, connections and storage.
 package struct LimitConfiguration: Sendable, Equatable {
     /// Whether containers are started on this node.
     package var schedulesJobs = true
-    /// Jobs that have not ended.
+    /// The maximum number of jobs that have not ended.
     package var jobs = defaultJobs
-    /// Unless the file says otherwise.
+    /// The default of ``jobs``.
     package static let defaultJobs = 200_000
-    /// Jobs that have a container on this node at once.
+    /// The maximum number of containers on this node.
     package var containers = 1000
-    /// What of the memory jobs may be promised; zero is all that the machine has.
+    /// The memory that jobs may request in total; zero means all of the machine's.
     package var memory = ByteCount.zero
     /// The memory limit of a job that names none; zero gives it none.
     package var defaultMemory = ByteCount.zero
     /// The largest `resources.processes` that is admitted.
     package var processes = 4_194_304
-    /// What of the disk jobs may be promised; zero is what is free when the agent starts.
+    /// The disk space that jobs may request in total; zero means the free space at the agent's start.
     package var disk = ByteCount.zero
-    /// Fetched and uploaded files that are kept although no job needs them.
+    /// The size of the cache of input files that no job needs.
     package var fileCache = ByteCount.gibibytes(50)
-    /// Versions of data sets that are kept although the node is no holder and no job needs them.
+    /// The size of the cache of data sets; replicas and versions in use do not count.
     package var datasetCache = ByteCount.gibibytes(100)
     /// Linux capabilities that jobs may add here, sorted.
     package var capabilities: [String] = []
@@ -283,23 +282,23 @@ package struct LimitConfiguration: Sendable, Equatable {
     package var hostNetwork = false
     /// Whether jobs with `checkpoint.portable` run here.
     package var portableJobs = true
-    /// Older ended jobs that this agent keeps on its disk.
+    /// The maximum number of archived jobs on this agent's disk.
     package var archivedJobs = 250_000
     /// Ended jobs that stay in the replicated state.
     package var endedJobs = 1000
     /// How long an ended job is remembered.
     package var endedRetention: Duration = .seconds(7 * 86400)
-    /// Open connections of the control plane.
+    /// The maximum number of control plane connections.
     package var connections = 4096
     /// Log entries after which a snapshot of the state is written.
     package var snapshotEntries = 4096
 }
 
-/// This agent's part in machines that come and go.
+/// This agent's part in autoscaling.
 package struct MachineConfiguration: Sendable, Equatable {
     /// Folder with a file `NAME.yaml` for each provider that this agent can call.
     package var providers = "/etc/godwit/providers"
-    /// Where it reads that its own machine is taken back; nil: it does not look.
+    /// The metadata URL that is polled for spot interruption notices; nil disables polling.
     package var noticeAddress: String?
     /// When the allocation ends in which this agent runs as a pilot; nil for other agents.
     package var allocationEnd: Timestamp?

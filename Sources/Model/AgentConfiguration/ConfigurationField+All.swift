@@ -1,6 +1,6 @@
 import ClusterModel
 
-// Every key of the configuration, and those that say what an agent is and what it works with.
+// The list of all keys, and the keys for the agent's identity, cluster, folders and programs.
 extension ConfigurationField {
     static let day: Duration = .seconds(86400)
     static let disk: ClosedRange<ByteCount> = .zero ... .bytes(1 << 60)
@@ -313,7 +313,7 @@ private func addresses(_ node: DocumentNode, _ path: String, _ reader: inout Doc
             elements.append((text, node.place))
         }
     case .scalar(let text, _):
-        // `[]` is how a file, and so a flag, says none.
+        // An empty list is written as `[]` in a file, and so also in a flag.
         guard text != "[]" else { return [] }
         elements = text.split { $0 == "," || $0.isWhitespace }.map { (String($0), node.place) }
     case .mapping:

@@ -6,13 +6,13 @@ package struct GPUConfiguration: Sendable, Equatable {
     package var shareAcrossAccounts = false
     /// Where CDI specifications are; a later folder wins.
     package var cdiFolders = ["/etc/cdi", "/var/run/cdi"]
-    /// Has a folder for each device's MPS daemon; nil means that MPS is not used.
+    /// The folder with a subfolder for each device's MPS daemon; nil disables MPS.
     package var mpsFolder: String?
-    /// After which an unused GPU is reported; zero means never.
+    /// The time after which an unused GPU is reported; zero means never.
     package var idleTime: Duration = .seconds(3600)
-    /// For which a device takes no jobs after its first critical error.
+    /// How long a device takes no jobs after its first critical error.
     package var recoveryTime: Duration = .seconds(300)
-    /// For a job's submitted work before a checkpoint, and for each call of the driver.
+    /// How long a checkpoint waits for a job's submitted GPU work, and for each driver call.
     package var checkpointTimeout: Duration = .seconds(30)
 }
 

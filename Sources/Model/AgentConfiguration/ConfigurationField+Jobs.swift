@@ -1,6 +1,6 @@
 import ClusterModel
 
-// The keys that say how jobs are run, kept and ended.
+// The keys for CPU allocation, storage, autoscaling, shutdown and limits.
 extension ConfigurationField {
     static let allocation: [ConfigurationField] = [
         .duration(

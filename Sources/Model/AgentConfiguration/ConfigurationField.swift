@@ -1,11 +1,11 @@
 package import ClusterModel
 
-/// One key of the configuration: where it stands, what it means, and how it is read and written.
+/// One configuration key: its section, its help, and how it is read and written.
 package struct ConfigurationField: Sendable {
     package let section: ConfigurationSection
     /// Its name within the section, as documents spell it: `controlPeriod`.
     package let key: String
-    /// What a value is, for people: `a path`, `TCP port`, `duration`.
+    /// The kind of value, for the help: `a path`, `TCP port`, `duration`.
     package let unit: String
     /// Which values are allowed; empty when the unit says it.
     package let range: String
@@ -14,13 +14,13 @@ package struct ConfigurationField: Sendable {
     let show: @Sendable (AgentConfiguration) -> String
     let read: @Sendable (DocumentNode, String, inout AgentConfiguration, inout DocumentReader) -> Void
 
-    /// `section.key`.
+    /// The key with its section, as `section.key`.
     package var path: String { "\(section.rawValue).\(key)" }
 
     /// The variable of the environment that overrides the key: `GODWIT_QOS_CONTROL_PERIOD`.
     package var variable: String { section.variablePrefix + upperSnakeCase(key) }
 
-    /// The value of a configuration as it stands in a document.
+    /// This key's value in a configuration, in the syntax of the file.
     package func text(in configuration: AgentConfiguration) -> String { show(configuration) }
 
     /// Reads a value into a configuration, or reports what is wrong with it.
@@ -29,7 +29,7 @@ package struct ConfigurationField: Sendable {
     }
 }
 
-/// Whether a text looks like an IP address; the system call that uses it has the last word.
+/// Whether a text looks like an IP address; the system call that uses it validates it fully.
 func isAddress(_ text: String) -> Bool {
     if text.contains(":") {
         let isHexadecimal = text.allSatisfy { $0.isHexDigit || $0 == ":" || $0 == "." }

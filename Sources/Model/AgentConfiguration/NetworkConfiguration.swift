@@ -2,15 +2,15 @@ package import ClusterModel
 
 /// The network of containers that have an address of their own.
 package struct NetworkConfiguration: Sendable, Equatable {
-    /// A Linux bridge that is there already; nil means that this node takes no such jobs.
+    /// An existing Linux bridge; nil if this node has none.
     package var bridge: String?
-    /// By its first address.
+    /// The bridge's subnet, given by its network address.
     package var subnet: IPv4Prefix?
-    /// nil means every address of the subnet that an interface can have, but the gateway's.
+    /// The addresses that are assigned automatically; nil means all host addresses except the gateway's.
     package var range: IPv4Range?
-    /// nil means no way out of the subnet.
+    /// The containers' default gateway; nil means that they reach only the subnet.
     package var gateway: IPv4Address?
-    /// Frames that are held for one frozen container.
+    /// The size of the buffer for frames that arrive while a container is frozen.
     package var holdBuffer: ByteCount = .mebibytes(4)
 
     /// What the node offers to jobs; nil without a bridge, or when the keys contradict each other.
@@ -26,7 +26,7 @@ package struct NetworkConfiguration: Sendable, Equatable {
         )
     }
 
-    /// What the keys say against each other.
+    /// The contradictions between these keys.
     var problems: [DocumentProblem] {
         func problem(_ key: String, _ message: String) -> DocumentProblem {
             DocumentProblem(place: DocumentPlace(line: 1, column: 1), path: "network.\(key)", message: message)

@@ -3,14 +3,14 @@ package struct PeerAddress: Sendable, Hashable, CustomStringConvertible {
     /// The port of an agent unless told otherwise: the default of `listen.port`.
     package static let standardPort = 7420
 
-    /// A DNS name or an address, an IPv6 address without brackets; never one that means every address of a machine.
+    /// A DNS name or an IP address, without brackets and never a wildcard address.
     package let host: String
     /// TCP and UDP port, 1...65535; nil when none was written.
     package let port: Int?
 
-    /// What is wrong with a text that is no address, one sentence with the remedy.
+    /// Why a text is not a valid address.
     package struct Problem: Error, Equatable {
-        /// The text in quotation marks, why it is no address, and what to write instead.
+        /// A message that quotes the text and gives the remedy.
         package let message: String
     }
 
@@ -72,7 +72,7 @@ package struct PeerAddress: Sendable, Hashable, CustomStringConvertible {
                 && label.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "-") }
         }
         guard isWellFormed, text.count <= 253 else { return false }
-        // Only digits in the last label: it must be an address then, and 10.0.0 is not one.
+        // A name whose last label is numeric must be an IPv4 address, which rules out 10.0.0.
         return labels.last.map { !$0.allSatisfy(\.isNumber) } ?? false || isAddress(String(text))
     }
 }

@@ -5,13 +5,13 @@ extension JobKey {
     typealias Parser = JobSpecificationParser
 
     struct Binding: Sendable {
-        /// Gets the mapping that holds the key, also when the key is missing there.
+        /// Reads the key from its enclosing mapping; this is also called if the key is missing.
         let read: @Sendable (inout Parser, DocumentMapping) -> Void
-        /// Nil leaves the key out.
+        /// Writes the key's value; nil leaves the key out.
         let write: @Sendable (JobSpecification) -> DocumentNode?
     }
 
-    /// For a key that is required, or whose absence means something.
+    /// Binds a key that is required, or whose absence has a meaning, to its own reader and writer.
     func custom(
         read: @escaping @Sendable (inout Parser, DocumentMapping) -> Void,
         write: @escaping @Sendable (JobSpecification) -> DocumentNode?

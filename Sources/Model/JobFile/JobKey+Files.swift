@@ -101,7 +101,7 @@ extension JobSpecificationParser {
             if case .scalar(let text, _) = node.content, text.hasPrefix("/"), text.utf8.count <= 4096 {
                 return containerPath(node, path)
             }
-            // Not quoted: it may be the private text.
+            // The message does not quote the value, which may be private.
             reader.report(node.place, path, "expected an absolute path; \(example)")
             return nil
         }

@@ -43,7 +43,7 @@ extension GangSettings {
 }
 
 extension JobSpecification {
-    /// Nil without `objective.runTime`.
+    /// The `objective` of a job that declares a run time; nil for other jobs.
     var runTimeObjectiveDocument: DocumentNode? {
         guard let runTime = declaredRunTime, case .cpuTime(_, let frame) = objective else { return nil }
         return .mapping([("runTime", .duration(runTime)), ("deadline", .duration(frame))])

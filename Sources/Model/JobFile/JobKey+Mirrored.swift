@@ -43,7 +43,7 @@ extension JobSpecificationParser {
         job.extraKeys[JobSpecification.batchScriptKey] = ExtraKey("", version: 10, isPrivate: false)
         // Every job has an image. No registry is asked for this one, and it names no path of a node.
         job.image = .registry(reference: "batch:script")
-        // So that no drain or reservation restarts it.
+        // No drain or reservation may restart a mirrored job.
         job.checkpoint.recovery = .fail
     }
 

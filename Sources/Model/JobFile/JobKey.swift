@@ -3,7 +3,7 @@
 /// The parser, the written document, `godwit help job-file`, the manual page and <doc:JobDocuments> are derived from
 /// the declarations; <doc:JobFile> says how to add one.
 package struct JobKey: Sendable {
-    /// What a key is about, in the order in which people are told.
+    /// A section of the help on job keys, in the order in which they are shown.
     package enum Topic: String, Sendable, CaseIterable {
         case program = "Image and command"
         case files = "Input files, output and secrets"
@@ -42,7 +42,7 @@ package struct JobKey: Sendable {
         /// Its keys, in the order of the help.
         package var keys: [JobKey] { declarations.filter { !$0.value.isEmpty } }
 
-        /// What holds for the whole topic; may be empty.
+        /// The topic's introduction; may be empty.
         package var summary: String {
             switch self {
             case .program, .files, .resources, .failure: ""
@@ -77,16 +77,16 @@ package struct JobKey: Sendable {
 
     /// Dotted path; `[]` stands for any entry of a list: `mounts[].source`.
     package let path: String
-    /// What a value is, with its unit and bounds.
+    /// The allowed values, with their unit and bounds.
     package let value: String
-    /// What holds without the key; empty when nothing does.
+    /// The default, as the help describes it; empty if there is none.
     package let standard: String
-    /// What the value changes: sentences without a full stop at the end.
+    /// The help text, without a final full stop.
     package private(set) var effect = ""
     /// Whether its value, or a part of it, is encrypted and hidden from other users.
     package private(set) var isPrivate = false
     private var ownVersion = 1
-    /// Nil when the reader and writer of the key above it cover it.
+    /// How the key is read and written; nil if its parent key's binding covers it.
     var binding: Binding?
 
     init(_ path: String, _ value: String, default standard: String = "") {
@@ -117,7 +117,7 @@ package struct JobKey: Sendable {
         return above.reduce(ownVersion) { max($0, $1.ownVersion) }
     }
 
-    /// How the kinds of value are written.
+    /// The syntax of each kind of value, for the help.
     package static let values = [
         (
             "duration",
@@ -132,7 +132,7 @@ package struct JobKey: Sendable {
         ("vCPUs", "`2`, `0.5`, or thousandths: `500m`"),
     ]
 
-    /// A job that runs as it is written here.
+    /// A complete job file, for the help.
     package static let example = """
         name: hello
         image: docker://debian:12-slim
@@ -152,7 +152,7 @@ package struct JobKey: Sendable {
     /// The name of a top-level key that agents of earlier releases understand too.
     package static func compatibleName(of name: String) -> String { name == "timeLimit" ? "longestRun" : name }
 
-    /// What other systems call some of them.
+    /// The names of keys in other systems, from which corrections are suggested.
     package static let otherWords = [
         "args": "arguments", "entrypoint": "command", "cmd": "command", "script": "command",
         "binds": "mounts", "workdir": "workingDirectory", "cwd": "workingDirectory", "ram": "resources.memory",

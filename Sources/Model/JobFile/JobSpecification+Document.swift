@@ -1,9 +1,9 @@
 package import JobModel
 
 extension JobSpecification {
-    /// The specification as a document that says everything that differs from the defaults, in the order of the schema.
+    /// The specification as a job file with every key that differs from its default.
     ///
-    /// Parsing it gives the same specification again; a deadline that was a moment has become a length of time.
+    /// Parsing it gives the same specification again. An absolute deadline is written as a duration.
     package var editableDocument: DocumentNode {
         .mapping(
             JobKey.writeOrder.map { section in
@@ -18,7 +18,7 @@ extension JobSpecification {
         )
     }
 
-    /// The same with the key names of earlier releases, for replies and archives, which those may read.
+    /// The document with the key names of earlier releases, for replies and archives that those releases may read.
     package var document: DocumentNode {
         guard case .mapping(let pairs) = editableDocument.content else { return editableDocument }
         return .mapping(
@@ -139,7 +139,7 @@ extension JobSpecification.Retries {
 // MARK: Making documents
 
 extension DocumentNode {
-    /// Where made nodes stand: nowhere in a file.
+    /// The placeholder position of generated nodes, which are in no file.
     private static let nowhere = DocumentPlace(line: 1, column: 1)
 
     static func text(_ text: String) -> DocumentNode {

@@ -2,7 +2,7 @@ import JobModel
 
 // Where a job may run.
 extension JobSpecificationParser {
-    /// Names that one constraint may list.
+    /// The maximum number of names in one constraint.
     private static let nameLimit = 64
 
     mutating func roles(_ node: DocumentNode) -> [NodeRole] {
@@ -28,7 +28,7 @@ extension JobSpecificationParser {
         return names.sorted()
     }
 
-    /// The elements of a list with their paths, or the one value that stands in its place.
+    /// The elements of a list with their paths; a single value counts as a list of one.
     private mutating func elements(_ node: DocumentNode, _ path: String) -> [(DocumentNode, String)] {
         guard case .sequence(let elements) = node.content else { return [(node, path)] }
         guard (1...Self.nameLimit).contains(elements.count) else {

@@ -1,6 +1,6 @@
 import JobModel
 
-// What a job changes of its container.
+// The keys that set up a job's container.
 extension JobSpecificationParser {
     mutating func hostname(_ node: DocumentNode, _ path: String) -> String? {
         guard let text = reader.text(node, path: path) else { return nil }

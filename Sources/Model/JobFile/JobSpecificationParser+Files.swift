@@ -51,7 +51,7 @@ extension JobSpecificationParser {
         }
     }
 
-    /// A list, or one entry that stands for a list of itself; nil when it is empty.
+    /// Reads a list, in which a single entry counts as a list of one; nil if it is empty.
     mutating func entries<Entry>(
         _ node: DocumentNode?,
         _ path: String,
@@ -128,7 +128,7 @@ input.isTemplate = flag("template", &reader)
         if let url = URLParts(http: text), !url.segments[0].contains("@"), text.utf8.count <= 4096 {
             return .url(text)
         }
-        // Not quoted: it may hold a password.
+        // The message does not quote the URL, which may hold a password.
         reader.report(
             node.place,
             path,
@@ -234,7 +234,7 @@ login = mapping["login"]
         return unmountedPath(place, "\(path).path").map { ($0, isRequired) }
     }
 
-    /// A path among the container's own files: nothing is mounted over it.
+    /// Reads a path in the container's own file system, and refuses one that a mount would hide.
     mutating func unmountedPath(_ node: DocumentNode, _ path: String) -> String? {
         guard let text = containerPath(node, path) else { return nil }
         let covered =
@@ -257,7 +257,7 @@ login = mapping["login"]
     mutating func secretName(_ node: DocumentNode, _ path: String) -> String? {
         guard let text = reader.text(node, path: path, expected: "the name of a secret") else { return nil }
         if SecretUse.isName(text) { return text }
-        // Not quoted: it may be the secret itself.
+        // The message does not quote the value, which may be the secret itself.
         reader.report(
             node.place,
             path,

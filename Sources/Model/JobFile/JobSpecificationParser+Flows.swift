@@ -36,7 +36,7 @@ extension JobSpecificationParser {
         }
     }
 
-    /// The value of the one key that a mapping must have, which may stand in the mapping's place.
+    /// Reads a mapping's required key, or the shorthand in which its value replaces the whole mapping.
     private mutating func primaryValue(
         _ key: String,
         of node: DocumentNode,

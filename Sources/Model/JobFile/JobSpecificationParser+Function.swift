@@ -91,7 +91,7 @@ extension JobSpecificationParser {
             {
                 return .dicom(url: url)
             }
-            // Not quoted: it may hold a password.
+            // The message does not quote the URL, which may hold a password.
             reader.report(
                 node.place,
                 "trigger.dicom",

@@ -46,7 +46,7 @@ extension JobSpecificationParser {
         return names.isEmpty ? nil : names.sorted()
     }
 
-    /// The running time is also stored as the CPU time of one member, which is how admission measures work.
+    /// Reads an objective with `runTime`, and also stores it as CPU time, by which admission control measures work.
     mutating func runTimeObjective(_ mapping: DocumentMapping) {
         refuse(
             mapping,

@@ -1,6 +1,6 @@
 import JobModel
 
-// An address of the container's own.
+// The key `network`, which gives a container its own IP address.
 extension JobSpecificationParser {
     mutating func network(_ node: DocumentNode) -> JobSpecification.Network? {
         guard let mapping = reader.mapping(node, path: "network") else { return nil }

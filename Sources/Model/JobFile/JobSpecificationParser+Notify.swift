@@ -7,7 +7,7 @@ extension JobSpecificationParser {
         if let node = mapping["url"], let text = reader.text(node, path: "notify.url") {
             notify.url = text
             if !NotifyRules.isURL(text) {
-                // Not quoted: it may hold a token.
+                // The message does not quote the URL, which may hold a token.
                 reader.report(node.place, "notify.url", "write https://HOST/PATH, without a user, spaces, # or ..")
             }
         }

@@ -1,6 +1,6 @@
 import JobModel
 
-// What a job must reach, and by when.
+// The key `objective`: a job's work and its deadline.
 extension JobSpecificationParser {
     mutating func objective(in root: DocumentMapping) {
         guard let node = root["objective"], let mapping = reader.mapping(node, path: "objective") else { return }
@@ -46,7 +46,7 @@ extension JobSpecificationParser {
         return nil
     }
 
-    /// What an objective needs beside a key, as an example that fits its value; nil for other keys.
+    /// An example of the keys that must accompany a key of `objective`, fitted to its value; nil for other keys.
     static func companion(of path: String, _ value: String) -> String? {
         let length = try? Duration(text: value)
         switch path {
@@ -62,7 +62,7 @@ extension JobSpecificationParser {
         }
     }
 
-    /// Twice what so much CPU time takes on these vCPUs, as a document has it.
+    /// A deadline to suggest in messages: twice the time that this CPU time takes on these vCPUs.
     private static func exampleDeadline(for amount: Duration, on vcpus: VCPUCount) -> String {
         let seconds = max(10, amount.inSeconds * 2 / max(0.01, vcpus.rawValue))
         if seconds >= 7200 { return "\(Int(saturating: (seconds / 3600).rounded(.up)))h" }
@@ -75,7 +75,7 @@ extension JobSpecificationParser {
         }
     }
 
-    /// Lengths that an objective may ask for: a second to ten years.
+    /// The allowed times from the submission to the deadline.
     private static let spans: ClosedRange<Duration> = .seconds(1) ... .seconds(10 * 365 * 86400)
 
     private mutating func cpuTimeObjective(
@@ -142,7 +142,7 @@ extension JobSpecificationParser {
         return nil
     }
 
-    /// What is wrong with a text that looks like a moment and is none.
+    /// The message for a text that looks like a date and time but is invalid.
     private static func fault(ofMoment text: String) -> String {
         let words = text.split { $0 == " " || $0 == "T" }
         guard let date = words.first, date.split(separator: "-").compactMap({ Int($0) }).count == 3 else {
@@ -156,7 +156,7 @@ extension JobSpecificationParser {
             "the time of '\(text)' cannot be read; write it like 18:00, and a time zone like +01:00 directly after it"
     }
 
-    /// A length of time from the submission, or a moment that is still to come.
+    /// Reads a deadline, given as a duration or a future time, and returns its distance from the submission.
     mutating func deadline(_ node: DocumentNode) -> Duration? {
         let path = "objective.deadline"
         guard case .scalar(let text, _) = node.content, let written = WrittenMoment(text: text) else {

@@ -53,7 +53,7 @@ package struct JobSpecificationParser {
     }
 }
 
-// MARK: What runs
+// MARK: Image and command
 
 extension JobSpecificationParser {
     mutating func name(_ root: DocumentMapping) {
@@ -198,7 +198,7 @@ extension JobSpecificationParser {
         words(node, "arguments", after: job.command.last, expected: "[--size, 4000]") ?? []
     }
 
-    /// `before` is the word that the program gets before these.
+    /// Reads a list of command-line arguments; `before` is the argument that precedes them.
     mutating func words(
         _ node: DocumentNode,
         _ path: String,
@@ -210,8 +210,8 @@ extension JobSpecificationParser {
         for (index, element) in elements.enumerated() {
             let path = "\(path)[\(index)]"
             if let word = reader.text(element, path: path), hasNoZeroByte(word, at: element.place, path) {
-                // A shell takes the first half of a Windows line end for a part of the command. Programs that write
-                // JSON keep it.
+                // A shell would take the CR of a Windows line ending as part of a command, and JSON writers preserve
+                // it.
                 let isScript = (words.last ?? before).map(Self.isScriptOption) ?? false
                 words.append(isScript ? word.replacing("\r\n", with: "\n") : word)
             }
@@ -369,7 +369,7 @@ extension JobSpecificationParser {
         return absolute(text, from: folder)
     }
 
-    /// Refuses what no kernel interface can carry.
+    /// Refuses a text with a zero byte, which no system call accepts.
     private mutating func hasNoZeroByte(_ text: String, at place: DocumentPlace, _ path: String) -> Bool {
         guard text.utf8.contains(0) else { return true }
         reader.report(place, path, "the text contains a zero byte, which no program can receive; remove it")
@@ -377,7 +377,7 @@ extension JobSpecificationParser {
     }
 }
 
-// MARK: What it may use, and what is kept
+// MARK: Memory, retries and checkpoints
 
 extension JobSpecificationParser {
     mutating func memory(_ node: DocumentNode, _ path: String) -> ByteCount? {

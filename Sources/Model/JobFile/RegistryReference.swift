@@ -10,13 +10,13 @@ enum RegistryReference {
     private static let fileTransports = ["dir", "docker-archive", "oci", "oci-archive"]
     private static let nameTransports = ["containers-storage", "docker-daemon"]
 
-    /// The reference in skopeo's words; nil when `text` can be none, or looks like a file.
+    /// The reference in skopeo's syntax; nil if `text` is invalid, or looks like a file name.
     static func complete(_ text: String) -> String? {
         let hasTransport =
             text.contains("://") || fileTransports.contains { text.hasPrefix("\($0):/") }
             || nameTransports.contains { text.hasPrefix("\($0):") }
         if hasTransport { return text }
-        // A registry could have such a name, but who writes it means a file and has left out `./`.
+        // Such a name is valid in a registry, but the user almost certainly means a file and has left out `./`.
         let endings = [".tar", ".tar.gz", ".tgz", ".sif", ".simg"]
         if endings.contains(where: { text.lowercased().hasSuffix($0) || text.lowercased().contains("\($0):") }) {
             return nil
@@ -48,7 +48,7 @@ enum RegistryReference {
         }
     }
 
-    /// Small letters and digits, with `.`, `_`, `__` or hyphens between them.
+    /// Whether a path component has only lower-case letters and digits, separated by `.`, `_`, `__` or hyphens.
     private static func isComponent(_ text: Substring) -> Bool {
         guard let first = text.first, let last = text.last, isLowercaseOrDigit(first), isLowercaseOrDigit(last) else { return false }
         let separators = text.split(whereSeparator: isLowercaseOrDigit)

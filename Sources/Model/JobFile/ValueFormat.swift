@@ -2,7 +2,7 @@ import JobModel
 
 /// How one kind of value is read and written.
 struct ValueFormat<Value>: Sendable {
-    /// Gets the value and its path; nil keeps the default.
+    /// Reads a node, given with its key path; nil keeps the default.
     let read: @Sendable (inout JobSpecificationParser, DocumentNode, String) -> Value?
     let write: @Sendable (Value) -> DocumentNode?
 }
@@ -54,7 +54,7 @@ extension ValueFormat<ByteCount> {
         read: { $0.reader.bytes($1, path: $2, in: .mebibytes(1)...ByteCount.bytes(1 << 60)) },
         write: { .plain($0.documentText) }
     )
-    /// The same, with advice for a number that lacks its unit.
+    /// Like `storage`, with advice for a number that lacks its unit.
     static let memory = Self(read: { $0.memory($1, $2) }, write: storage.write)
 }
 

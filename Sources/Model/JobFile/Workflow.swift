@@ -2,14 +2,14 @@ package import JobModel
 
 /// Several jobs of one document, which are submitted together or not at all.
 package struct Workflow: Sendable, Equatable {
-    /// Unique among the jobs that have not ended, as theirs are.
+    /// The workflow's name, which is unique among live jobs.
     package var name: String
-    /// Each is named `WORKFLOW.JOB`, also in `after`, and stands behind all that it waits for.
+    /// The jobs in topological order; their names, also in `after`, have the form `WORKFLOW.JOB`.
     package private(set) var jobs: [JobSpecification] = []
     /// When it runs, each time with all its jobs; nil runs it once.
     package private(set) var schedule: JobSpecification.Schedule?
 
-    /// They are submitted in one entry of the log.
+    /// The maximum number of jobs, which must fit into one log entry.
     package static let jobLimit = 500
 
     /// Reads a document as ``JobSpecificationParser`` does; nil when it is not that of a workflow.
@@ -71,7 +71,7 @@ package struct Workflow: Sendable, Equatable {
         try sort(positions, places: nodes.map(\.place))
     }
 
-    /// Refuses what the jobs could not do anew in each run.
+    /// Refuses the keys that the jobs of a scheduled workflow cannot have.
     private func requireRepeatable(_ positions: [String: Int], places: [DocumentPlace]) throws(DocumentProblems) {
         var problems: [DocumentProblem] = []
         for (position, job) in jobs.enumerated() {
@@ -102,7 +102,7 @@ package struct Workflow: Sendable, Equatable {
     private mutating func sort(_ positions: [String: Int], places: [DocumentPlace]) throws(DocumentProblems) {
         var order = [Int]()
         var isPlaced = jobs.map { _ in false }
-        // Who waits for the whole workflow waits for itself.
+        // A job that depends on its own workflow depends on itself.
         let before = jobs.enumerated().map { position, job in
             (job.after ?? []).compactMap { $0.wholeJob == name ? position : positions[$0.wholeJob] }
         }

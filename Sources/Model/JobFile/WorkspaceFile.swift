@@ -17,7 +17,7 @@ package struct WorkspaceFile: Sendable {
     /// Where the owner's volume `home` is mounted; nil for nowhere.
     package private(set) var home: String?
     private var settings = WorkspaceSettings(name: "", template: "")
-    /// The file as that of a service.
+    /// The document without the template's own keys, which makes it a service file.
     private var service: DocumentNode
 
     /// The name of the template.

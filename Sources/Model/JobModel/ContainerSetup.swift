@@ -1,25 +1,25 @@
-/// What a job changes of the container that every job gets; nil leaves a thing as it is.
+/// A job's changes to the default container; nil keeps a default.
 package struct ContainerSetup: Sendable, Codable, Equatable {
-    /// Between the signal and the kill, for a job that names no grace.
+    /// The default grace period between the stop signal and SIGKILL.
     package static let standardGrace = Duration.seconds(10)
-    /// Bounded, because a drain waits for it.
+    /// The allowed grace periods, which are bounded because a drain waits for them.
     package static let graces = Duration.zero ... .seconds(3600)
     /// The longest grace after a time limit; bounded, because that limit may be an administrator's.
     package static let longestOvertime = Duration.seconds(300)
 
-    /// Letters, digits and `-_.`, at most 63.
+    /// The container's host name, of at most 63 letters, digits and `-_.`.
     package var hostname: String?
     /// The size of `/dev/shm`.
     package var sharedMemory: ByteCount?
-    /// What it writes on the node's disk; set aside, and enforced if it is isolated.
+    /// The disk space that is reserved on the node; also a limit if the job is isolated.
     package var disk: ByteCount?
     /// Whether its program waits for a user's input and terminal; nil rather than false.
     package var isAttended: Bool?
-    /// Sorted by name; nil rather than empty, as are the other lists.
+    /// The per-process limits, sorted by name; this list and the others are nil rather than empty.
     package var ulimits: [Ulimit]?
     /// The number of the signal that asks the program to end.
     package var stopSignal: Int32?
-    /// How long after that signal it is killed.
+    /// The grace period between the stop signal and SIGKILL.
     package var stopGrace: Duration?
     /// Whether every process gets the stop signal and the grace; nil rather than false, as are the next two.
     package var stopsAllProcesses: Bool?
@@ -31,9 +31,9 @@ package struct ContainerSetup: Sendable, Codable, Equatable {
     package var isPortable: Bool?
     /// Where the program writes its messages, if not to the job's log.
     package var logFile: String?
-    /// Sorted names of ``LinuxCapability/all``; they win over the dropped ones.
+    /// The capabilities to add, as sorted names of ``LinuxCapability/all``; they override the dropped ones.
     package var addedCapabilities: [String]?
-    /// Likewise, or `ALL`.
+    /// The capabilities to drop, as sorted names or `ALL`.
     package var droppedCapabilities: [String]?
     /// Whether it is kept apart from its node and from other accounts; set by admission, not by a key; version 10.
     package var isIsolated: Bool?
@@ -41,24 +41,23 @@ package struct ContainerSetup: Sendable, Codable, Equatable {
     package var isExclusive: Bool?
     /// Whether it asks for its node's own network.
     package var usesHostNetwork: Bool?
-    /// Sorted CDI names.
+    /// The CDI names of the requested devices, sorted.
     package var devices: [String]?
     var volumes: [VolumeMount]?
 
-    /// That of a job that says nothing.
     package init() {}
 
-    /// Those that root has in the container, sorted.
+    /// The capabilities of root in the container, sorted.
     package var capabilities: [String] {
         let dropped = droppedCapabilities ?? []
         let kept = dropped.contains("ALL") ? [] : LinuxCapability.standard.filter { !dropped.contains($0) }
         return Set(kept + (addedCapabilities ?? [])).sorted()
     }
 
-    /// Those of them that a node must allow.
+    /// The added capabilities beyond the default set, which the node must allow.
     package var furtherCapabilities: [String] { LinuxCapability.beyondStandard(addedCapabilities ?? []) }
 
-    /// The first of those that a node with these labels does not allow.
+    /// The first added capability that a node with these labels does not allow.
     package func capability(refusedBy labels: [Label]) -> String? {
         guard addedCapabilities != nil else { return nil }
         let allowed = labels.first { $0.key == LinuxCapability.labelKey }?.value.split(separator: ",") ?? []
@@ -76,12 +75,12 @@ package struct ContainerSetup: Sendable, Codable, Equatable {
 
 /// A limit of setrlimit(2) for each process of a container.
 package struct Ulimit: Sendable, Codable, Equatable {
-    /// Those that Docker knows, with Linux's numbers for x86-64 and arm64.
+    /// The resources that Docker's `--ulimit` knows, in the order of their numbers on x86-64 and arm64.
     package enum Name: String, Sendable, Codable, CaseIterable {
         case cpu, fsize, data, stack, core, rss, nproc, nofile, memlock, locks, sigpending, msgqueue, nice, rtprio
         case rttime
 
-        /// The kernel's, which has one for the address space after `memlock`.
+        /// The kernel's `RLIMIT_` number; 9 is skipped, because `RLIMIT_AS` is not offered.
         package var number: Int {
             let position = Self.allCases.prefix { $0 != self }.count
             return position < 9 ? position : position + 1
@@ -95,9 +94,9 @@ package struct Ulimit: Sendable, Codable, Equatable {
     package static let unlimited = Int64.max
 
     package var name: Name
-    /// What holds; in the kernel's unit.
+    /// The enforced limit, in the kernel's unit.
     package var soft: Int64
-    /// How far a program may raise that; no less than `soft`.
+    /// The ceiling to which a program may raise the soft limit.
     package var hard: Int64
 
     package init(_ name: Name, soft: Int64, hard: Int64) {
@@ -106,15 +105,15 @@ package struct Ulimit: Sendable, Codable, Equatable {
         self.hard = hard
     }
 
-    /// One value as a document has it.
+    /// One value as it is written in a job file.
     package static func text(_ value: Int64) -> String { value == unlimited ? "unlimited" : "\(value)" }
 
-    /// Both values as a document has them.
+    /// Both values as they are written in a job file.
     package var text: String { soft == hard ? Self.text(soft) : "\(Self.text(soft)):\(Self.text(hard))" }
 }
 
 extension JobSpecification {
-    /// What it changes of its container.
+    /// The job's changes to the default container.
     package var container: ContainerSetup {
         get { givenContainer ?? ContainerSetup() }
         set { givenContainer = newValue == ContainerSetup() ? nil : newValue }
@@ -143,9 +142,9 @@ extension JobSpecification {
         container.logFile?.replacing("$GODWIT_TASK_INDEX", with: index.map { "\($0)" } ?? "*")
     }
 
-    /// What its container calls itself.
+    /// The container's host name.
     package var hostname: String { container.hostname ?? nameAsLabel }
 
-    /// How long it has to end when it is asked to.
+    /// The grace period between the stop signal and SIGKILL.
     package var stopGrace: Duration { container.stopGrace ?? ContainerSetup.standardGrace }
 }

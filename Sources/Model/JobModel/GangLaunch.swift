@@ -1,18 +1,18 @@
 /// The names, files and environment variables by which the members of a gang find each other.
 package enum GangLaunch {
-    /// Where a member has these files; godwit-init knows it too.
+    /// The folder with a member's launch files; godwit-init has the same path built in.
     package static let folder = "/.godwit/gang"
-    /// First in a member's `PATH`.
+    /// The folder that comes first in a member's `PATH`.
     package static let programFolder = folder + "/bin"
     /// Where godwit-init listens in a member with its own address; the next port is `MASTER_PORT`.
     package static let standardPort: UInt16 = 29499
 
     private static let shell = programFolder + "/ssh"
 
-    /// The same in every job: launchers misread long names, and those with dots.
+    /// A member's host name, which omits the job's name because launchers misread long names and dots.
     package static func hostname(of member: Int) -> String { "member-\(member)" }
 
-    /// The host names of so many members, with commas.
+    /// The comma-separated host names of all members.
     package static func hostnames(count: Int) -> String { (0..<count).map(hostname).joined(separator: ",") }
 
     /// What `mpirun` needs in any container with several ranks.
@@ -20,7 +20,7 @@ package enum GangLaunch {
         "OMPI_ALLOW_RUN_AS_ROOT": "1", "OMPI_ALLOW_RUN_AS_ROOT_CONFIRM": "1",
         // Containers share all cores of their node, so every job would bind its first rank to the first core.
         "OMPI_MCA_hwloc_base_binding_policy": "none", "PRTE_MCA_hwloc_default_binding_policy": "none",
-        // The variables of a batch script must not make it look for that batch system.
+        // The variables of a batch script must not make `mpirun` look for that batch system.
         "OMPI_MCA_ras": "^slurm,tm", "OMPI_MCA_plm": "^slurm,tm", "PRTE_MCA_ras": "^slurm,pbs",
         "PRTE_MCA_plm": "^slurm,tm", "HYDRA_RMK": "user", "HYDRA_LAUNCHER": "ssh",
     ]

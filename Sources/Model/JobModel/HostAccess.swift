@@ -1,6 +1,6 @@
 /// The devices and the network of a node that its administrators open to jobs.
 package struct HostAccess: Sendable, Equatable {
-    /// Of the label by which a node says so.
+    /// The key of the node label that publishes these settings.
     package static let labelKey = "godwit-host-access"
     private static let networkEntry = "network"
 
@@ -14,7 +14,7 @@ package struct HostAccess: Sendable, Equatable {
         self.allowsNetwork = allowsNetwork
     }
 
-    /// That of a node with these labels.
+    /// Reads the settings from a node's labels.
     package init(_ labels: [Label]) {
         let entries = labels.first { $0.key == Self.labelKey }?.value.split(separator: ",").map(String.init) ?? []
         self.init(
@@ -23,7 +23,7 @@ package struct HostAccess: Sendable, Equatable {
         )
     }
 
-    /// None when the node opens nothing.
+    /// The labels that publish the settings; empty if the node allows nothing.
     package var labels: [Label] {
         let entries = devices + (allowsNetwork ? [Self.networkEntry] : [])
         return entries.isEmpty ? [] : [Label(key: Self.labelKey, value: entries.joined(separator: ","))]
@@ -44,7 +44,7 @@ extension JobSpecification {
     /// Whether it asks for its node's network even as a gang, or when it is isolated.
     package var usesHostNetwork: Bool { givenContainer?.usesHostNetwork == true }
 
-    /// Whether ``HostAccess`` concerns it.
+    /// Whether the job asks for devices or the host network, which ``HostAccess`` controls.
     package var needsHostAccess: Bool { usesHostNetwork || givenContainer?.devices != nil }
 
     /// Why its keys rule out checkpoints and migration; nil if they do not.

@@ -2,14 +2,14 @@
 ///
 /// A job may also have digits as its name. With `#` in front, only the number is meant.
 package struct JobNumber: Sendable, Hashable, CustomStringConvertible {
-    /// Of the job, or of the array.
+    /// The number of the job or array.
     package let value: Int
-    /// Of the task.
+    /// The task's index.
     package let index: Int?
     /// Whether the text cannot be a name or the beginning of an ID.
     package let isUnambiguous: Bool
 
-    /// Nil for any other text; an ID has twelve characters, and a number fewer.
+    /// Reads a job number, or fails for any other text; a number has fewer than the twelve characters of an ID.
     package init?(_ text: String) {
         let parts = text.trimmingPrefix("#").split(separator: "_", omittingEmptySubsequences: false)
         let numbers = parts.compactMap { $0.utf8.count < 12 && $0.allSatisfy(\.isNumber) ? Int($0) : nil }

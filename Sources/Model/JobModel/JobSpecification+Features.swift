@@ -17,7 +17,7 @@ extension JobSpecification {
         return switch feature {
         case .containers: true
         case .cgroups: false
-        // With the node's own programs `user` names the submitter, who runs the agent of such a node.
+        // On the node's own root file system, `user` names the submitter, who also runs such a node's agent.
         case .userIDs: !runsOnNodeFiles && !isPortable && !["0", "root"].contains(user?.prefix { $0 != ":" } ?? "0")
         case .isolation: isIsolated && !asksForOwnedNode
         case .checkpoints: !isPortable && checkpoint.interval != nil

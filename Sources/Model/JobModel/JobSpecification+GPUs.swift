@@ -11,7 +11,7 @@ package struct GPUOptions: Sendable, Codable, Equatable {
 }
 
 extension JobSpecification.Resources {
-    /// Stored only when they differ from the defaults.
+    /// The GPU options, which are stored only if they differ from the defaults.
     package var gpuOptions: GPUOptions {
         get { givenGPUOptions ?? GPUOptions() }
         set { givenGPUOptions = newValue == GPUOptions() ? nil : newValue }
@@ -33,7 +33,7 @@ gpuKind = GPUKind(model: gpuKind?.model, memory: memory)
     /// Whether its GPUs keep it from being checkpointed.
     package var hasUnsavableGPUs: Bool { gpus > 0 && !checkpointsGPUs }
 
-    /// Nil without GPUs.
+    /// The request for the scheduler; nil for a job without GPUs.
     package var gpuRequest: GPURequest? {
         guard gpus > 0 else { return nil }
         var request = GPURequest(count: gpus, kind: gpuKind ?? GPUKind(), share: gpuShare)

@@ -4,34 +4,34 @@ extension JobSpecification {
     package enum PartitionRule: String, Sendable, Codable, CaseIterable {
         /// It is frozen until the node hears from a leader again: two containers of the job never run at once.
         case stop
-        /// It runs on.
+        /// The container keeps running.
         ///
-        /// The leader starts the job elsewhere all the same, so that for a while two of its containers may run; the
-        /// cut-off one is ended when its node comes back.
+        /// The leader still starts the job elsewhere, so two of its containers may run for a while. The partitioned one
+        /// is killed when its node returns.
         case `continue`
     }
 
-    /// Which nodes a job may run on.
+    /// The nodes on which a job may run.
     ///
-    /// A list that is empty allows all; of a list that is not, one entry must hold. All four must hold.
+    /// A node must match one entry in each of `sites`, `roles` and `nodes`, and have all `labels`. An empty list allows
+    /// every node.
     package struct Constraints: Sendable, Codable, Hashable {
-        /// Sorted.
+        /// The allowed sites, sorted.
         package var sites: [SiteID] = []
-        /// Sorted by name; without any, gateways take the job only if they take every job (`limits.schedulesJobs`).
+        /// The allowed roles, sorted; if empty, a gateway takes the job only with `limits.schedulesJobs`.
         package var roles: [NodeRole] = []
-        /// Sorted.
+        /// The allowed nodes, sorted.
         package var nodes: [NodeID] = []
-        /// Labels of the node that must all be there with these texts, sorted by key.
+        /// The labels that the node must have, sorted by key.
         package var labels: [Label] = []
-        /// Allows every node.
         package init() {}
     }
 
     /// How a job's node is chosen among those that it may run on.
     package enum Spread: String, Sendable, Codable, CaseIterable {
-        /// The node that has promised the least, away from jobs with the same labels.
+        /// The least allocated node, away from jobs with the same labels.
         case nodes
-        /// The site that has the fewest jobs with the same labels; there as `nodes` says.
+        /// The site with the fewest jobs that have the same labels, and within it as for `nodes`.
         case sites
         /// The fullest node that keeps the deadline, so that others stay empty.
         case pack
@@ -39,17 +39,16 @@ extension JobSpecification {
 
     /// An IPv4 address that the job has for its life, wherever it runs.
     package struct Network: Sendable, Codable, Equatable {
-        /// nil leaves the choice to the cluster: the lowest free one of the range of the node that begins the job.
+        /// The requested address; nil takes the lowest free one in the range of the node where the job first starts.
         package var address: IPv4Address?
-        /// Of the network that the address must be in; nil takes that of the node.
+        /// The required prefix length of the subnet; nil accepts the node's.
         package var prefixLength: Int?
-        /// Any address.
         package init() {}
 
-        /// What is asked for, for people; nil when any address will do.
+        /// The request as it is written in messages; nil if any address will do.
         package var text: String? { address.map { address in prefixLength.map { "\(address)/\($0)" } ?? "\(address)" } }
 
-        /// Whether a node's network has what is asked for; who has the address now is another question.
+        /// Whether the requested address belongs to a node's network; this does not check that it is free.
         package func fits(_ network: NodeNetwork) -> Bool {
             guard let address else { return true }
             return network.isAssignable(address) && (prefixLength ?? network.subnet.length) == network.subnet.length

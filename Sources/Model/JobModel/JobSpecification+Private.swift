@@ -2,10 +2,10 @@ import ClusterModel
 
 // What only a job's owner, administrators and the node that runs it may read.
 extension JobSpecification {
-    /// What is as private as the values of the environment: inline file texts, the queries of files' URLs, what
-    /// follows the host in the webhook's URL, private extra keys, and the names of a call's files.
+    /// The texts that are encrypted together with the environment's values.
     ///
-    /// Setting them keeps their number and order, so they can be taken out and put back.
+    /// These are inline files, the queries of files' URLs, the webhook's URL after its host, private extra keys, and
+    /// the names of a call's files. Their number and order never change, so they can be taken out and put back.
     package var privateParts: [String] {
         get {
             // This is read whenever a record is stored.
@@ -37,7 +37,7 @@ extension JobSpecification {
 
     private var privateExtraPaths: [String] { extraKeys.filter(\.value.isPrivate).keys.sorted() }
 
-    /// Chat services put their tokens into the path.
+    /// Splits a webhook's URL after the host, because chat services put their tokens into the path.
     private static func webhookParts(_ url: String) -> (visible: String, hidden: String)? {
         URLParts(url).flatMap { $0.afterScheme.firstIndex(where: "/?".contains) }.map(url.cut)
     }

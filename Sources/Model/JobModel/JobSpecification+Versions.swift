@@ -55,14 +55,14 @@ extension JobSpecification {
         if hasFlow || hasSchedulingKeys || hasFiles || givenContainer != nil || notify != nil { return 9 }
         if retries.finalExitCodes != nil { return 9 }
         if !arguments.isEmpty { return 7 }
-        // In this order, as version 6 has it: a submission with both may stand in a log as accepted at version 5.
+        // The order of these two checks must match version 6, whose logs may have a job with both keys at version 5.
         if network != nil { return 5 }
         return checkpoint.spaceLimit == nil ? 1 : 6
     }
 }
 
 extension JobSpecification.ImageSource {
-    /// Whether it is named as an image of Apptainer (Singularity) is.
+    /// Whether the file name is that of an Apptainer (Singularity) image.
     package var isSIF: Bool {
         switch self {
         case .ociFolder(let path, _), .ociArchive(let path, _), .rootArchive(let path):

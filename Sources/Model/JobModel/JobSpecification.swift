@@ -25,7 +25,7 @@ package struct JobSpecification: Sendable, Codable, Equatable {
     package var user: String?
     package var mounts: [Mount]
     package var resources: Resources
-    /// nil means best effort: the job gets what the jobs with deadlines leave.
+    /// The job's deadline and work; nil means best effort, with the CPU that jobs with deadlines leave.
     package var objective: Objective?
     package var policy: Policy
     /// Fraction of its plan that a job may be ahead before it counts as overprogress; 0.2 is 20 %.
@@ -39,11 +39,11 @@ package struct JobSpecification: Sendable, Codable, Equatable {
     package var labels: [Label]
     @Rare package var array: TaskArray?
     @Rare package var schedule: Schedule?
-    /// Nil rather than empty.
+    /// The job's dependencies; nil rather than empty.
     package var after: [Dependency]?
-    /// Nil cancels.
+    /// What happens if a dependency can no longer be met; nil cancels the job.
     package var ifNever: IfNever?
-    // Nil stands for the default in these, so that specifications of version 1 are read, and written as they were.
+    // In these fields nil stands for the default, so that older specifications are read and written unchanged.
     var partitionRule: PartitionRule?
     @Rare var givenConstraints: Constraints?
     var givenSpread: Spread?
@@ -52,7 +52,7 @@ package struct JobSpecification: Sendable, Codable, Equatable {
     @Rare var givenContainer: ContainerSetup?
     @Rare var givenFiles: JobFiles?
     var givenExtraKeys: [String: ExtraKey]?
-    /// Nil tells nobody of its end.
+    /// The notifications about the job's end, if any.
     @Rare package var notify: Notify?
     /// Set for a service, its versions and its instances; version 10.
     @Rare package var service: ServiceSettings?
@@ -60,13 +60,13 @@ package struct JobSpecification: Sendable, Codable, Equatable {
     @Rare package var function: FunctionSettings?
     /// Set for a job on several nodes and for its members; version 10.
     @Rare package var gang: GangSettings?
-    /// Nil rather than empty; version 10.
+    /// The data sets that the job reads; nil rather than empty; version 10.
     package var datasets: [DatasetUse]?
-    /// The only sites that may have anything of this job, sorted; nil is all.
+    /// The only sites that may have any data of this job, sorted; nil means all.
     ///
-    /// The cluster derives it from its data.
+    /// The cluster derives this from the data that the job uses.
     package var allowedSites: [SiteID]?
-    /// The address of the container's own; nil means that it uses the node's network, as any process of the node does.
+    /// The container's own IP address; nil means that it shares the node's network.
     @Rare package var network: Network?
 
     // The names of the stored form.
@@ -85,7 +85,7 @@ package struct JobSpecification: Sendable, Codable, Equatable {
         case givenExtraKeys = "extraKeys"
     }
 
-    /// What follows ``command``, or else the image's entry point, instead of the image's command; default none.
+    /// The arguments for ``command`` or the image's entry point, like `args` in Kubernetes.
     package var arguments: [String] {
         get { givenArguments ?? [] }
         set { givenArguments = newValue.isEmpty ? nil : newValue }
@@ -125,9 +125,9 @@ extension JobSpecification {
 
     /// One variable of a container's environment.
     package struct EnvironmentVariable: Sendable, Codable, Equatable {
-        /// Never empty, never with `=`.
+        /// The variable's name, which is not empty and has no `=`.
         package var name: String
-        /// Any text, also empty.
+        /// The variable's value, which may be empty.
         package var value: String
         package init(name: String, value: String) {
             self.name = name
@@ -162,15 +162,15 @@ extension JobSpecification {
         package var memory: ByteCount?
         /// GPU devices, whole or shared.
         package var gpus: Int = 0
-        /// What each of them must be; nil means any.
+        /// The required model and memory of each GPU; nil means any.
         package var gpuKind: GPUKind?
         var givenGPUOptions: GPUOptions?
-        /// Processes and threads; default 4096.
+        /// The maximum number of processes and threads.
         package var processLimit: Int = 4096
         package init() {}
     }
 
-    /// What must be reached, and by when.
+    /// An amount of work with its deadline.
     package enum Objective: Sendable, Codable, Equatable {
         /// Grant `amount` of CPU time (user + system) within `frame` of the submission.
         case cpuTime(amount: Duration, frame: Duration)
@@ -189,7 +189,7 @@ extension JobSpecification {
 
     /// What happens after a container failed.
     package struct Retries: Sendable, Codable, Equatable {
-        /// Starts after the first; 0...100, default 0.
+        /// The maximum number of retries; 0...100.
         package var limit: Int = 0
         /// Wait before the first retry; doubles each time.
         package var backoff: Duration = .seconds(1)
@@ -201,14 +201,13 @@ extension JobSpecification {
 
     /// When checkpoints are taken and what they are for.
     package struct CheckpointRules: Sendable, Codable, Equatable {
-        /// What a job does when its container is gone without having ended: the agent or machine crashed, or it was
-        /// killed.
+        /// What a job does when its container is lost in a crash, or killed from outside.
         package enum Recovery: String, Sendable, Codable, CaseIterable {
-            /// From the newest good checkpoint; from the beginning if there is none.
+            /// It restores the newest complete checkpoint, or restarts if there is none.
             case restore
-            /// From the beginning.
+            /// It restarts from the beginning.
             case restart
-            /// Not at all: the job fails.
+            /// It fails.
             case fail
         }
 
@@ -222,28 +221,27 @@ extension JobSpecification {
             case wait
         }
 
-        /// Time between automatic checkpoints, at least 1 s; nil leaves it to what they cost.
+        /// The time between periodic checkpoints, at least 1 s; nil adapts it to their cost.
         package var interval: Duration?
         /// Complete generations kept; 1...16, default 2.
         package var generations: Int = 2
         package var recovery: Recovery = .restore
         /// Whether established TCP connections are kept in the images.
         package var tcpEstablished: Bool = false
-        // Nil stands for the default in these, so that rules of older versions are read, and written as they were.
+        // In these fields nil stands for the default, so that older rules are read and written unchanged.
         var givenReplicas: Int?
         /// Whether one copy is to be at another site; nil leaves it to the cluster.
         package var otherSite: Bool?
-        /// Bytes that the job's checkpoints may take on each node that keeps them, at least 1 MiB; nil: as much as
-        /// there is room.
+        /// The disk space for the job's checkpoints on each node, at least 1 MiB; nil means no limit of its own.
         package var spaceLimit: ByteCount?
         /// Nil restarts if the job's own changes cannot be undone, and continues otherwise; version 11.
         package var onConflict: OnConflict?
         package init() {}
 
-        /// Most copies of a checkpoint beside the one of the node that took it.
+        /// The maximum of ``replicas``.
         package static let replicaLimit = 8
 
-        /// Other nodes that keep each checkpoint too, as far as there are any with room; 0...`replicaLimit`, default 1.
+        /// How many other nodes store a copy of each checkpoint, if they have space; default 1.
         package var replicas: Int {
             get { givenReplicas ?? 1 }
             set { givenReplicas = newValue == 1 ? nil : newValue }
@@ -259,7 +257,7 @@ extension JobSpecification {
 }
 
 extension JobSpecification {
-    /// What must be there on the node that runs the job: its image, unless that is sent there, and what it mounts.
+    /// The paths that must exist on the job's node: its mounts, and its image unless that is uploaded or pulled.
     package var pathsOnNode: [String] {
         let image: [String] =
             switch image {

@@ -24,7 +24,7 @@ package struct MountKey: Sendable, Hashable {
 
     fileprivate init(names: ArraySlice<Substring>) { self.init(hashing: "/" + names.joined(separator: "/")) }
 
-    /// The labels of a node on which these are unavailable.
+    /// The node labels that report these keys as unavailable.
     package static func labels(for keys: [Self]) -> [Label] {
         keys.isEmpty ? [] : [Label(key: labelKey, value: keys.map(\.digits).sorted().joined(separator: ","))]
     }
@@ -42,7 +42,7 @@ extension JobSpecification {
         pathsOnNode + files.stagedNodePaths.map(\.path) + [outputFolder, files.trigger?.folder].compactMap(\.self)
     }
 
-    /// Those of the keys that it needs, each with its name for messages.
+    /// The keys in `keys` that the job needs, each with its name for messages.
     package func mounts(among keys: Set<MountKey>, of user: UserID?) -> [(key: MountKey, name: String)] {
         guard !keys.isEmpty, hasContainer else { return [] }
         var needed: [(key: MountKey, name: String)] = []

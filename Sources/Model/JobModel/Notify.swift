@@ -1,16 +1,16 @@
 extension JobSpecification {
-    /// Who is told of the job's end.
+    /// The recipients of notifications about a job's end.
     package struct Notify: Sendable, Codable, Equatable {
-        /// How a notification travels.
+        /// How a notification is delivered.
         package enum Channel: String, Sendable, Codable, CaseIterable {
             case url, mail
         }
 
-        /// Gets a POST; see `NotifyRules.isURL`.
+        /// The webhook, which receives a POST; see `NotifyRules.isURL`.
         package var url: String?
-        /// Gets a mail; see `NotifyRules.isAddress`.
+        /// The mail address; see `NotifyRules.isAddress`.
         package var mail: String?
-        /// Which ends are told.
+        /// The outcomes that are reported.
         package var on = Dependency.Condition.end
 
         package init(url: String? = nil, mail: String? = nil) {
@@ -18,13 +18,13 @@ extension JobSpecification {
             self.mail = mail
         }
 
-        /// Those that it names.
+        /// The channels that have a recipient.
         package var channels: [Channel] { (url == nil ? [] : [.url]) + (mail == nil ? [] : [.mail]) }
     }
 }
 
 extension NotifyRules {
-    /// Why a notification may not go this way, with the remedy; nil when it may.
+    /// Why the recipient on this channel is not allowed, with the remedy; nil if it is allowed.
     package func refusal(of notify: JobSpecification.Notify, by channel: JobSpecification.Notify.Channel) -> String? {
         let remedy = "take it out, or ask an administrator to add it to the agents'"
         if channel == .url, let url = notify.url {

@@ -1,13 +1,13 @@
-/// On which terms a job waits and runs.
+/// A job's account, queue, reservation, priority and time limit.
 package struct SchedulingOptions: Sendable, Codable, Hashable {
-    /// What tells a program that its time is nearly over.
+    /// The signal that warns a program before its time limit, like Slurm's `--signal`.
     package struct Warning: Sendable, Codable, Hashable {
-        /// The signals that programs take for such news.
+        /// The signals that can be used for the warning.
         package static let signals = ["HUP", "INT", "QUIT", "USR1", "USR2", "ALRM", "TERM", "URG", "XCPU"]
 
-        /// Its number.
+        /// The signal's number.
         package var signal: Int32
-        /// How long before the end it is sent.
+        /// How long before the time limit the signal is sent.
         package var grace: Duration
 
         package init(signal: Int32, grace: Duration) {
@@ -15,22 +15,22 @@ package struct SchedulingOptions: Sendable, Codable, Hashable {
             self.grace = grace
         }
 
-        /// Such as `USR1`.
+        /// The signal's name, such as `USR1`.
         package var signalName: String { SignalName.text(signal) }
     }
 
-    /// The priorities of jobs and of queues.
+    /// The range of the priorities of jobs and queues.
     package static let priorities = -1000...1000
     /// The range of a time limit.
     package static let runs = Duration.seconds(1) ... .seconds(3650 * 86400)
 
-    /// Nil is the account that has the owner's name.
+    /// The account that the job is charged to; nil is the account with the owner's name.
     package var account: AccountID?
     package var queue: QueueID?
     package var reservation: ReservationID?
-    /// Higher ones start first.
+    /// Jobs with a higher priority start first.
     package var priority = 0
-    /// The job is killed when it has run so long.
+    /// The run time after which the job is killed.
     package var timeLimit: Duration?
     package var warning: Warning?
 
@@ -40,17 +40,16 @@ package struct SchedulingOptions: Sendable, Codable, Hashable {
         case timeLimit = "longestRun"
     }
 
-    /// Those of a job that says nothing.
     package init() {}
 }
 
 extension JobSpecification {
-    /// On which terms it waits and runs.
+    /// The job's account, queue, reservation, priority and time limit.
     package var scheduling: SchedulingOptions {
         get { givenScheduling ?? SchedulingOptions() }
         set { givenScheduling = newValue == SchedulingOptions() ? nil : newValue }
     }
 
-    /// Whether it has terms or names a kind of GPU, which agents before version 9 would overlook.
+    /// Whether the job has scheduling options or names a kind of GPU, which agents before version 9 would ignore.
     package var hasSchedulingKeys: Bool { givenScheduling != nil || resources.gpuKind != nil }
 }

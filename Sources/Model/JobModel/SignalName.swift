@@ -12,7 +12,7 @@ package enum SignalName {
         "CONT": 18, "STOP": 19, "TSTP": 20, "URG": 23, "XCPU": 24, "WINCH": 28, "PWR": 30,
     ]
 
-    /// `SIGTERM`, `TERM`, `15`, `SIGRTMIN+3`; nil for anything else.
+    /// The number of a signal that is written as `SIGTERM`, `TERM`, `15` or `SIGRTMIN+3`; nil for other text.
     package static func number(_ text: String) -> Int32? {
         var name = text.uppercased()
         if name.hasPrefix("SIG") { name.removeFirst(3) }
@@ -23,6 +23,6 @@ package enum SignalName {
         return numbers[name]
     }
 
-    /// Such as `USR1`, or else the number.
+    /// A signal's name, such as `USR1`, or its number if it has no name here.
     package static func text(_ number: Int32) -> String { numbers.first { $0.value == number }?.key ?? "\(number)" }
 }

@@ -3,7 +3,7 @@ package struct VolumeMount: Sendable, Codable, Equatable {
     /// The name of the volume that each user can get automatically.
     package static let home = "home"
 
-    /// 1 to 63 of `[a-z0-9-]`.
+    /// The volume's name, of 1 to 63 of `[a-z0-9-]`.
     package var name: String
     /// An absolute path in the container.
     package var target: String

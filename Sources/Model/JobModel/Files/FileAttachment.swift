@@ -1,18 +1,18 @@
-/// What the submitting machine says of one of its files that a job names.
+/// What the client reports about a local file that a job refers to.
 package enum FileAttachment: Sendable, Equatable {
-    /// It was sent; a folder as a tar.
+    /// The file was uploaded; a folder is uploaded as a tar archive.
     case upload(digest: String, isFolder: Bool, isExecutable: Bool)
-    /// It holds these.
+    /// The variables of an `envFile`.
     case variables([JobSpecification.EnvironmentVariable])
 }
 
 extension JobSpecification {
-    /// Why a job names a file of the submitting machine.
+    /// The purpose for which a job refers to a file of the submitting machine.
     package enum Need: Sendable, Hashable {
         case input, image, variables
     }
 
-    /// The paths that the submitting machine is to send; an image only where the nodes lack it.
+    /// The paths that the client must upload; it uploads an image only if the nodes lack it.
     package var needs: [(need: Need, path: String)] {
         var needs = (files.environmentFiles ?? []).map { (Need.variables, $0) }
         for input in (files.inputs ?? []) + (files.samples ?? []) {
@@ -25,7 +25,7 @@ extension JobSpecification {
         return needs
     }
 
-    /// A file that the job cannot do without, and that was not sent.
+    /// The first required file that was not uploaded.
     package var missingAttachment: String? {
         for input in (files.inputs ?? []) + (files.samples ?? []) where input.digest == nil {
             if case .upload(let path) = input.source { return path }
@@ -33,7 +33,7 @@ extension JobSpecification {
         return files.environmentFiles?.first
     }
 
-    /// Takes in what was sent; `env` wins over files of variables, and a later file over an earlier one.
+    /// Merges the client's attachments into the job; `env` overrides each `envFile`, and a later file an earlier one.
     package mutating func attach(_ attached: (Need, String) -> FileAttachment?) {
         var files = files
         var values = [String: String]()

@@ -1,10 +1,10 @@
 import ClusterModel
 
-/// What a job is given besides its image and variables, and what is kept of it.
+/// A job's input files, secrets, pull policy and output.
 package struct JobFiles: Sendable, Codable, Equatable {
-    /// When a registry is asked what a tag means.
+    /// The pull policy, which says when the registry is asked to resolve a tag.
     package enum Pull: String, Sendable, Codable, CaseIterable {
-        /// At the first start; a copy of the cluster does when no registry answers.
+        /// At the first start; a cached copy is used if the registry does not answer.
         case newer
         /// At the first start, which fails when no registry answers.
         case always
@@ -12,35 +12,34 @@ package struct JobFiles: Sendable, Codable, Equatable {
         case missing
     }
 
-    /// Most entries of `secrets` and of `output.paths`, each; also of `files` for a leader of release 0.4.0.
+    /// The maximum number of `secrets` and of `output.paths`; for a leader of release 0.4.0 also of `files`.
     package static let entryLimit = 64
-    /// Most entries of `files` and of `stageOut`, each.
+    /// The maximum number of entries in `files` and in `stageOut`.
     package static let fileLimit = 4096
 
-    /// In the order in which they are put in place; nil rather than empty, as are the other lists.
+    /// The input files, in the order in which they are staged; this list and the others are nil rather than empty.
     package var inputs: [InputFile]?
     package var secrets: [SecretUse]?
     package var output: JobOutput?
-    /// Instead of ``output``; version 10.
+    /// Files with individual destinations, as an alternative to ``output``; version 10.
     package var stageOut: [StagedOutput]?
-    /// Nil is `newer`.
+    /// The pull policy; nil is `newer`.
     package var pull: Pull?
     /// The secret with `USER:PASSWORD` for the registry.
     package var registryLogin: String?
     /// SHA-256 of the image's archive, when that was sent from the submitting machine.
     package var imageDigest: String?
-    /// Files of the submitting machine with variables; they are part of the environment once they were enclosed.
+    /// The `envFile` paths on the submitting machine whose variables have not been merged into the environment yet.
     package var environmentFiles: [String]?
     /// Whether the command and the arguments are templates; nil rather than false; version 10.
     package var expandsCommand: Bool?
-    /// Of a function, and of the calls that it starts; version 10, as are the next two.
+    /// The trigger of a function, which its calls inherit; version 10, as are the next two.
     package var trigger: FunctionTrigger?
     /// Uploads that callers of a function may use as their input; each target is a plain file name.
     package var samples: [InputFile]?
-    /// Of a call of a function.
+    /// Set for a call of a function.
     package var call: FunctionCall?
 
-    /// Those of a job that has none.
     package init() {}
 
     /// The secrets that it needs, sorted.
@@ -59,10 +58,10 @@ package struct JobFiles: Sendable, Codable, Equatable {
         ([imageDigest] + (samples ?? []).map(\.digest) + (call?.inputs ?? []).map(\.digest)).compactMap(\.self)
     }
 
-    /// Those, and the digests of what is fetched.
+    /// The digests of all uploads, and of the fetched files that have one.
     package var digests: [String] { (inputs ?? []).compactMap(\.digest) + otherUploads }
 
-    /// Whether a text is a SHA-256 in small hexadecimal digits.
+    /// Whether a text is a SHA-256 in lower-case hexadecimal digits.
     package static func isDigest(_ text: String) -> Bool {
         text.utf8.count == 64 && text.utf8.allSatisfy { "0123456789abcdef".utf8.contains($0) }
     }
@@ -74,7 +73,7 @@ package struct InputFile: Sendable, Codable, Equatable {
     package enum Source: Sendable, Codable, Equatable {
         /// An absolute path on the submitting machine.
         case upload(path: String)
-        /// With http or https.
+        /// An http or https URL.
         case url(String)
         case storage(StoragePlace)
         case text(String)
@@ -86,9 +85,9 @@ package struct InputFile: Sendable, Codable, Equatable {
         case storageFolder(StoragePlace)
     }
 
-    /// Most bytes of `files[].text`, which is in the replicated state.
+    /// The maximum bytes of `files[].text`, which is stored in the replicated state.
     package static let inlineLimit = 256 << 10
-    /// Most bytes of a template's file and of the texts of other keys; also of a text for a leader of release 0.4.0.
+    /// The maximum bytes of a template and of other inline texts; for a leader of release 0.4.0 also of `files[].text`.
     package static let textLimit = 64 << 10
 
     package var source: Source
@@ -100,9 +99,9 @@ package struct InputFile: Sendable, Codable, Equatable {
     package var login: String?
     /// Whether it is an archive whose content goes into the folder `target`.
     package var unpacks = false
-    /// Whether it can be run.
+    /// Whether the file is executable.
     package var isExecutable = false
-    /// Whether the job's variables are put into it; see ``filled(_:with:)``.
+    /// Whether the job's environment variables are substituted in the file; see ``filled(_:with:)``.
     package var isTemplate = false
 
     package init(_ source: Source, target: String) {
@@ -137,7 +136,7 @@ package struct InputFile: Sendable, Codable, Equatable {
             } else {
                 result.append(byte)
             }
-            // A few variables of some hundred KiB, each named thousands of times.
+            // Without this limit, a large variable that is named thousands of times could exhaust the memory.
             guard result.count <= 16 << 20 else { throw UnsetVariable(name: nil) }
         }
         return result
@@ -153,7 +152,7 @@ package struct InputFile: Sendable, Codable, Equatable {
 
 /// Why a template was not filled in.
 package struct UnsetVariable: Error, Equatable, CustomStringConvertible {
-    /// Nil when the result grew too long.
+    /// The variable that is not set; nil if the result grew too long instead.
     let name: String?
 
     package var description: String {
@@ -164,9 +163,9 @@ package struct UnsetVariable: Error, Equatable, CustomStringConvertible {
 
 /// A key or prefix in a bucket of S3-compatible storage.
 package struct StoragePlace: Sendable, Codable, Equatable, CustomStringConvertible {
-    /// As the storage names it.
+    /// The bucket's name.
     package var bucket: String
-    /// Without a slash at either end; may be empty.
+    /// The key or prefix, without a slash at either end; may be empty.
     package var key: String
 
     /// Reads `s3://BUCKET/KEY`.
@@ -180,7 +179,7 @@ package struct StoragePlace: Sendable, Codable, Equatable, CustomStringConvertib
         key = parts.dropFirst().joined(separator: "/")
     }
 
-    /// What lies below it.
+    /// The location of a relative path below this prefix.
     package func appending(_ path: String) -> StoragePlace {
         var place = self
         place.key = [key, path].filter { !$0.isEmpty }.joined(separator: "/")
@@ -192,10 +191,10 @@ package struct StoragePlace: Sendable, Codable, Equatable, CustomStringConvertib
 
 /// How a job gets a secret of its owner: as a variable, as a file, or both.
 package struct SecretUse: Sendable, Codable, Equatable {
-    /// Most bytes of a secret.
+    /// The maximum size of a secret in bytes.
     package static let byteLimit = 64 << 10
 
-    /// See ``isName(_:)``.
+    /// The secret's name; see ``isName(_:)``.
     package var name: String
     /// The name of the variable.
     package var variable: String?
@@ -219,7 +218,7 @@ package struct SecretUse: Sendable, Codable, Equatable {
 
 /// What is stored when a container has ended: what it printed, and some of its files.
 package struct JobOutput: Sendable, Codable, Equatable {
-    /// Where that goes.
+    /// Where the output is stored.
     package enum Destination: Sendable, Codable, Equatable, CustomStringConvertible {
         /// An absolute path on the node.
         case folder(path: String)
@@ -227,7 +226,7 @@ package struct JobOutput: Sendable, Codable, Equatable {
         /// A new version of a data set; version 10.
         case dataset(DatasetID)
 
-        /// What lies below it.
+        /// The destination of a relative path below this one.
         package func appending(_ path: String) -> Destination {
             switch self {
             case .folder(let folder): .folder(path: absolute(path, from: folder))
@@ -245,11 +244,11 @@ package struct JobOutput: Sendable, Codable, Equatable {
         }
     }
 
-    /// What standard output and standard error are called there.
+    /// The file names of standard output and standard error at the destination.
     package static let streamNames = (output: "stdout", errors: "stderr")
 
     package var destination: Destination
-    /// Absolute paths in the container, each stored under its last name, or shell patterns of such paths.
+    /// Absolute paths in the container, or shell patterns; a plain path is stored under its base name.
     package var paths: [String] = []
     /// Those of ``paths`` whose absence fails the job; nil rather than empty.
     package var requiredPaths: [String]?
@@ -271,10 +270,10 @@ extension JobSpecification {
         set { givenFiles = newValue == JobFiles() ? nil : newValue }
     }
 
-    /// Whether it says anything of them, which agents before version 9 would overlook.
+    /// Whether the job sets any key of ``JobFiles``, which agents before version 9 would ignore.
     package var hasFiles: Bool { givenFiles != nil }
 
-    /// Whether it runs among the programs of its node instead of in an image.
+    /// Whether the job runs on its node's root file system instead of an image.
     package var runsOnNodeFiles: Bool { image == .rootFolder(path: "/") }
 
     /// The folder of the node that its output goes to.

@@ -5,10 +5,10 @@ package struct StagedOutput: Sendable, Codable, Equatable {
         /// An absolute path on the node.
         case node(path: String)
         case storage(StoragePlace)
-        /// It gets a PUT for each file; the query is private.
+        /// A URL that receives a PUT for each file; the query is private.
         case url(String, query: String?)
 
-        /// As a job file has it.
+        /// The destination as it is written in a job file.
         package var text: String {
             switch self {
             case .node(let path): path
@@ -21,7 +21,7 @@ package struct StagedOutput: Sendable, Codable, Equatable {
     /// An absolute path in the container, or a shell pattern of such paths.
     package var path: String
     package var destination: Destination
-    /// With it, the destination is a folder, and each match is stored there under its path without this beginning.
+    /// If set, the destination is a folder, and each match is stored there under its path without this prefix.
     package var prefix: String?
     /// The secret that lets a node store it.
     package var login: String?
@@ -31,7 +31,7 @@ package struct StagedOutput: Sendable, Codable, Equatable {
         self.destination = destination
     }
 
-    /// The names below the destination under which a match is stored; nil if they would lead out of it.
+    /// The path components below the destination for a match; nil if they would escape from it.
     package func names(for match: String) -> [String]? {
         guard let prefix else { return [] }
         let names = match.utf8.dropFirst(prefix.utf8.count).split(separator: UInt8(ascii: "/"))

@@ -1,15 +1,15 @@
 /// The five fields of crontab(5).
 struct CronLine: Sendable {
-    /// Minutes, hours, days, months and weekdays, each rising.
+    /// The matching minutes, hours, days, months and weekdays, each in ascending order.
     private var fields: [[Int64]] = []
     private var minutes: [Int64] { fields[0] }
     private var hours: [Int64] { fields[1] }
     private var days: [Int64] { fields[2] }
     private var months: [Int64] { fields[3] }
     private var weekdays: [Int64] { fields[4] }
-    /// Where day and weekday are both given, either will do.
+    /// Whether both the day and the weekday are restricted, in which case either may match.
     private let takesEitherDay: Bool
-    /// Such a line runs once when a change of the clocks skips or repeats its time; others follow the clocks.
+    /// Whether the line names a time of day, and so runs exactly once when daylight saving skips or repeats that time.
     private let isFixedTime: Bool
 
     private static let words = [
@@ -72,7 +72,7 @@ struct CronLine: Sendable {
     }
 
     func next(after moment: Int64, in zone: ZoneRules) -> Int64? {
-        // Near a change of the clocks an earlier reading may be the later moment.
+        // Near a daylight saving change, an earlier local time may be the later instant.
         let offsets = [zone.offset(at: moment - 86400), zone.offset(at: moment + 86400)].sorted()
         let earliest = moment + offsets[0]
         var best: (moment: Int64, clock: Int64)?

@@ -2,7 +2,7 @@ extension JobSpecification {
     /// Runs the job once for each index.
     package struct TaskArray: Sendable, Codable, Equatable {
         package var indices: TaskIndices
-        /// The most tasks that run at once; nil leaves it to the room.
+        /// The maximum number of tasks that run at once; nil means as many as fit.
         package var atOnce: Int?
 
         package init(indices: TaskIndices, atOnce: Int? = nil) {
@@ -11,33 +11,33 @@ extension JobSpecification {
         }
     }
 
-    /// Runs the job again and again; each time is a turn.
+    /// Runs the job repeatedly, like a CronJob of Kubernetes.
     package struct Schedule: Sendable, Codable, Equatable {
-        /// What becomes of turns that nobody took in time.
+        /// How many missed runs are made up.
         package enum Missed: String, Sendable, Codable, CaseIterable {
             case skip, once, all
         }
 
-        /// What becomes of a turn that is due before the last one has ended.
+        /// What happens to a run that is due before the previous one has ended.
         package enum Overlap: String, Sendable, Codable, CaseIterable {
             case skip, wait, allow, replace
         }
 
-        /// As the user wrote it; see ``Recurrence``.
+        /// The cron line or interval as the user wrote it; see ``Recurrence``.
         package var when: String
-        /// A name of the IANA database; nil is UTC.
+        /// The IANA name of the time zone; nil is UTC.
         package var zone: String?
         package var missed = Missed.once
-        /// A turn that is later than this is missed.
+        /// How late a run may be before it counts as missed.
         package var missedAfter = Duration.seconds(60)
         package var overlap = Overlap.skip
 
         package init(when: String) { self.when = when }
     }
 
-    /// Something that must have ended before the job starts.
+    /// Another job that must reach a state before this one starts.
     package struct Dependency: Sendable, Codable, Equatable {
-        /// How it must have ended; who was cancelled did not succeed.
+        /// The required outcome; a cancellation counts as a failure.
         package enum Condition: String, Sendable, Codable, CaseIterable {
             case success, failure, end
             /// A service has a ready instance, or sleeps; state version 10.
@@ -56,18 +56,18 @@ extension JobSpecification {
         }
     }
 
-    /// What a job does when one of its dependencies has ended in the wrong way.
+    /// What a job does when one of its dependencies can no longer be met.
     package enum IfNever: String, Sendable, Codable, CaseIterable {
         case cancel, wait
     }
 
-    /// Whether it comes in numbers, repeats, depends or starts later.
+    /// Whether the job is an array or a schedule, has dependencies, or has a delayed start.
     package var hasFlow: Bool { array != nil || startsOnEvent || startsHeld || notBefore != nil }
 
     /// Whether a schedule or another job starts it, so that its inputs need not exist when it is submitted.
     package var startsOnEvent: Bool { schedule != nil || after != nil }
 
-    /// The same as a job that stands alone, which is what an exported checkpoint becomes.
+    /// A copy without dependencies and start keys, which is the job of an exported checkpoint.
     package var standalone: JobSpecification {
         var result = self
         result.name = nameAsLabel

@@ -1,4 +1,4 @@
-/// When the turns of a schedule are, to the second: a cron line, or a repeating interval of ISO 8601.
+/// The times of a schedule's runs, to the second: a cron line, or a repeating interval of ISO 8601.
 package struct Recurrence: Sendable {
     private enum Form {
         case cron(CronLine)
@@ -14,12 +14,12 @@ package struct Recurrence: Sendable {
         form = try isInterval ? .interval(RepeatingInterval(text: text.uppercased())) : .cron(CronLine(text: text))
     }
 
-    /// The first turn of a schedule that is submitted now; nil when there is none.
+    /// The first run of a schedule that is submitted now; nil if there is none.
     package func first(at now: Timestamp, in zone: ZoneRules?) -> Timestamp? {
         next(after: now - .seconds(1), submitted: now, in: zone)
     }
 
-    /// The first turn after a moment; nil when none is left before the year 2200.
+    /// The first run after a time; nil if none is left before the year 2200.
     package func next(after moment: Timestamp, submitted: Timestamp, in zone: ZoneRules?) -> Timestamp? {
         let next =
             switch form {
@@ -92,7 +92,7 @@ private struct RepeatingInterval {
         let clock = exact.map { $0 + zone.offset(at: $0) } ?? start?.clock.wholeSeconds ?? 0
         let first = exact ?? zone.moment(reaching: clock)
         let date = CivilDate(daysSinceEpoch: clock / 86400)
-        // Each is counted from the start: the 31st comes back after a short month.
+        // Each occurrence is computed from the start, so a schedule on the 31st returns to it after a short month.
         func occurrence(_ number: Int64) -> Int64 {
             guard number > 0, months + days > 0 else { return first + number * seconds }
             let month = date.month + number * months

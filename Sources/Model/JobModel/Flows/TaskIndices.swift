@@ -1,4 +1,4 @@
-/// The indices of an array, rising, written as Slurm does: `0-99`, `1,5,10-50:10`.
+/// The task indices of an array in ascending order, in Slurm's syntax: `0-99`, `1,5,10-50:10`.
 package struct TaskIndices: Sendable, Codable, Equatable, CustomStringConvertible {
     private struct Run: Sendable, Codable, Equatable {
         var first: Int
@@ -9,14 +9,14 @@ package struct TaskIndices: Sendable, Codable, Equatable, CustomStringConvertibl
 
     private var runs: [Run] = []
 
-    /// The most tasks of one array.
+    /// The maximum number of tasks in one array.
     package static let countLimit = 100_000
     private static let runLimit = 1000
 
-    /// So many, from 0.
+    /// The indices from 0 to `count - 1`.
     package init(count: Int) { runs = [Run(first: 0, count: count, step: 1)] }
 
-    /// One alone.
+    /// A single index.
     package init(index: Int) { runs = [Run(first: index, count: 1, step: 1)] }
 
     /// Reads a list of indices and ranges.
@@ -52,7 +52,7 @@ package struct TaskIndices: Sendable, Codable, Equatable, CustomStringConvertibl
         }
     }
 
-    /// How many there are.
+    /// The number of indices.
     package var count: Int { runs.reduce(0) { $0 + $1.count } }
 
     /// The index at a position below ``count``.
@@ -78,7 +78,7 @@ package struct TaskIndices: Sendable, Codable, Equatable, CustomStringConvertibl
         return result
     }
 
-    /// Where an index stands; nil when it is none of these.
+    /// The position of an index; nil if it is not among these.
     package func position(of index: Int) -> Int? {
         var before = 0
         for run in runs where run.first <= index {
@@ -89,7 +89,7 @@ package struct TaskIndices: Sendable, Codable, Equatable, CustomStringConvertibl
         return nil
     }
 
-    /// Where those of the other indices stand that are among these, rising.
+    /// The positions of the indices that are also in `others`, in ascending order.
     package func positions(of others: TaskIndices) -> [Int] {
         var found = [Int]()
         var run = 0

@@ -1,6 +1,7 @@
-/// What the clocks of a time zone show; all numbers are seconds, moments since 1970 and offsets east of Greenwich.
+/// The UTC offsets of a time zone over time.
 ///
-/// The C library knows one zone for a whole process, and Foundation's zones come with all of ICU.
+/// All numbers are seconds. A *moment* is a Unix time, a *clock* is a local time, and offsets count east of Greenwich.
+/// This type exists because the C library has one zone for a whole process, and Foundation's zones need all of ICU.
 package struct ZoneRules: Sendable, Codable, Equatable {
     private struct Change: Sendable, Codable, Equatable {
         var moment: Int64
@@ -12,7 +13,7 @@ package struct ZoneRules: Sendable, Codable, Equatable {
         var month: Int64
         var week: Int64
         var weekday: Int64
-        /// After that day's midnight in Greenwich.
+        /// The time of the change, in seconds after that day's midnight UTC.
         var time: Int64
         var offset: Int64
 
@@ -26,10 +27,10 @@ package struct ZoneRules: Sendable, Codable, Equatable {
 
     private var firstOffset: Int64
     private var changes: [Change] = []
-    /// What holds after the last of `changes`.
+    /// The rules that apply after the last of `changes`.
     private var yearly: [Yearly] = []
 
-    /// A zone whose clocks never change.
+    /// A zone with a fixed offset.
     package init(offset: Int64 = 0) { firstOffset = offset }
 
     /// Reads a file of the IANA database (RFC 8536, version 2 or later), without what was before 1970.
@@ -102,13 +103,13 @@ package struct ZoneRules: Sendable, Codable, Equatable {
         return last.offset
     }
 
-    /// When the clocks show this: never where they skip it, twice where they are set back across it.
+    /// The moments with this local time: none if daylight saving skips it, and two if it repeats it.
     func moments(showing clock: Int64) -> [Int64] {
         Set([clock - 86400, clock + 86400].map { clock - offset(at: $0) }).filter { $0 + offset(at: $0) == clock }
             .sorted()
     }
 
-    /// When the clocks first show this, or jump across it.
+    /// The first moment at which the local time reaches or skips this value.
     func moment(reaching clock: Int64) -> Int64 {
         if let first = moments(showing: clock).first { return first }
         let around = (clock - 86400)..<(clock + 86400)

@@ -1,10 +1,10 @@
 /// The files that one call of a function works on.
 package struct FunctionCall: Sendable, Codable, Equatable {
-    /// One of them.
+    /// One input file.
     package struct Input: Sendable, Codable, Equatable {
         /// A relative path, or Orthanc's ID of a study; a record lacks it, as one of the job's private parts.
         package var name: String
-        /// 0 where it is not known.
+        /// The file's size; 0 if it is unknown.
         package var size: ByteCount
         /// The SHA-256 of an upload, which is stored as the owner's; nil for a file of the trigger's source.
         package var digest: String?
@@ -30,7 +30,7 @@ package struct FunctionCall: Sendable, Codable, Equatable {
     /// The most inputs of one call.
     package static let inputLimit = 500
 
-    /// Empty for a call of a job template.
+    /// The input files; empty for a call of a job template.
     package var inputs: [Input]
     /// Who made a direct call; nil for a call of the trigger.
     package var caller: UserID?

@@ -39,7 +39,6 @@ package struct FunctionSettings: Sendable, Codable, Equatable {
     package var description = ""
     package var parameters: [FunctionParameter] = []
 
-    /// Those of a file that sets none of the keys.
     package init() {}
 }
 
@@ -56,14 +55,13 @@ package struct FunctionParameter: Sendable, Codable, Equatable {
     package var description = ""
     /// Nil when every call must give a value.
     package var defaultValue: String?
-    /// The bounds of an integer or a number.
+    /// The smallest value that is allowed.
     package var minimum: Double?
     /// The largest value that is allowed.
     package var maximum: Double?
     /// The values of a choice.
     package var choices: [String] = []
 
-    /// A text without a default.
     package init(name: String) { self.name = name }
 
     /// What a value must be, as in "a number from 0 to 1"; nil when this one is allowed.

@@ -1,6 +1,6 @@
 /// The place whose new files start the calls of a function.
 package struct FunctionTrigger: Sendable, Codable, Equatable {
-    /// What is listed.
+    /// The location that is watched.
     package enum Source: Sendable, Codable, Equatable, CustomStringConvertible {
         /// An absolute path on the nodes, with the folders below it.
         case folder(path: String)
@@ -35,7 +35,6 @@ package struct FunctionTrigger: Sendable, Codable, Equatable {
     /// If set, a file in a folder counts only once a file of this name is beside it or in a folder above it.
     package var marker: String?
 
-    /// With the defaults.
     package init(_ source: Source) { self.source = source }
 
     /// The folder that is listed; nil for other sources.
@@ -67,7 +66,7 @@ package struct SourceObject: Sendable, Equatable {
     package var name: String
     /// Changes when the content does, and at no other time: an ETag, size and modification time, or a count of images.
     package var version: String
-    /// 0 where it is not known.
+    /// The object's size; 0 if it is unknown.
     package var size: ByteCount
     /// When this version appeared, by the clock of the source.
     package var arrived: Timestamp

@@ -7,7 +7,7 @@ package struct SkippedFiles: Sendable, Equatable {
         /// Whether the function's owner probably expects a call.
         package var needsAttention: Bool { [.forgotten, .suffixCase, .name, .unlistedFolder].contains(self) }
 
-        /// With the remedy, and without a full stop.
+        /// A message with the cause and the remedy, without a full stop.
         package var explanation: String {
             switch self {
             case .forgotten:
@@ -27,9 +27,9 @@ package struct SkippedFiles: Sendable, Equatable {
     /// The entries with one cause.
     package struct Group: Sendable, Equatable {
         package let cause: Cause
-        /// Includes those that are not named.
+        /// The number of entries, including those that are not in `names`.
         package fileprivate(set) var count = 0
-        /// The first few; they may name patients.
+        /// The first few names, which may identify patients.
         package fileprivate(set) var names: [String] = []
     }
 
@@ -37,10 +37,9 @@ package struct SkippedFiles: Sendable, Equatable {
 
     private var byCause: [Cause: Group] = [:]
 
-    /// Nothing was skipped.
     package init() {}
 
-    /// Those that need attention come first.
+    /// The groups by cause, beginning with those that need attention.
     package var groups: [Group] { Cause.allCases.compactMap { byCause[$0] } }
 
     /// Counts one entry; nil if its name is not known.

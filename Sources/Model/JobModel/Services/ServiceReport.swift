@@ -7,7 +7,6 @@ package struct ServiceReport: Sendable, Codable, Equatable {
     /// What the node's own instances use, by instance.
     package var usage: [JobID: InstanceUsage] = [:]
 
-    /// Reports nothing.
     package init() {}
 }
 
@@ -24,18 +23,16 @@ package struct ProxyTraffic: Sendable, Codable, Equatable {
         /// Requests that got a status from 500, or no answer.
         package var errors = 0
 
-        /// Enabled and idle.
         package init() {}
     }
 
-    /// By instance; a retiring instance stays here until it has stopped.
+    /// The traffic by instance; a retiring instance stays here until it has stopped.
     package var servers: [JobID: Server] = [:]
     /// Requests that wait in the proxy for an instance.
     package var waiting = 0
-    /// How many requests took how many milliseconds, rounded up to two significant digits.
+    /// A histogram of request counts by latency in milliseconds, rounded up to two significant digits.
     package var latencies: [Int: Int] = [:]
 
-    /// No traffic.
     package init() {}
 }
 
@@ -53,6 +50,5 @@ package struct InstanceUsage: Sendable, Codable, Equatable {
     /// Whether the `busy` command of a work space has last exited with 0; nil for other instances.
     package var isBusy: Bool?
 
-    /// Idle.
     package init() {}
 }

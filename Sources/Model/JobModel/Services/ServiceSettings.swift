@@ -19,13 +19,12 @@ package struct ServiceSettings: Sendable, Codable, Equatable {
     package var liveness: HealthCheck?
     package var routes: [ServiceRoute] = []
     package var update = UpdatePolicy()
-    /// What the CPU and the number of instances follow; nil follows CPU use.
+    /// The metric for autoscaling; nil means CPU use.
     package var target: ScalingTarget?
     package var sleep = SleepPolicy()
-    /// Set from a template, not by a key.
+    /// Set for a work space, from its template.
     package var workspace: WorkspaceSettings?
 
-    /// One instance, without a port.
     package init() {}
 }
 
@@ -46,7 +45,7 @@ extension JobSpecification {
 
 /// A readiness or liveness check, which the instance's node runs.
 package struct HealthCheck: Sendable, Codable, Equatable {
-    /// What is tried.
+    /// How the instance is checked.
     package enum Probe: Sendable, Codable, Equatable {
         /// Passes with a status from 200 to 399.
         case http(path: String)
@@ -57,7 +56,7 @@ package struct HealthCheck: Sendable, Codable, Equatable {
     }
 
     package var probe: Probe
-    /// Nil is the service's port.
+    /// The port to check; nil is the service's port.
     package var port: Int?
     /// Sent with an HTTP check, sorted by name.
     package var headers: [Label]?
@@ -68,7 +67,6 @@ package struct HealthCheck: Sendable, Codable, Equatable {
     /// How long after a start failures do not count, unless the check has passed once.
     package var startPeriod = Duration.seconds(300)
 
-    /// With the default timing.
     package init(_ probe: Probe) { self.probe = probe }
 }
 
@@ -129,7 +127,6 @@ package struct UpdatePolicy: Sendable, Codable, Equatable {
     /// Whether a change of one of its secrets starts an update.
     package var followsSecrets = false
 
-    /// A rolling update, one instance at a time.
     package init() {}
 }
 
@@ -150,6 +147,5 @@ package struct SleepPolicy: Sendable, Codable, Equatable {
     /// Whether further instances start from that checkpoint; such clones share their random state.
     package var clones = false
 
-    /// Sleeps after five minutes, without clones.
     package init() {}
 }

@@ -1,10 +1,10 @@
 /// What makes a service a work space: it has one instance that only its owner reaches, and whose memory is kept.
 package struct WorkspaceSettings: Sendable, Codable, Equatable {
-    /// Unique for its owner; the service has another name if this one was taken.
+    /// The work space's name, unique for its owner; the service has another name if this one was taken.
     package var name: String
     /// The name of the template that it was made from.
     package var template: String
-    /// Of its first page, perhaps with a query.
+    /// The URL path of the first page, perhaps with a query.
     package var path = "/"
     /// A command that exits with 0 while the work space must not sleep.
     package var busyCommand: [String]?
@@ -19,7 +19,7 @@ package struct WorkspaceSettings: Sendable, Codable, Equatable {
 
 /// An administrator's file from which users make work spaces.
 package struct WorkspaceTemplate: Sendable, Codable, Equatable {
-    /// A DNS label.
+    /// The template's name, a DNS label.
     package var name: String
     /// One line for those who choose a template.
     package var summary: String
