@@ -1,14 +1,14 @@
-/// Whether this node has the right to run containers.
+/// This node's lease, without which it must not run containers because the leader may restart their jobs elsewhere.
 package protocol Fence: Sendable {
     /// Whether containers may be started and restored now.
     var mayRun: Bool { get }
-    /// Whether the lease has expired, so that those that run must be frozen.
+    /// Whether the lease has expired, so that running containers must be frozen.
     var hasExpired: Bool { get }
-    /// Whether the right has no end, since nobody else could take the jobs.
+    /// Whether the lease never expires, because no other node could take over the jobs.
     var isUnlimited: Bool { get }
 }
 
-/// The fence of a node that nobody else could take the jobs of.
+/// The unlimited lease of a node whose jobs no other node could take over.
 package struct NoFence: Fence {
     package var mayRun: Bool { true }
     package var hasExpired: Bool { false }

@@ -1,9 +1,9 @@
 import ClusterState
 import JobModel
 
-// What a job's node adds to its history.
+// The events that a node adds to a job's history.
 extension JobEvent {
-    /// `outside` is a sentence on load that is no job's, with a leading space, or empty.
+    /// `outside` is a sentence on the load of other programs, with a leading space, or empty.
     static func endedLate(by late: Duration, used: Duration, declared: Duration, outside: String) -> Self {
         Self(
             .warned,

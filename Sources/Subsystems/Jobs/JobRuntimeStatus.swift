@@ -1,13 +1,11 @@
 package import JobModel
 package import ControlMessages
 
-/// What the agent knows of a job beyond its record: the last samples and the last word of the policy.
-///
-/// It is not replicated.
+/// A job's latest resource samples and the CPU policy's latest decision, which are not replicated.
 package struct JobRuntimeStatus: Sendable, Equatable {
     /// `ontime`, `overprogress`, `underprogress`, `atrisk`, or empty when there is nothing to say.
     package var condition = ""
-    /// What the job is guaranteed, newer than the record's.
+    /// The guaranteed vCPUs; newer than the value in the job's record.
     package var allocation: VCPUCount = .zero
     /// CPU time that the objective asks for by now.
     package var desired: Duration?
@@ -19,17 +17,17 @@ package struct JobRuntimeStatus: Sendable, Equatable {
     package var throttled: Duration = .zero
     /// Share of the last ten seconds in which some task waited for CPU, 0...1; nil when the kernel does not tell.
     package var cpuPressure: Double?
-    /// The ledger, newer than the record's.
+    /// The total CPU time; newer than the ledger in the job's record.
     package var consumed: Duration?
-    /// Seconds of an iteration on top of what CPUs shorten, and CPU seconds that they do.
+    /// The speed-up model of an iteration: its serial seconds, and the CPU seconds that run in parallel.
     package var speed: (fixedSeconds: Double, divisibleSeconds: Double, iterations: Int)?
     package var gpus: [WireDeviceUse] = []
 
     init() {}
 
-    /// What another node has told of a job that it has.
+    /// Reads the status that another node has reported.
     package init(_ summary: WireJobSummary) {
-        // Another machine's numbers: they may be anything.
+        // The numbers come from another node, so they are not trusted.
         func bounded(_ number: Double) -> Double { number.isFinite ? min(max(number, 0), 9e9) : 0 }
         let desired = bounded(summary.desiredCpuSeconds)
         let end = bounded(summary.predictedEndUnixSeconds)

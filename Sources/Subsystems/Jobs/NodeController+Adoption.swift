@@ -5,21 +5,22 @@ import Copies
 import LinuxSystem
 import Logging
 
-// Taking over what an earlier agent has left.
+// Adopting the containers and checkpoints of the previous agent.
 extension NodeController {
-    /// Containers that are dealt with at once: each takes a write or a run of the runtime, and the agent answers nobody
-    /// before all are done.
+    /// How many containers are adopted concurrently.
+    ///
+    /// Each needs a log write or a call of the runtime, and the agent serves no requests until all are done.
     private static let adoptionsAtOnce = 16
 
-    /// Finds what runs from before, takes over what belongs here, ends what does not, and reports what is gone.
+    /// Adopts the containers that the state assigns to this node, kills the others, and reports missing ones.
     package func open() async throws {
         let found = try await quarantineCrashingJobs(among: host.adopt())
-        // In this order: the disk may come while this goes on.
+        // Check for the disk before listing it, because it may be mounted in between.
         let absence = await images.absence()
         let stored = try await images.catalog()
         await adoptBlocks(among: found)
         let state = await newestState
-        // All room is claimed before the first end is reported, after which waiting jobs begin.
+        // Claim all resources before any exit is reported, because an exit lets queued jobs begin.
         let (own, strays, gone) = claimResources(of: found, state)
         let limit = Self.adoptionsAtOnce
         try await strays.concurrentMap(limit: limit) { await self.removeStray($0, state.job($0.key.job)) }
@@ -41,8 +42,9 @@ extension NodeController {
         }
     }
 
-    /// Claims what the jobs of this node hold, and says what is to be done: containers to take over, containers to end,
-    /// and jobs whose container is not there.
+    /// Claims the resources of this node's jobs.
+    ///
+    /// Returns the containers to adopt, the containers to kill, and the jobs whose container is missing.
     private func claimResources(
         of found: [FoundContainer],
         _ state: ClusterState
@@ -54,8 +56,7 @@ extension NodeController {
             let key = container.key
             let record = state.job(container.key.job)
             if let number = container.heldMigration, container.state == .running {
-                // Whose it is, only the log can tell: what is known here may be older than what the agent before has
-                // done.
+                // Only the log can tell which node owns this job, because the local state may predate the hand-over.
                 runner(for: key.job).watch(
                     key,
                     allocation: .zero,
@@ -88,7 +89,7 @@ extension NodeController {
         guard record.incarnation == incarnation, record.state.mayHaveContainer, record.node == node else {
             return false
         }
-        // Of a restore that the end of the agent cut short, the source has all still: the move goes on.
+        // An interrupted incoming migration that has not run is repeated, because the source still has everything.
         return container.mayHaveRun || record.migrationTask(on: node) != .receive(incarnation)
     }
 
@@ -100,8 +101,8 @@ extension NodeController {
             "container.stray",
             metadata: ["container": "\(key)", "state": "\(record?.state.rawValue ?? "unknown job")"]
         )
-        // A restored backup does not know a container that is newer, and that may have data to save. Only on a single
-        // node can no successor be writing the same files.
+        // After the state was restored from a backup, a newer container may have data to save. It gets a grace period
+        // only on a single node, where no successor can be writing the same files.
         let state = await newestState
         let isNewer = state.recovery != nil && record.map { $0.incarnation < key.incarnation } ?? true
         let grace = isNewer && state.isStandalone ? ContainerSetup.standardGrace : .zero

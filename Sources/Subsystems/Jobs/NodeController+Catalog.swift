@@ -9,8 +9,7 @@ import Replication
 
 // Keeping the checkpoint files of this node in line with the catalog.
 extension NodeController {
-    /// Deletes the files of checkpoints that nobody wants any more; what cannot be deleted now is tried again with the
-    /// next change, and after each period.
+    /// Deletes the files of retired checkpoints; a failure is retried after the next change or period.
     func collectRetired(_ state: ClusterState) async {
         guard !isStopping else { return }
         let retiring = state.retiringCheckpoints
@@ -26,10 +25,10 @@ extension NodeController {
                         : .copy(.copyGone(job: job, generation: generation, node: node, time: now()))
                 )
             } catch let error as ImageStoreError where error.code == .busy {
-                // Another node or a check reads it to the end: that happens every day.
+                // Another node or a verification is still reading the files, which is normal.
                 logger.debug("checkpoint.remove.postponed", metadata: metadata)
             } catch {
-                // Once is enough for people: it may stay so for days.
+                // Warn only once, because the failure may last for days.
                 guard removalsFailed.insert(JobGeneration(job: job, generation: generation)).inserted else { continue }
                 logger.warning(
                     "checkpoint.remove.failed",
@@ -39,7 +38,7 @@ extension NodeController {
         }
     }
 
-    /// Sets catalog and store straight: files that the state has deleted go, entries without files are damaged.
+    /// Removes the files of deleted checkpoints, and marks catalog entries without good files as damaged.
     func compareCatalog(_ state: ClusterState, stored: [CheckpointRecord]) async {
         for one in stored where state.verdict(on: one, on: node, wasKnown: false) == .deleted {
             logger.info(
@@ -51,7 +50,7 @@ extension NodeController {
         for record in state.jobs(in: .checkpointed) {
             for entry in record.catalog where entry.state == .complete && entry.holders.contains(node) {
                 let onDisk = stored.first { $0.job == record.id && $0.generation == entry.generation }
-                // What could not be looked at now is found out when it is needed.
+                // A checkpoint that cannot be read now is checked when it is needed.
                 if onDisk?.isUnread == true { continue }
                 let reason = onDisk == nil ? "its files are gone from the store." : onDisk?.damage
                 guard let reason else { continue }

@@ -3,11 +3,12 @@ package import ClusterState
 import Placement
 import Replication
 
-// Giving jobs their room on this node, and saying why there is none.
+// Claiming this node's memory, disk and GPUs for jobs. A claim is made before the job's start is proposed, so
+// concurrent starts never get the same resources.
 extension NodeController {
     /// Proposes commands, and begins in the same write the jobs that they assign to this node.
     ///
-    /// A job that has no room here yet is only assigned, and begins when it has.
+    /// A job that does not fit yet is only assigned, and begins when resources are free.
     ///
     /// - Returns: the outcomes of `commands`.
     package func proposeAndBegin(_ commands: [Command], in term: Term? = nil) async throws -> [Outcome] {
@@ -16,7 +17,7 @@ extension NodeController {
         var batch = [Command]()
         var positions = [Int]()
         var begun = [JobID]()
-        // Last in the write, or they would take tasks that it assigns.
+        // Leases come last, or they would take tasks that this write assigns.
         var leases: [Command] = []
         for command in commands {
             positions.append(batch.count)
@@ -28,7 +29,7 @@ extension NodeController {
             let record = state.job(job) ?? state.implicitTask(job)
             guard let specification = record?.specification ?? submitted[job], record?.state ?? .queued == .queued,
                 !specification.execution.isExternallyManaged,
-                // Only the applied assignment says which GPUs it has.
+                // The job's GPUs are known only once the assignment is applied.
                 specification.resources.gpus == 0 || state.node(node)?.gpuDevices == nil,
                 claimResources(
                     for: job,
@@ -36,7 +37,7 @@ extension NodeController {
                     memoryLimit: record.map(\.memoryLimit) ?? specification.resources.memory
                 ) == nil
             else { continue }
-            // Keeps the claim while the record does not show the start yet.
+            // A placeholder operation keeps the claim until the record shows the start.
             runner(for: job).operation = .init(kind: .report)
             batch.append(beginCommand(job, specification, at: time))
             begun.append(job)
@@ -44,14 +45,15 @@ extension NodeController {
         }
         defer {
             for job in begun { runners[job]?.operation = nil }
-            // Starts them, or frees their room. Detached, so that nothing of it is attributed to the submitter.
+            // Reconciling starts the jobs or frees their claims. The task is detached, so that its writes are not
+            // attributed to the submitter.
             if !begun.isEmpty { Task.detached(name: "job.begin") { [begun] in await self.reconcile(begun) } }
         }
         let outcomes = try await replica.propose(batch + leases, in: term)
         return positions.map { outcomes[$0] }
     }
 
-    /// Begins the jobs that were assigned to this node before their room was free.
+    /// Begins the assigned jobs that were waiting for resources.
     func beginAssigned(_ state: ClusterState) {
         guard state.jobCount(in: .queued) > 0 || state.count(of: .startingGangs) > 0 else { return }
         for record in state.jobs(in: .on(node)) where record.state == .queued {
@@ -60,15 +62,15 @@ extension NodeController {
         }
     }
 
-    /// Begins a queued job when the node has room for it, and says why it waits when not.
+    /// Begins a queued job if it fits on this node, and otherwise reports why it waits.
     ///
-    /// What has been said already is not said again: each pass comes by here, and the end of each operation begins one.
+    /// An unchanged reason is not reported again, because each report triggers another pass.
     func beginIfFits(_ record: JobRecord, _ state: ClusterState) {
         guard mayBegin, !record.isOnHold, record.assignedNode == node else { return }
         let moment = now()
         if let notBefore = record.notBefore, moment < notBefore { return }
         if let obstacle = obstacle(toBeginning: record, state) {
-            // The room of a container that has ended is free in a moment, which is not worth a write.
+            // An ended container frees its resources in a moment, so that wait is not worth a write.
             let isFreeSoon = containers.contains {
                 $0.exit != nil && state.job($0.key.job)?.state.mayHaveContainer != true
             }
@@ -81,13 +83,13 @@ extension NodeController {
         runner.operate(.report) { [self] in
             let outcomes = await runner.report([beginCommand(record.id, record.specification, at: moment)] + lease)
             guard outcomes.first?.refusal != nil else { return }
-            // Somebody was faster, and this node's state will soon say so.
+            // Another command has changed the job first, which the local state will soon show.
             runner.claim = nil
             try? await Task.sleep(for: settings.writeRetry.first)
         }
     }
 
-    /// Puts into a job's story why it waits, unless that is known.
+    /// Records why a job waits, unless its record already says so.
     func report(_ record: JobRecord, waitsFor wait: (reason: Reason, message: String)) {
         guard !record.reports(wait.reason, message: wait.message) else { return }
         let runner = runner(for: record.id)
@@ -114,20 +116,17 @@ extension NodeController {
             let message = "Waits: the budget of class \(settings.name) is spent. Raise it with `godwit scale set`."
             return (Reason(.budgetSpent, node: node, names: ["class": settings.name]), message)
         }
-        // Who has which address is known where the job begins; asked here for the words.
+        // The state assigns the address when the job begins. This check only supplies the message.
         return state.addressObstacle(to: record, on: settings.network ?? state.network.offer(of: node)).map {
             (Reason(.noAddress, node: node), "Waits for an address: \($0).")
         }
     }
 
-    /// What begins a job on this node.
     private func beginCommand(_ job: JobID, _ specification: JobSpecification, at time: Timestamp) -> Command {
         .job(.begin(job: job, node: node, time: time, network: specification.network == nil ? nil : settings.network))
     }
 
-    /// Promises a job what it asks for, or says why that cannot be.
-    ///
-    /// The promise is made before anything is written, so that two jobs that come at once do not get the same room.
+    /// Claims a job's resources; returns the reason if they are not available.
     func claimResources(
         for job: JobID,
         _ specification: JobSpecification,
@@ -139,7 +138,7 @@ extension NodeController {
         return nil
     }
 
-    /// What the jobs of this node hold.
+    /// The resource claims of all jobs on this node.
     var claims: [JobRunner.Claim] { runners.values.compactMap { $0.claim } }
 
     @discardableResult
@@ -147,7 +146,7 @@ extension NodeController {
         claim(record.id, record.specification, memoryLimit: record.memoryLimit, gpus: record.gpus(on: node))
     }
 
-    /// Without `gpus`, as before state version 10, the node chooses the devices.
+    /// Records a claim; without `gpus`, as before state version 10, the node chooses the devices.
     @discardableResult
     private func claim(
         _ job: JobID,
@@ -164,7 +163,7 @@ extension NodeController {
         return claim
     }
 
-    /// Why a job cannot begin now; nil when it can.
+    /// Why the job does not fit on this node now; nil if it does.
     private func resourceShortage(
         _ specification: JobSpecification,
         memoryLimit: ByteCount?,

@@ -6,7 +6,7 @@ import QoS
 
 // Keeps a job that crashes this agent from doing so again, here or on the next node.
 extension NodeController {
-    /// How long after a crash the policy tries each job alone.
+    /// How long after a crash the CPU policy is also run for each job separately.
     static let crashSearchTime = Duration.seconds(600)
 
     /// Kills and holds the jobs on which earlier agents crashed repeatedly; returns the other containers.
@@ -21,7 +21,7 @@ extension NodeController {
             guard state.job(job)?.mayBeQuarantined(by: node) == true, state.objection(to: command) == nil else {
                 continue
             }
-            // First, since the state then gives the job's volumes and address to others.
+            // Kill the containers first, because the quarantine releases the job's volumes and address.
             for container in found where container.key.job == job { await removeStray(container, state.job(job)) }
             others.removeAll { $0.key.job == job }
             await writer.report([command])
@@ -31,7 +31,7 @@ extension NodeController {
         return others
     }
 
-    /// The policy decides for all jobs at once, so a crash in it names none; after a crash it tries each alone first.
+    /// After a crash, runs the CPU policy for each job separately, so that another crash in it identifies the job.
     func runPolicyPerJob(on views: [JobView], at moment: Timestamp) {
         guard let end = crashSearchEnd, steady() < end else { return }
         for view in views {

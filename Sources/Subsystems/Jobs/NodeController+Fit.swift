@@ -2,9 +2,9 @@ package import JobModel
 package import ClusterState
 import Placement
 
-// Whether this node is what a job asks for.
+// Comparing a job's requests with the available CPUs and GPUs.
 extension NodeController {
-    /// Says so when a job gets less than its owner may expect: fewer vCPUs, no network, or no checkpoints.
+    /// A warning if the job gets less than its owner may expect: fewer vCPUs, no network, or no checkpoints.
     package nonisolated func sizeWarning(_ job: JobSpecification, _ state: ClusterState) -> String? {
         let network = job.hasOnlyLoopback ? "\(job.name) gets \(JobEvent.onlyLoopbackText)" : nil
         let checkpoints = job.checkpointObstacle.map { "\(job.name) cannot be checkpointed or migrated: \($0)" }
@@ -16,7 +16,7 @@ extension NodeController {
         return warnings.isEmpty ? nil : warnings.joined(separator: "; ")
     }
 
-    /// Says so when every node that may run a job, and every machine class, has fewer vCPUs than it asks for.
+    /// A warning if every eligible node and machine class has fewer vCPUs than the job requests.
     private nonisolated func cpuWarning(_ job: JobSpecification, _ state: ClusterState) -> String? {
         var anySize = job
         anySize.container.requiresCPUs = nil
@@ -27,7 +27,7 @@ extension NodeController {
         }
         let wanted = job.resources.cpus
         let isRequired = job.requiredCPUs != nil
-        // A job that names no number has 1, which says nothing about its needs.
+        // The default is 1 vCPU, which says nothing about the job's needs.
         guard isRequired || wanted > 1, !state.machines.classes.contains(where: { $0.vcpus >= wanted }),
             let largest = usable.map(\.vcpus).max(), wanted > largest
         else { return nil }
@@ -35,7 +35,7 @@ extension NodeController {
             + (isRequired ? "it cannot start until a larger node joins" : "it runs with fewer")
     }
 
-    /// Tells the leader which GPUs this node chose for jobs before state version 10; it gives out none until it knows.
+    /// Reports the GPUs that this node chose before state version 10; the leader assigns none until it knows them.
     func reportOwnChoiceOfGPUs(_ records: [JobRecord], _ state: ClusterState) {
         for record in records where record.specification.resources.gpus > 0 && record.assignment?.gpus == nil {
             guard record.state == .running, record.node == node, state.node(node)?.gpuDevices != nil,
@@ -47,7 +47,7 @@ extension NodeController {
         }
     }
 
-    /// The smallest first, so that larger ones stay for who needs them.
+    /// The free GPUs that match a job, smallest first, so that larger ones remain for jobs that need them.
     func freeDevices(for specification: JobSpecification) -> [Int] {
         guard specification.resources.gpus > 0 else { return [] }
         let used = Set(claims.flatMap(\.devices))
@@ -63,6 +63,6 @@ extension NodeController {
 }
 
 extension NodeControllerSettings {
-    /// What the devices are, as the node's record has it.
+    /// The kinds of the GPUs, as they appear in the node's record.
     package var gpus: [GPUKind]? { devices.isEmpty ? nil : devices.map { deviceKinds[$0] ?? GPUKind() } }
 }

@@ -2,16 +2,16 @@ import ClusterState
 package import JobModel
 import ResourceSamples
 
-/// The counters of an instance when its use was last reported.
+/// The counters of a service instance when its usage was last reported.
 struct UsageMark {
     /// A shorter period says little about the use.
     static let shortestPeriod = Duration.milliseconds(100)
 
     var sample: CgroupSample
-    /// Read only while the instance is busy.
+    /// The CPU time of each thread, which is read only while the instance is busy.
     var threads: [Int32: Duration] = [:]
 
-    /// What was used from this mark to a later one.
+    /// The usage between this mark and a later one.
     func usage(until next: UsageMark) -> InstanceUsage {
         let seconds = (next.sample.time - sample.time).inSeconds
         var usage = InstanceUsage()

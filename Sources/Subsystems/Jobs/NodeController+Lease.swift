@@ -10,7 +10,7 @@ extension NodeController {
             for runner in runners.values { runner.freezeForLease(state) }
             return
         }
-        // In this order: the state is then at least as new as the lease, and shows whether the node was declared lost.
+        // Read the lease first. The state is then at least as new, and shows whether the node was declared lost.
         guard hasContainers, fence.mayRun else { return }
         for key in host.frozenForLease() {
             let state = await newestState
@@ -18,7 +18,7 @@ extension NodeController {
         }
     }
 
-    /// What became of a job on a node without a lease, which no leader knows yet.
+    /// The local status of a job on a node without a lease, which the leader does not know yet.
     package enum StatusWithoutLease: Sendable {
         case frozen
         /// Its container was killed, or is gone.
@@ -26,7 +26,7 @@ extension NodeController {
         case endedByItself
     }
 
-    /// What became of those of these jobs that this node had when its lease expired; empty while it has one.
+    /// The local status of each given job that is assigned here; empty while the lease is valid.
     package func statusesWithoutLease(among records: [JobRecord]) -> [JobID: StatusWithoutLease] {
         guard fence.hasExpired else { return [:] }
         var statuses: [JobID: StatusWithoutLease] = [:]

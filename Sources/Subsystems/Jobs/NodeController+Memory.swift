@@ -13,7 +13,7 @@ extension NodeController {
         return max(capacity - margin - reserved, .bytes(capacity.rawValue / 4))
     }
 
-    /// Nil where it is not enforced.
+    /// The current bound for jobs without a memory limit; nil if the node enforces none.
     var memoryShare: ByteCount? {
         settings.physicalMemory.map { Self.memoryShare(of: $0, reserved: claims.reduce(.zero) { $0 + $1.memory }) }
     }
@@ -50,6 +50,6 @@ extension JobRunner {
 }
 
 extension JobRecord {
-    /// A GPU checkpoint needs host memory beyond what the job uses.
+    /// Whether the bound applies to this job; one with GPU checkpoints is exempt, as they need extra host memory.
     var sharesMemory: Bool { memoryLimit == nil && !specification.resources.checkpointsGPUs }
 }

@@ -9,7 +9,8 @@ import ResourceSamples
 import Telemetry
 import Waiting
 
-// Reading the counters, deciding allocations, and writing both down.
+// The node's control loop. Each tick samples the cgroups, lets the CPU policy (`QoSController`) allocate the vCPUs, and
+// writes the weights. Allocations and CPU time reach the log in the background, so a slow log never delays a resize.
 extension NodeController {
     /// One pass: samples every container, allocates the CPUs, and starts what is due; it never waits for a write.
     func tick() async {
@@ -62,15 +63,15 @@ extension NodeController {
         }
     }
 
-    /// Whether a period has passed; half a reading early counts, since ticks do not come to the nanosecond.
+    /// Whether a period has passed, with a tolerance of half a tick for jitter.
     private func isDue(_ last: ContinuousClock.Instant?, every period: Duration) -> Bool {
         last.map { $0.duration(to: steady()) >= period - settings.period / 2 } ?? true
     }
 
-    /// The time as the policy sees it: the wall clock, which for the policy never goes back.
+    /// The wall clock, adjusted so that it never goes back for the CPU policy.
     ///
-    /// After the clock was set back, it runs at half speed until the clock has caught up: what the policy does from
-    /// time to time goes on, and deadlines are met rather too early than too late.
+    /// After the clock is set back, this time runs at half speed until the clock has caught up. The policy's periodic
+    /// work thus continues, and deadlines are met early rather than late.
     private func policyMoment() -> Timestamp {
         let moment = now()
         let instant = steady()
@@ -84,7 +85,7 @@ extension NodeController {
         return result
     }
 
-    /// Takes note of what the processors did that no container did.
+    /// Measures the CPU usage of programs outside the containers.
     private func measureExternalLoad(_ used: Double) {
         guard let times = settings.processorTimes() else { return }
         let moment = steady()
@@ -94,12 +95,12 @@ extension NodeController {
         externalLoad = VCPUCount(max(0, busy - used))
     }
 
-    /// What the policy is told about a job.
+    /// The CPU policy's input for a job.
     func policyView(_ record: JobRecord, in state: ClusterState) -> JobView {
         var view = JobView(id: record.id, specification: record.specification, submitted: record.submitted)
         view.cpuLimit = record.cpuLimit
         view.pinnedAllocation = record.heldAllocation
-        let isFixed = record.role == .member || record.specification.resources.gpuOptions.runTime != nil
+        let isFixed = !record.role.hasOwnLifecycle || record.specification.resources.gpuOptions.runTime != nil
         // CPU time does not show the progress of these jobs.
         if isFixed {
             view.isMember = record.pinnedAllocation == nil
@@ -124,9 +125,9 @@ extension NodeController {
             view.iterationConsumed = max(.zero, view.consumed - record.iterationBase)
         }
         guard let status = runner?.container, status.exit == nil else {
-            // A container that is being made will want its share within milliseconds.
+            // A container that is being created will need its share within milliseconds.
             let kind = runner?.operation?.kind
-            view.isRunning = kind == .start && record.specification.execution.hasContainer || kind == .restore || kind == .migrate
+            view.isRunning = kind == .start && record.specification.hasContainer || kind == .restore || kind == .migrate
             return view
         }
         view.isRunning =
@@ -138,35 +139,35 @@ extension NodeController {
         return view
     }
 
-    /// The live jobs that this node looks at by the clock: its own, and the first of those that no node has.
+    /// The jobs that each tick examines: this node's, and the first unassigned ones.
     func relevantJobs(_ state: ClusterState) -> [JobRecord] {
         let own = state.activeJobs(on: node).filter { !state.isQuarantined($0) }
         let others = Self.unplacedGroups.flatMap { state.jobs(in: $0).prefix(Self.waitingLimit) }.filter {
             !state.isQuarantined($0)
         }
-        // Each group is in order, and records are dear to move.
+        // Each group is already sorted, and sorting large records is expensive.
         guard !others.isEmpty else { return own }
         var seen: Set<JobID> = []
         return (own + others).filter { seen.insert($0.id).inserted }.sorted { $0.sortKey < $1.sortKey }
     }
 
-    /// Where the jobs are that no node has and that every node looks at.
+    /// The groups of unassigned jobs that every node examines.
     static let unplacedGroups: [JobGroup] = [.interrupted, .waitingDeadline]
 
     private static let waitingLimit = 256
 
-    /// The jobs whose shares of this node the policy decides about.
+    /// The jobs among which the CPU policy divides this node.
     private func jobsHere(among records: [JobRecord]) -> [JobRecord] {
         records.filter { record in
             // The objective of a schedule or an array is that of its children.
-            guard !record.role.isGang, record.state != .suspended, record.state != .queued || !record.isGated else {
+            guard record.role.runsOnNode, record.state != .suspended, record.state != .queued || !record.isGated else {
                 return false
             }
             return record.state.mayHaveContainer ? record.node == node : isHere(record)
         }
     }
 
-    /// Asks the policy about this node's jobs, writes what it says to the cgroups, and returns what is worth keeping.
+    /// Runs the CPU policy, writes its allocations to the cgroups, and returns the changes to record.
     private func decide(_ state: ClusterState, among concerned: [JobRecord]? = nil) -> [AllocationChange] {
         let began = ContinuousClock.now
         let records = jobsHere(among: concerned ?? relevantJobs(state))
@@ -183,7 +184,7 @@ extension NodeController {
                 runner(for: record.id).apply(allocation, to: record, decidedAt: began)
             }
             let isNew = abs(allocation.allocation.rawValue - record.allocation.rawValue) >= 0.05
-            // That a deadline has passed is told once, whoever sees it first.
+            // Any node may report a missed deadline, and the state records it once.
             let isOwn = isReporter(of: record)
             let decisions = allocation.decisions.filter { isOwn || $0.kind == .deadlineMissed }
             for decision in decisions {
@@ -217,7 +218,7 @@ extension NodeController {
         writer.add(decide(state), at: now())
     }
 
-    /// Allocates the CPUs without a write of its own, which would be one in five of a short job's.
+    /// Allocates the CPUs without flushing the writer, which saves one of a short job's five log writes.
     func allocateCPUsForStart() async { writer.add(decide(await newestState), at: now()) }
 
     // MARK: History
@@ -226,11 +227,11 @@ extension NodeController {
         lastHistoryWrite.map { $0.duration(to: steady()) >= settings.historyPeriod } ?? true
     }
 
-    /// Keeps a point of each running job's history until the next write.
+    /// Adds a sample to each running job's history, if one is due.
     private func recordHistory(_ records: [JobRecord], at moment: Timestamp) {
         guard isDue(lastHistoryPoint, every: settings.recordPeriod) else { return }
         lastHistoryPoint = steady()
-        // One that has ended has its last point, however long it takes to go.
+        // An ended container already has its last sample, however long its removal takes.
         for record in records where runners[record.id]?.isRunning == true {
             runners[record.id]?.recordSample(at: moment)
         }
@@ -254,7 +255,7 @@ extension NodeController {
         settings.policyMemory.save(qos)
     }
 
-    /// Writes what is in memory: at the end of the agent.
+    /// Writes the pending history and the CPU policy's state when the agent stops.
     func writeHistory(at moment: Timestamp) async {
         let state = await newestState
         lastHistoryWrite = nil
@@ -265,7 +266,7 @@ extension NodeController {
 
     // MARK: Asked by the control plane
 
-    /// What admission control says about a job that is not submitted yet, on another node or, with nil, on this one.
+    /// Runs admission control for a job that is not submitted yet, on another node or, with nil, on this one.
     package func admission(
         of specification: JobSpecification,
         on other: NodeRecord? = nil,
@@ -274,7 +275,7 @@ extension NodeController {
     ) async -> AdmissionSummary {
         let candidate = JobView(id: JobID(rawValue: "candidate"), specification: specification, submitted: moment)
         let state = await newestState
-        // Of jobs elsewhere the ledger is known, which is seconds old.
+        // For another node's jobs only the replicated CPU time is known, which is seconds old.
         let others =
             other.map { record in
                 state.activeJobs(on: record.node).filter {
@@ -294,13 +295,13 @@ extension NodeController {
         return summary
     }
 
-    /// What is known of a job beyond its record.
+    /// The latest samples and allocation of a job.
     package func runtimeStatus(of job: JobID) -> JobRuntimeStatus? { runners[job]?.runtimeStatus }
 
-    /// What is known of all jobs beyond their records.
+    /// The latest samples and allocations of all jobs.
     package var allRuntimeStatuses: [JobID: JobRuntimeStatus] { runners.compactMapValues { $0.runtimeStatus } }
 
-    /// The points of the jobs' histories that are not in the store yet.
+    /// The history samples that are not stored yet.
     package var unwrittenSamples: [JobSample] { writer.unwrittenSamples }
 
     /// vCPUs and memory that the containers of this node use.
@@ -311,7 +312,7 @@ extension NodeController {
         }
     }
 
-    /// Containers that run, and the vCPUs that are promised to them.
+    /// The number of running containers, and their guaranteed vCPUs.
     package var running: (count: Int, allocated: VCPUCount) {
         containers.reduce(into: (0, .zero)) { sum, status in
             guard status.exit == nil else { return }
@@ -320,14 +321,13 @@ extension NodeController {
         }
     }
 
-    /// Carries out a new record at once, without waiting for the next pass.
+    /// Applies a job's new allocation and limits without waiting for the next pass.
     ///
-    /// `memory` is the limit that was asked for: one that was refused may have been taken back already.
+    /// `memory` is the requested limit, which the record no longer shows if it was refused and reverted.
     ///
-    /// - Returns: how long the cgroup writes took, and what the kernel refused; nil when all is written, or nothing
-    ///   runs yet.
+    /// - Returns: the duration of the cgroup writes, and the kernel's refusal if there was one.
     package func applyNow(_ job: JobID, memory: ByteCount? = nil) async -> (duration: Duration, problem: String?) {
-        // A container that is just being made gets its limits when it is there; whoever asked wants to see them.
+        // Wait for a container that is being created, because the caller wants to know whether its limits apply.
         _ = try? await waitUntil(within: .seconds(5), every: .milliseconds(5)) {
             let kind = runners[job]?.operation?.kind
             return kind != .start && kind != .restore

@@ -25,12 +25,12 @@ extension NodeController {
                 guard let runner = runners[status.key.job], runner.operation == nil,
                     let record = state.job(status.key.job), record.state == .running
                 else { continue }
-                if record.role == .member { runner.stopGangForShutdown(record) } else { runner.checkpoint(record, status.key) }
+                if !record.role.hasOwnLifecycle { runner.stopGangForShutdown(record) } else { runner.checkpoint(record, status.key) }
                 if runner.operation != nil { tried.insert(record.id) }
             }
             let isBusy = tried.contains { job in
                 runners[job]?.operation != nil || runners[job]?.container?.isStoppedForShutdown == true
-                    || awaitsCopies(job, state) || state.job(job).map { $0.role == .member && $0.request != nil } == true
+                    || awaitsCopies(job, state) || state.job(job).map { !$0.role.hasOwnLifecycle && $0.request != nil } == true
             }
             // Without a lease there is no leader to record a checkpoint.
             if waiting.isEmpty && !isBusy || fence.hasExpired { break }
@@ -59,10 +59,10 @@ extension NodeController {
 
     static let stopReason = "the agent stops"
 
-    /// Calls off every checkpoint, waits until none is being taken, and sets going what still stands still.
+    /// Aborts all checkpoints, waits for their end, and thaws the containers that are still frozen after the timeout.
     ///
-    /// Nobody would thaw a container between the end of this agent and the start of the next one. A user's request
-    /// stays in the record, so that the next agent serves it.
+    /// A frozen container would otherwise stay so until the next agent starts. A user's request remains in the record,
+    /// and the next agent serves it.
     func abortCheckpoints() async {
         let clock = ContinuousClock()
         let end = clock.now + settings.checkpointTimeout
@@ -71,8 +71,7 @@ extension NodeController {
             let open = runners(doing: .checkpoint)
             if open.isEmpty { return }
             if clock.now >= nextCall {
-                // Said again each second: an operation hears nothing while it thaws, and could be called off after
-                // that.
+                // Repeat the abort each second, because an operation ignores it during a thaw.
                 for runner in open { runner.operation?.abort?(Self.stopReason) }
                 nextCall = clock.now + .seconds(1)
             }
@@ -81,8 +80,7 @@ extension NodeController {
         for runner in runners(doing: .checkpoint).sorted(by: { $0.job < $1.job }) { await runner.abandonCheckpoint() }
     }
 
-    /// Waits for memory that is still to come, when the agent stops: without it those containers would have to be
-    /// restored again.
+    /// Waits for running post-copies, whose containers would otherwise die with the agent.
     func finishPostCopies() async {
         let open = runners.values.compactMap { $0.postCopy }
         guard !open.isEmpty else { return }
@@ -96,7 +94,7 @@ extension NodeController {
         all.cancel()
     }
 
-    /// Calls off what would leave containers frozen with nobody to thaw them, and waits until none is.
+    /// Aborts the migrations that cannot survive an agent exit, and waits until none is left.
     func abortMigrations() async {
         let end = ContinuousClock.now + settings.checkpointTimeout
         while ContinuousClock.now < end {

@@ -25,37 +25,36 @@ package import Waiting
     /// Runs this node's containers.
     package let host: any ContainerHost
     let images: any CheckpointStore
-    /// Where checkpoints come from that are on other nodes.
+    /// Fetches checkpoints from other nodes.
     let copies: any CopySource
-    /// A job's specification with the values of its environment.
+    /// Decrypts a job's environment, and returns its complete specification.
     let unsealed: @Sendable (JobRecord) async throws -> JobSpecification
-    /// The secret that a member shares with the others of its attempt.
+    /// Derives the secret that the members of a gang share during one attempt.
     let gangSecret: @Sendable (JobRecord) async throws -> [UInt8]
-    /// Where jobs come from that move here.
+    /// Fetches the jobs that migrate to this node.
     let link: any MigrationLink
-    /// Gives what is here of jobs that leave.
+    /// Serves the jobs that migrate away from this node.
     let endpoint: MigrationEndpoint
-    /// From the beginning: what changes between `open` and `run` concerns what `open` has begun.
+    /// Subscribed at creation, so that no change between `open` and `run` is missed.
     private let subscription: ChangeHub.Subscription
-    /// Says that there may be retired checkpoints to be deleted: large files take their time, and nothing else waits
-    /// for that.
+    /// Wakes the task that deletes retired checkpoints, which is separate because large files take long.
     private let collecting = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
     let metrics: AgentMetrics
     let logger: Logger
     package nonisolated let settings: NodeControllerSettings
     /// Whether this node may run containers now.
     let fence: any Fence
-    /// The wall clock, which people and records go by; it can be set back.
+    /// The wall clock, for records and messages; it can be set back.
     let now: @Sendable () -> Timestamp
-    /// The clock that periods are counted by; it never goes back.
+    /// The monotonic clock, for periods.
     let steady: @Sendable () -> ContinuousClock.Instant
-    /// Turns of submissions that ask for a share of the node, from the question whether they fit to the durable answer.
+    /// Serialises submissions that need admission, from the capacity check until the result is durable.
     package nonisolated let submissions = AsyncMutex()
 
-    /// When waiting jobs will start.
+    /// Estimates when queued jobs will start.
     package nonisolated let estimator: StartEstimator
     var qos: QoSController
-    /// The jobs of which this node holds anything.
+    /// The runners of the jobs for which this node has any state.
     private(set) var runners: [JobID: JobRunner] = [:]
     /// Nil until the first use, because the standard hooks refer to this controller.
     private var storedHooks: [any JobHook]?
@@ -63,29 +62,29 @@ package import Waiting
     let taskReporter: TaskReporter
     var blockSizes = BlockSizes()
     var volumeTasks = VolumeTasks()
-    /// Nil during a review.
+    /// When the mounts are next checked; nil during a check.
     var mountReviewDue: ContinuousClock.Instant?
-    /// Until when the job is searched that has caused a crash.
+    /// When the search for the job that crashed the agent ends.
     var crashSearchEnd: ContinuousClock.Instant?
     var lastHistoryWrite: ContinuousClock.Instant?
-    /// When the policy's memory was kept; nil when it has told something since, which must not be told again.
+    /// When the CPU policy's state was saved; nil after a decision, which a restarted agent must not repeat.
     var policySaved: ContinuousClock.Instant?
     var lastHistoryPoint: ContinuousClock.Instant?
     var lastControlPass: ContinuousClock.Instant?
     /// The processors' times at the last reading.
     var processors: (times: ProcessorTimes, at: ContinuousClock.Instant)?
-    /// vCPUs that programs took which are no jobs, between the last two readings.
+    /// The vCPUs that programs other than jobs used between the last two samples.
     var externalLoad = VCPUCount.zero
-    /// What the policy was told last about the time, and when.
+    /// The last time that was given to the CPU policy, and when that was on the monotonic clock.
     var policyTime: (moment: Timestamp, at: ContinuousClock.Instant)?
-    /// Files that could not be deleted, of which people were told.
+    /// The checkpoints whose failed removal was already logged.
     var removalsFailed: Set<JobGeneration> = []
     var isStopping = false
     /// Set when the machine shuts down: no container is begun any more, and a checkpoint stops its container.
     var isShuttingDown = false
     /// Whether containers may be started and restored now.
     var mayBegin: Bool { fence.mayRun && !isShuttingDown }
-    /// Of the last state that ``newestState`` gave.
+    /// The log index of the last state that ``newestState`` returned.
     private var newestIndex: UInt64 = 0
 
     /// The hooks that are called at each stage of a container's life, in order.
@@ -96,9 +95,9 @@ package import Waiting
         return standard
     }
 
-    /// The replicated state; never an older one than before.
+    /// The replicated state, never older than one that was returned before.
     ///
-    /// Tasks come back from the replica in any order, and the late one would undo what the other has done.
+    /// Reads of the replica can complete out of order, and a pass on an older state would undo a newer pass.
     var newestState: ClusterState {
         get async {
             while true {
@@ -110,7 +109,7 @@ package import Waiting
         }
     }
 
-    /// Makes a controller that has not looked at anything yet; `open` does that, `run` keeps on.
+    /// Creates an idle controller; call `open` and then `run`.
     package nonisolated init(
         node: NodeID,
         replica: Replica,
@@ -157,7 +156,7 @@ package import Waiting
         mountReviewDue = steady()
     }
 
-    /// Carries out what the records say and samples what runs, until the task is cancelled.
+    /// Reconciles jobs and samples their containers until the task is cancelled.
     func run() async {
         defer { subscription.end() }
         await withTaskGroup(of: Void.self) { group in
@@ -174,7 +173,7 @@ package import Waiting
             await group.waitForAll()
         }
         isStopping = true
-        // A task of its own: this one is cancelled, and nothing could be waited for in it.
+        // A new task is needed, because the current one is cancelled and cannot wait.
         await Task(name: "node.checkpoints.end") {
             async let checkpoints: Void = abortCheckpoints()
             async let arrivals: Void = finishPostCopies()
@@ -182,7 +181,7 @@ package import Waiting
             _ = await (checkpoints, arrivals, migrations)
             await endGPUSuspensions()
         }.value
-        // Containers go on without this agent; what becomes of them is for the next one to see.
+        // Containers keep running, and the next agent reports their exits.
         for runner in runners.values { runner.container?.watch?.cancel() }
         taskReporter.stop()
         await writeHistory(at: now())
@@ -190,7 +189,7 @@ package import Waiting
 
     private func tickUntilCancelled() async {
         while !Task.isCancelled {
-            // Two readings close together would tell nothing of what a container uses.
+            // Two samples in quick succession would give no useful usage rate.
             let next = Ticker.next(settings.period, after: .now + settings.period / 2)
             await tick()
             if await isIdle() {
@@ -201,7 +200,7 @@ package import Waiting
         }
     }
 
-    /// Whether nothing is here or waits, so that only a change of the state can give this node something to do.
+    /// Whether no job runs or waits, so that only a change of the state can give this node work.
     private func isIdle() async -> Bool {
         guard !writer.hasBacklog, !settings.mounts.hasFaults,
             runners.values.allSatisfy({ $0.container == nil && $0.operation == nil })
@@ -214,7 +213,7 @@ package import Waiting
 
     /// Enforces the lease and the time limits.
     ///
-    /// Not with the samples: those wait for a leader to take them, and without one they wait for long.
+    /// This is separate from sampling, so that nothing that waits for a leader can delay it.
     private func fenceUntilCancelled() async {
         while !Task.isCancelled {
             await followLease()
@@ -224,7 +223,7 @@ package import Waiting
         }
     }
 
-    /// Tries again to delete what could not be deleted: nothing else may change here for long.
+    /// Periodically retries the deletion of retired checkpoints, because the state may not change for a long time.
     private func collectUntilCancelled() async {
         while !Task.isCancelled {
             let isDone = await newestState.retiringCheckpoints.isEmpty
@@ -280,7 +279,7 @@ package import Waiting
         return waiting.map(\.job).sorted()
     }
 
-    /// Whether what is to be done for a job is to be done here.
+    /// Whether the job's next step concerns this node.
     func isHere(_ record: JobRecord) -> Bool {
         switch record.task {
         case .none: runners[record.id]?.container != nil || record.node == node || record.node == nil
@@ -289,15 +288,14 @@ package import Waiting
         }
     }
 
-    /// Whether it is for this node to say how things are with a job.
+    /// Whether this node reports the job's status.
     ///
-    /// One that waits without a node is the leader's to speak of: each node would know another reason.
+    /// The leader reports for an unassigned job, because each node would give a different reason.
     func isReporter(of record: JobRecord) -> Bool {
         record.state.mayHaveContainer || record.assignedNode == node
     }
 
-    /// What is wrong with the disk: that a change could not be made durable, that no container has room, or that
-    /// checkpoints are not there.
+    /// The current disk problem: a failed write of the state, a full disk, or a missing checkpoint store.
     package var storageProblem: String? {
         get async {
             if let problem = writer.problem ?? settings.diskProblem() { return problem }

@@ -4,31 +4,31 @@ import ClusterState
 package import LinuxSystem
 package import ResourceSamples
 
-/// What the node can give to containers, and how often it looks.
+/// The node's capacity for containers, and the periods and timeouts of its controller.
 package struct NodeControllerSettings: Sendable {
     /// vCPUs that containers share.
     package var capacity: VCPUCount
-    /// Memory that the limits of all containers together may promise.
+    /// The maximum sum of all containers' memory limits.
     package var memory: ByteCount
     /// Memory that all containers together can get; nil sets no bound for jobs without a limit.
     package var physicalMemory: ByteCount?
-    /// What of the disk all containers together may be promised; nil is no bound.
+    /// The maximum sum of all containers' disk requests; nil is unlimited.
     package var disk: ByteCount?
     /// Indexes of the GPU devices of this node.
     package var devices: [Int]
-    /// What they are, by index.
+    /// The model and memory of each GPU, by index.
     package var deviceKinds: [Int: GPUKind] = [:]
-    /// What containers with an address of their own get here; nil means that none can run.
+    /// The bridge network for containers with their own address; nil if none is configured.
     package var network: NodeNetwork?
-    /// Between two readings of the counters.
+    /// The time between two samples of the cgroups.
     package var period: Duration = .seconds(1)
-    /// Between two passes of the policy; events in between decide at once.
+    /// The time between two passes of the CPU policy; starts and exits trigger extra passes.
     package var controlPeriod: Duration = .seconds(1)
-    /// Between two points of a job's history.
+    /// The time between two samples in a job's history.
     package var recordPeriod: Duration = .seconds(1)
-    /// Between two writes of history and ledgers.
+    /// The time between two log writes of history and CPU time.
     var historyPeriod: Duration = .seconds(5)
-    /// What the policy has learned outlasts the agent there.
+    /// Keeps the CPU policy's state across agent restarts.
     package var policyMemory = PolicyMemory(path: nil)
     /// The Linux capabilities that jobs may add here.
     package var allowedCapabilities: [String] = []
@@ -36,35 +36,33 @@ package struct NodeControllerSettings: Sendable {
     package var hostAccess = HostAccess()
     /// Whether this node starts containers.
     package var startsContainers = true
-    /// Why there is no room on the disk for another container; nil when there is.
-    ///
-    /// ``StateDisk`` knows.
+    /// Why the disk cannot take another container, or nil; see ``StateDisk``.
     package var diskProblem: @Sendable () -> String? = { nil }
     /// Knows which mounts hang or are missing.
     package var mounts = MountMonitor()
     /// The crashes of earlier agents.
     package var crashes: CrashLog?
-    /// Where the time of all processors went, for what programs outside take; nil where nobody knows.
+    /// Reads the machine's CPU times, to measure the load of other programs; nil if they are unavailable.
     package var processorTimes: @Sendable () -> ProcessorTimes? = { nil }
-    /// Jobs that may have a container at once.
+    /// The maximum number of jobs with a container.
     package var containerLimit = 1000
-    /// Checkpoints that may be taken at once.
+    /// The maximum number of concurrent checkpoints.
     package var checkpointLimit = 2
-    /// Whether jobs that give no interval get one by what checkpoints cost.
+    /// Whether jobs without a checkpoint interval get one that is based on the cost of a checkpoint.
     package var intervalByCost = false
     /// What this node's agent cannot do.
     package var missingFeatures: Set<NodeFeature> = []
     var checkpointLimits = CheckpointLimits()
     var restoreLimits = RestoreLimits()
-    /// Waits before a failed write is tried again: at first, and doubled up to the second.
+    /// The delays between attempts of a failed log write.
     var writeRetry = Backoff(first: .milliseconds(200), maximum: .seconds(10))
-    /// Waits before a restore that lacked something is tried again, as `writeRetry`.
+    /// The delays between attempts of a restore that is temporarily blocked.
     var restoreRetry = Backoff(first: .seconds(1), maximum: .seconds(60))
-    /// Wait before a container that could not be stopped is stopped again.
+    /// The delay before a failed stop is retried.
     var stopRetry: Duration = .seconds(2)
-    /// How long an agent that stops waits for the checkpoints that it has called off.
+    /// How long a stopping agent waits for the checkpoints that it has aborted.
     var checkpointTimeout: Duration = .seconds(15)
-    /// How long an agent that stops waits for the memory of restored containers, which end with it otherwise.
+    /// How long a stopping agent waits for post-copies, whose containers would die with it.
     var postCopyTimeout: Duration = .seconds(20)
 
     package init(capacity: VCPUCount, memory: ByteCount, devices: [Int] = []) {

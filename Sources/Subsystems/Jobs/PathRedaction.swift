@@ -11,7 +11,7 @@ package func withoutPaths(_ message: String) -> String {
 }
 
 extension Command {
-    /// Without the paths in messages of CRIU, which name the files that a job has open.
+    /// The command without the paths in its messages; CRIU's errors name the files that a job has open.
     var redactingPaths: Command {
         switch self {
         case .checkpoint(.checkpointFailed(let job, let generation, let reason, let isInterrupted, let time)):
@@ -48,7 +48,7 @@ extension Command {
 }
 
 extension OutputReport {
-    /// Without the names of the files that the job has written.
+    /// The report without the names of the job's files.
     var redactingPaths: OutputReport {
         var report = self
         report.failure = failure.map(withoutPaths)

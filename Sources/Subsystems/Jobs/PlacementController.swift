@@ -7,7 +7,7 @@ import Synchronization
 
 /// Assigns queued jobs to nodes.
 struct PlacementController: LeaderController {
-    /// Changed in place, because a controller is copied for each pass.
+    /// Holds the scheduler by reference, because the controller is copied for each pass.
     ///
     /// A scheduler rereads the jobs for which it has proposed something, so a failed proposal does not mislead it.
     private final class Memory: Sendable {
@@ -39,7 +39,7 @@ struct PlacementController: LeaderController {
     }
 }
 
-/// Frees reserved capacity, by `ReservationPlan`.
+/// Clears jobs from reserved capacity; `ReservationPlan` decides.
 struct ReservationController: LeaderController {
     let name = "reservation.clear"
 

@@ -2,7 +2,7 @@ import JobModel
 import ClusterState
 import Replication
 
-/// Lets the reports of many jobs share a proposal: those that come while one is in flight leave together.
+/// Batches the reports of many jobs: those that arrive while a proposal is in flight are proposed together.
 @NodeActor final class ProposalBatcher {
     private typealias Report = (commands: [Command], continuation: CheckedContinuation<[Outcome], any Error>)
 
@@ -17,13 +17,13 @@ import Replication
 
     nonisolated init(replica: Replica) { self.replica = replica }
 
-    /// As `Replica.propose`; a lone report does not wait.
+    /// Like `Replica.propose`; a report is sent at once if none is in flight.
     func propose(_ commands: [Command]) async throws -> [Outcome] {
         guard inFlight > 0 else { return try await send(commands) }
         do {
             return try await withCheckedThrowingContinuation { enqueue((commands, $0)) }
         } catch is Refusal {
-            // It may have been meant for another job's report.
+            // The refusal may concern another report in the batch, so retry this one alone.
             return try await send(commands)
         }
     }

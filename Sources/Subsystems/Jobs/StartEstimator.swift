@@ -6,13 +6,13 @@ package import Queueing
 import Replication
 import ServiceLifecycle
 
-/// Tells when waiting jobs will start.
+/// Estimates when queued jobs will start, by simulating the queue.
 ///
-/// It has a scheduler of its own, so that no question holds up a start.
+/// It has its own copy of the scheduler, so that a query never delays a placement.
 package actor StartEstimator: Service {
-    /// No estimate is older.
+    /// The maximum age of an estimate.
     private static let ageLimit = Duration.seconds(10)
-    /// Up to so many waiting jobs a forecast costs too little to be kept.
+    /// Up to this many queued jobs, a forecast is cheap enough to compute for each query.
     private static let shortQueueLimit = 200
 
     private let replica: Replica
@@ -23,9 +23,9 @@ package actor StartEstimator: Service {
     private var forecast = Forecast()
     private var forecastTime: ContinuousClock.Instant?
     private var forecasting: Task<Void, Never>?
-    /// What was said at the submission of jobs that the forecast does not have yet.
+    /// The estimates that were given at submission, for jobs that the forecast does not include yet.
     private var submissionEstimates: [JobID: Estimate] = [:]
-    /// Until when the rehearsals for submissions have used up their twentieth of the time.
+    /// Simulations for submissions may use 5 % of the time; this is how far ahead that budget is spent.
     private var budgetUsedUntil = ContinuousClock.now
 
     init(replica: Replica, hub: ChangeHub, now: @escaping @Sendable () -> Timestamp) {
@@ -42,7 +42,7 @@ package actor StartEstimator: Service {
             for await _ in subscription.changes {
                 repeat {
                     _ = subscription.take()
-                    // Often enough to learn from tasks before they leave the state.
+                    // This is frequent enough to learn the run times of tasks before they are archived.
                     try? await Task.sleep(for: .milliseconds(400))
                 } while await updateForecast()
             }
@@ -61,7 +61,7 @@ package actor StartEstimator: Service {
         return scheduler.waitingCount > Self.shortQueueLimit
     }
 
-    /// What would become of a job; `isThorough` spends the time of a whole forecast on its estimate.
+    /// Simulates the submission of a job; `isThorough` allows as much work as a whole forecast.
     package func dryRun(
         of job: JobSpecification,
         by user: UserID,
@@ -77,14 +77,14 @@ package actor StartEstimator: Service {
             }
         }
         let began = ContinuousClock.now
-        // A deadline is admitted by its estimate, so that one is always rehearsed.
+        // Admission of a deadline depends on the estimate, so such a job is always simulated.
         let simulates = budgetUsedUntil < began + .seconds(2) || job.objective != nil
         let result = scheduler.dryRun(of: job, by: user, limit: simulates ? Scheduler.submissionLimit : 0)
         if simulates { budgetUsedUntil = max(budgetUsedUntil, began) + began.duration(to: .now) * 20 }
         return result
     }
 
-    /// What the machines that would be started for an array do for its deadline; see `Placement.admission(ofArray:)`.
+    /// Judges an array's deadline, counting machines that autoscaling would start; see `Placement.admission(ofArray:)`.
     package func admission(ofArray submission: Submission, mayPromise: Bool) async -> AdmissionSummary? {
         guard submission.specification.array != nil, submission.specification.objective != nil else { return nil }
         let state = await replica.state
@@ -95,7 +95,7 @@ package actor StartEstimator: Service {
         }
     }
 
-    /// Completes a forecast for a cluster; that of a deadline may rehearse machines and arrays.
+    /// Completes a forecast for a cluster; for a deadline this may simulate autoscaling and arrays.
     package func completed(
         _ forecast: SubmissionForecast,
         for job: JobSpecification,
@@ -112,9 +112,10 @@ package actor StartEstimator: Service {
         return job.objective == nil ? complete() : await Self.inBackground(complete)
     }
 
-    /// Refuses commands that take what the admitted deadline of another job counts on.
+    /// Refuses commands that would break the admitted deadline of another job.
     ///
-    /// Ask in turn with admissions, and propose in the same turn. `outcome` and `remedy` begin and end the refusal.
+    /// Hold ``NodeController/submissions`` from this call until the commands are proposed. `outcome` and `remedy` begin
+    /// and end the refusal's message.
     package func requireDeadlinesKept(by commands: [Command], outcome: String, remedy: String) async throws {
         await syncScheduler()
         guard let broken = await Self.inBackground({ [scheduler] in scheduler.admittedJob(brokenBy: commands) }) else { return }
@@ -137,10 +138,10 @@ package actor StartEstimator: Service {
         )
     }
 
-    /// Takes note of what a job was told, so that it can be said to slip.
+    /// Records the estimate that a submitter was given, so that a later delay can be reported.
     package func note(_ estimate: Estimate, for job: JobID) { if submissionEstimates.count < 100_000 { submissionEstimates[job] = estimate } }
 
-    /// The estimates of jobs or arrays; nil for those that do not stand in line.
+    /// The estimates of jobs or arrays; nil for those that are not queued.
     package func estimates(of jobs: [JobID]) async -> [Estimate?] {
         await syncScheduler()
         let isShort = scheduler.waitingCount <= Self.shortQueueLimit
@@ -162,7 +163,7 @@ package actor StartEstimator: Service {
         forecasting =
             forecasting
             ?? Task(name: "queue.forecast") {
-                // A node that is doubted is back or lost within seconds.
+                // Ignore suspicions, because a suspect node recovers or is declared lost within seconds.
                 suspects = []
                 let starts = submissionEstimates.mapValues { $0.start ?? .infinity }
                 await syncScheduler()
@@ -181,7 +182,7 @@ package actor StartEstimator: Service {
         await forecasting?.value
     }
 
-    /// Computes on a thread that no task needs.
+    /// Runs a long computation outside the cooperative thread pool.
     private static func inBackground<Value: Sendable>(_ work: @escaping @Sendable () -> Value) async -> Value {
         await withCheckedContinuation { continuation in
             DispatchQueue.global(qos: .utility).async { continuation.resume(returning: work()) }

@@ -2,23 +2,20 @@ package import JobModel
 import LinuxSystem
 import Synchronization
 
-/// Whether the file system of the state folder has room for another container.
+/// Checks that the file system of the state folder has space for another container.
 ///
-/// A node without it starts nothing and takes nothing new: what is placed there would fail at once, and a node whose
-/// jobs fail at once looks free.
+/// A node with a full disk takes no new jobs. They would fail at once, which would make the node look free and attract
+/// more.
 package final class StateDisk: Sendable {
     private let folder: String
     private let available: @Sendable (String) -> ByteCount?
     private let freeInodes: @Sendable (String) -> Int64?
     private let isFull = Mutex(false)
 
-    /// Below this there is no room; as much again must be free before there is room once more, so that it does not
-    /// change its mind with every log line.
+    /// The disk is full below this, and stays so until twice as much is free (hysteresis).
     static let minimumFree = ByteCount.mebibytes(8)
 
-    /// Looks at the file system that holds a folder.
-    ///
-    /// `available` says how much is free there; nil when nobody can tell, which counts as room.
+    /// Watches the file system of a folder; an unknown amount of free space counts as enough.
     package init(
         folder: String,
         available: @escaping @Sendable (String) -> ByteCount? = { try? FileSystem.space(at: $0).available },
@@ -29,14 +26,12 @@ package final class StateDisk: Sendable {
         self.freeInodes = freeInodes
     }
 
-    /// What is free now, in whole GiB where it is more than one; nil when nobody can tell.
+    /// The free space, rounded down to whole GiB above 1 GiB; nil if it is unknown.
     package var freeSpace: ByteCount? {
         available(folder).map { $0 > .gibibytes(1) ? .bytes(($0.rawValue >> 30) << 30) : $0 }
     }
 
-    /// What is wrong, with the remedy; nil when there is room.
-    ///
-    /// Looks anew each time.
+    /// Checks the disk now, and returns the problem with its remedy; nil if there is enough space.
     package func problem() -> String? {
         if let inodes = freeInodes(folder), inodes < 512 {
             return

@@ -16,7 +16,7 @@ import Replication
     }
 
     private static let sampleLimit = 100_000
-    /// Entries in one write.
+    /// The maximum number of entries in one write.
     private static let batchLimit = 2000
 
     private let replica: Replica
@@ -69,7 +69,7 @@ import Replication
         samples.removeFirst(max(0, samples.count - Self.sampleLimit))
     }
 
-    /// Drops the oldest entries of a full backlog: first bare numbers, which later passes repeat, then decisions.
+    /// Drops the oldest entries of a full backlog: first measurements, which later passes repeat, then decisions.
     private func trim() {
         var excess = backlog.count - backlogLimit
         guard excess > 0 else { return }
@@ -127,7 +127,7 @@ import Replication
         return Self.commands(backlog.filter { $0.job == job })
     }
 
-    /// Two commands at most for the entries of each pass.
+    /// Groups entries into at most two commands for each sampling pass.
     private static func commands(_ entries: [Entry]) -> [Command] {
         var commands = [Command]()
         var rest = entries[...]
@@ -144,7 +144,7 @@ import Replication
 
     // MARK: Reports
 
-    /// Proposes what has happened until it is durable; returns no outcomes when it is cancelled before that.
+    /// Proposes commands until they are durable; returns no outcomes if it is cancelled before that.
     ///
     /// The backlog's entries of `job` go first in the same write, since the state ignores them once the job has ended.
     @discardableResult

@@ -2,7 +2,7 @@ package import SubsystemCore
 import ServiceLifecycle
 
 extension Subsystem {
-    /// Places jobs, and runs those of this node to their deadlines.
+    /// Places jobs on nodes, and runs this node's jobs.
     package static func jobs(controller: NodeController) -> Subsystem {
         Subsystem(
             "jobs",
@@ -12,7 +12,7 @@ extension Subsystem {
     }
 }
 
-/// Runs the node controller until the agent stops; containers go on.
+/// Runs the node controller until the agent stops; containers keep running afterwards.
 struct ControllerService: Service {
     let controller: NodeController
 

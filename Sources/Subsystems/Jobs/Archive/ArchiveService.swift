@@ -12,11 +12,12 @@ import ServiceLifecycle
 package import Storage
 import SwiftProtobuf
 
-/// Fetches the archived jobs that this agent lacks, and gives others what they lack.
+/// Fills the gaps in this agent's archive of ended jobs, and serves the archive to other agents.
 ///
-/// Only voters are asked: a worker's word on the jobs of others counts for nothing.
+/// Archived jobs are numbered without gaps, so an agent knows which ones it lacks. It fetches them only from voters,
+/// because a worker is not trusted to report other nodes' jobs.
 package actor ArchiveService: Service {
-    /// A job as it travels.
+    /// The wire form of an archived job and its history.
     private struct TransferredJob: Codable {
         var job: ArchivedJob
         var decisions: [NumberedDecision]
@@ -26,9 +27,9 @@ package actor ArchiveService: Service {
     private let store: any StateStoring
     private let link: any PeerLink
     private let logger: Logger
-    /// Up to this number nothing is missing.
+    /// The archive has no gap up to this number.
     private var complete: UInt64 = 0
-    /// Looks in a row at which every voter lacked the same; one of them may just be fetching it.
+    /// Consecutive rounds in which no voter had the missing jobs; a voter may still be fetching them itself.
     private var failedRounds = 0
 
     private static let failedRoundLimit = 30
@@ -65,7 +66,7 @@ package actor ArchiveService: Service {
         }
     }
 
-    /// Settles some numbers of a gap; false when that takes another look.
+    /// Fills a part of a gap; false if that must wait for the next round.
     private func narrow(_ gap: Range<UInt64>) async throws -> Bool {
         let state = await replica.state
         let group = await replica.status
@@ -114,7 +115,7 @@ package actor ArchiveService: Service {
             let bytes = try StateCoding.encode(TransferredJob(job: job, decisions: decisions))
             remainingBytes -= bytes.count
             guard remainingBytes >= 0, rank < Self.replyLimits.jobs else {
-                // One that fits into no frame is left out.
+                // A job that is too large for any reply is skipped.
                 reply.beyond = job.number + (rank == 0 ? 1 : 0)
                 break
             }

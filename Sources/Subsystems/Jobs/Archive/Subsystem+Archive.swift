@@ -7,7 +7,7 @@ import Logging
 import Methods
 
 extension Subsystem {
-    /// Keeps the replicated state within its bounds, and ended jobs on each agent's disk.
+    /// Bounds the replicated state by moving ended jobs to each agent's disk.
     package static func archive(_ service: ArchiveService, limits: StateLimits) -> Subsystem {
         Subsystem(
             "archive",
@@ -19,7 +19,7 @@ extension Subsystem {
 }
 
 extension Method<WireArchiveFetchRequest, WireArchiveFetchReply> {
-    /// Archived jobs by their numbers; the log has told every node as much.
+    /// Fetches archived jobs by number; any node may, because all have seen these jobs in the log.
     static let archiveFetch = Self(
         .archiveFetch,
         place: .here,
@@ -30,7 +30,7 @@ extension Method<WireArchiveFetchRequest, WireArchiveFetchReply> {
     )
 }
 
-/// Has ended jobs leave the state, and puts the limits of the leader's configuration in force.
+/// Archives ended jobs, and applies the limits in the leader's configuration to the state.
 struct ArchiveController: LeaderController {
     let name = "job.archive"
     let limits: StateLimits
@@ -46,7 +46,10 @@ struct ArchiveController: LeaderController {
         return view.state.surplusJobCount > 0 ? [.propose(.job(.archive))] : []
     }
 
-    /// A default does not replace what somebody chose on another node; only the 1,000 jobs of earlier releases.
+    /// Merges the leader's configured limits into the current ones.
+    ///
+    /// A default never replaces a value that was configured on another node. It only replaces the old default of 1,000
+    /// live jobs.
     func limits(after present: StateLimits) -> StateLimits {
         let earlier = StateLimits()
         var wanted = present

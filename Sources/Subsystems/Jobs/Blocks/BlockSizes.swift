@@ -1,7 +1,7 @@
 import JobModel
 import ClusterState
 
-/// Sizes the blocks of each array from the time that its tasks have taken on this node.
+/// Sizes the blocks (batches of leased tasks) of each array from a moving average of its task durations on this node.
 struct BlockSizes {
     /// How long a block should take.
     static let target = Duration.seconds(2)
@@ -11,7 +11,7 @@ struct BlockSizes {
 
     private var arrays: [JobID: (seconds: Double, count: Int, last: Timestamp)] = [:]
 
-    /// Takes note of a task's time from the decision to start it to its end.
+    /// Records a task's duration, from the decision to start it to its end.
     mutating func add(_ duration: Duration, of array: JobID, at time: Timestamp) {
         if arrays[array] == nil { arrays = arrays.filter { time - $0.value.last < Self.memory } }
         let known = arrays[array]
@@ -19,7 +19,9 @@ struct BlockSizes {
         arrays[array] = (0.8 * (known?.seconds ?? seconds) + 0.2 * seconds, (known?.count ?? 0) + 1, time)
     }
 
-    /// How many tasks should follow the next one; fewer than were measured, so that a few quick ones decide little.
+    /// How many more tasks to lease with the next one.
+    ///
+    /// The count stays below the number of measured tasks, so that a few quick tasks cannot cause a large lease.
     func followerCount(for array: JobID) -> Int {
         guard let known = arrays[array] else { return 0 }
         let fitting = Int((Self.target.inSeconds / known.seconds).rounded())

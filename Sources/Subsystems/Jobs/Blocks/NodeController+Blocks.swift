@@ -1,9 +1,9 @@
 import JobModel
 import ClusterState
 
-// Leasing blocks of short tasks, and giving back what this node will not start.
+// Leasing blocks of short array tasks, and returning unstarted tasks to the queue; see `BlockTaskDriver`.
 extension NodeController {
-    /// What leases tasks to follow one that begins; empty unless its array's tasks are known to be short.
+    /// The command that leases more tasks to run after this one; empty unless the array's tasks are known to be short.
     func leasing(after record: JobRecord, _ state: ClusterState) -> [Command] {
         guard record.fitsBlock, record.resumption == nil, let array = record.parent,
             case let count = blockSizes.followerCount(for: array), count > 0
@@ -21,13 +21,13 @@ extension NodeController {
             && record.specification.scheduling.queue.flatMap(state.shares.queue)?.isStopped != true
     }
 
-    /// Gives back the tasks that have not started and no longer may.
+    /// Returns to the queue the leased tasks that have not started and may no longer start.
     func returnLeasedTasks(_ state: ClusterState) {
         let unwanted = state.jobs(in: .leased(to: node)).filter {
             runners[$0.id]?.isIdle != false && !mayStart(leased: $0, state)
         }
         guard let write = returnTasks(unwanted) else { return }
-        // The operation keeps them from starting, and from being returned again.
+        // A placeholder operation keeps the tasks from starting, and from being returned twice.
         let ids = unwanted.map(\.id)
         for id in ids { runner(for: id).operation = .init(kind: .report) }
         Task(name: "tasks.return") {

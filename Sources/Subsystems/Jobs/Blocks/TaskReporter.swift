@@ -3,10 +3,10 @@ import ClusterState
 
 /// Collects the starts and ends of the tasks in a node's blocks, and writes them in order, many in one entry.
 @NodeActor final class TaskReporter {
-    /// Ends when a batch is durable, or with false when the agent stops before that.
+    /// The write of a batch; its value is true once the batch is durable, or false if the agent stops first.
     typealias Write = Task<Bool, Never>
 
-    /// How long a report waits for others.
+    /// How long a batch collects reports.
     private static let delay = Duration.milliseconds(200)
     private static let runsPerCommand = 128
 
@@ -38,7 +38,9 @@ import ClusterState
         return batch()
     }
 
-    /// Gives tasks back, ahead of the batch's ends, each of which would begin one of them.
+    /// Returns unstarted tasks to the queue.
+    ///
+    /// This is written before the batch's ends, because each end would begin the next leased task.
     func returnTasks(_ tasks: [JobID], of block: JobID) -> Write {
         returns.append(.flow(.returnTasks(tasks, block: block, node: node, time: now())))
         defer { flushSoon() }
@@ -48,7 +50,7 @@ import ClusterState
     /// Writes the batch as soon as the one before it is durable.
     func flushSoon() { open?.timer.cancel() }
 
-    /// Leaves what is unreported to the next agent, which finds it with the containers.
+    /// Stops writing; the next agent finds the unreported tasks through their containers.
     func stop() {
         isStopped = true
         for write in writes { write.cancel() }

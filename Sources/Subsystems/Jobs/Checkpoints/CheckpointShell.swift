@@ -5,7 +5,10 @@ import FileJournal
 import Logging
 import ResourceSamples
 
-/// Carries out the effects of one checkpoint, in order, and answers its core.
+/// Performs the I/O of one checkpoint for its core, the state machine `CheckpointOperation`.
+///
+/// The core emits effects such as freeze, dump and thaw. The shell runs them in order, and returns each result as an
+/// event.
 actor CheckpointShell {
     private var core: CheckpointOperation
     private let subject: CheckpointSubject
@@ -26,19 +29,21 @@ actor CheckpointShell {
     private var step: Task<Void, Never>?
     private var outcome: CheckpointOutcome?
 
-    /// What is checkpointed.
+    /// The container to checkpoint.
     struct CheckpointSubject: Sendable {
         var key: ContainerKey
         var specification: JobSpecification
         var cpuLimit: VCPUCount?
-        /// CPU time of the containers before this one.
+        /// The CPU time of the job's earlier containers.
         var settled: Duration
         /// Where the file journal of its oldest checkpoint begins.
         var oldestSegment: SegmentID?
     }
 
-    /// `onFreeze` hears when the container stands still and when it runs again, `onGrowing` when other nodes can take
-    /// in what is written; `onRecord` writes the catalog.
+    /// Creates a shell with its callbacks.
+    ///
+    /// `onFreeze` is called after each freeze and thaw. `onGrowing` is called once other nodes can start to copy the
+    /// files. `onRecord` adds the completed checkpoint to the catalog.
     init(
         _ request: CheckpointRequest,
         of subject: CheckpointSubject,
@@ -65,7 +70,7 @@ actor CheckpointShell {
     /// Tells the core that the container is gone.
     nonisolated func containerEnded() { events.send(.containerEnded) }
 
-    /// Tells the core to give up, if that is still possible; the container runs again then.
+    /// Aborts the checkpoint if that is still possible; the container is then thawed.
     nonisolated func abort(_ reason: String) { events.send(.cancelled(reason: reason)) }
 
     /// Runs the checkpoint to its end.
@@ -82,7 +87,7 @@ actor CheckpointShell {
             )
     }
 
-    /// Takes an answer, or looks at the clock when there is none; returns whether it is over.
+    /// Passes an event, or else a timer tick, to the core and runs its effects; returns true when it has finished.
     private func advance(_ event: CheckpointEvent?) async -> Bool {
         if let event { core.receive(event, now: .now) } else { core.tick(now: .now) }
         for effect in core.drainEffects() { await carryOut(effect) }
@@ -94,7 +99,7 @@ actor CheckpointShell {
         switch effect {
         case .prepare:
             begin(.requested, then: .prepared) { [self] in
-                // Before the job stands still for nothing.
+                // Check the store first, so that the job is not frozen in vain.
                 if let absence = await images.absence() { throw CopyProblem.unavailable(reason: absence) }
                 await keep(try await host.prepareCheckpoint(key, specification: subject.specification))
             }
@@ -138,7 +143,7 @@ actor CheckpointShell {
             compress(moment)
         case .record(let stored): await onRecord(stored)
         case .stop where subject.specification.type.isCoscheduled:
-            // A member stays frozen: none may end before all have stored their parts.
+            // A gang member stays frozen, because no member may end before all have stored their parts.
             events.send(.stopped)
         case .stop:
             begin(.stopping, then: .stopped) { [self] in try await host.stop(key, grace: .zero) }
@@ -172,7 +177,7 @@ actor CheckpointShell {
         }
     }
 
-    /// Starts a step that takes time; its answer comes as an event.
+    /// Runs a slow step in the background, and sends its result to the core as an event.
     private func begin(
         _ phase: CheckpointPhase,
         then event: CheckpointEvent,

@@ -19,7 +19,7 @@ import Telemetry
     private var images: any CheckpointStore { runner.images }
     private var copies: any CopySource { runner.copies }
 
-    /// Makes the container of an incarnation from a checkpoint.
+    /// Starts the operation that restores a checkpoint as a new incarnation.
     func restore(_ record: JobRecord, _ key: ContainerKey, from generation: CheckpointGeneration) {
         let began = ContinuousClock.now
         runner.operate(.restore) { [self] in
@@ -54,8 +54,8 @@ import Telemetry
                 case .startOver(let passedOver):
                     return await restoreFailed(key, generation, passedOver.last?.reason ?? "it failed")
                 case .failed(let reason, let passedOver):
-                    // Nothing is known against the images: no work is thrown away for a lack that passes.
-                    // The next agent finds the job as it is and restores it.
+                    // The checkpoint itself may be good, so a temporary failure must not discard it. If the agent is
+                    // stopping, the next agent repeats the restore.
                     if controller.isStopping { return }
                     guard passedOver.isEmpty, await isStillWanted(key), !Task.isCancelled else {
                         return await restoreFailed(key, generation, passedOver.last?.reason ?? reason)
@@ -63,7 +63,7 @@ import Telemetry
                     if await newestState.keepsWaitingRestores {
                         return await restoreFailed(key, generation, Self.sentence(reason), outside: code)
                     }
-                    // Some node does not know jobs that wait so, while the cluster is being upgraded.
+                    // During an upgrade the state cannot record a waiting restore, so this node retries by itself.
                     if !isReported { await reportPostponement(key, generation, code, reason) }
                     isReported = true
                     await waitBeforeRetry(backoff.next())
@@ -85,15 +85,18 @@ import Telemetry
         return entry.state == .complete && exchange(&runner.hasDamagedCopy, with: false)
     }
 
-    /// How often a restore takes another copy of the same generation, when the one that is here turns out to be bad.
+    /// How many other copies of a checkpoint are tried when the local one is damaged.
     private static let copyTries = 3
 
-    /// A smaller instance gets all its memory first: a request touches so many pages that faulting them in is slower.
+    /// A service instance below this size is restored without post-copy.
+    ///
+    /// A request touches so many pages that faulting them in would be slower.
     private static let eagerWakeLimit = ByteCount.gibibytes(1)
 
-    /// Restores once.
+    /// Makes one attempt to restore.
     ///
-    /// Also returns the memory that is still to come, why post-copy was not possible, and the code of a failure.
+    /// Also returns the memory that post-copy must still load, why post-copy was not possible, and the code of a
+    /// failure.
     private func restoreOnce(
         _ candidate: CheckpointRecord,
         _ plan: ContainerPlan,
@@ -121,14 +124,14 @@ import Telemetry
         } catch {
             return (.failed(reason: "\(error)", passedOver: []), nil, nil, .checkpointUnavailable)
         }
-        // Before the barrier, so that no member of a gang runs while another puts files back.
+        // This precedes the barrier, so that no gang member runs while another rolls back files.
         if let (outcome, code) = await putBackFiles(to: candidate.generation, plan, of: record, on: host) {
             return (outcome, nil, nil, code)
         }
         if plan.specification.type.isCoscheduled, await !runner.waitToRestoreWithGang(candidate.generation, plan.key) {
             return (.failed(reason: "its attempt has ended", passedOver: []), nil, nil, .restoreBlocked)
         }
-        // Which generation is tried when this one fails is the replicated state's to say, not this node's.
+        // There is only one candidate, because the replicated state chooses the fallback generation.
         let shell = RestoreShell(
             RestoreRequest(job: plan.key.job, candidates: [candidate], startsOver: false),
             plan: plan,
@@ -145,7 +148,7 @@ import Telemetry
         return (outcome, await shell.awaitedMemory, await shell.lazyObstacle, .restoreBlocked)
     }
 
-    /// Returns how the restore ends if it may not proceed.
+    /// Rolls back the job's mounted files; returns the outcome of the restore if it may not proceed.
     private func putBackFiles(
         to generation: CheckpointGeneration,
         _ plan: ContainerPlan,
@@ -172,7 +175,7 @@ import Telemetry
         }
     }
 
-    /// Whether nobody else has a checkpoint, and this node's disk is there, can be read, and does not have it.
+    /// Whether this node is the checkpoint's only holder, and its store is readable but lacks the checkpoint.
     private func isLostEverywhere(_ checkpoint: CheckpointRecord) async -> Bool {
         let entry = await newestState.job(checkpoint.job)?.checkpoint(checkpoint.generation)
         guard entry?.holders == [node], await images.absence() == nil, let stored = try? await images.catalog() else {
@@ -205,14 +208,14 @@ import Telemetry
         await note(.restoreDelayed(generation, code, reason))
     }
 
-    /// Waits, unless the job is to be stopped.
+    /// Sleeps until the next attempt, or until the job is stopped.
     private func waitBeforeRetry(_ pause: Duration) async {
         let timer = Task(name: "restore.pause") { try? await Task.sleep(for: pause) }
         await runner.onAbort { _ in timer.cancel() }
         await timer.value
     }
 
-    /// A reason as a sentence of its own, which others follow.
+    /// Capitalises a reason and ends it with a full stop.
     private static func sentence(_ reason: String) -> String {
         let isEnded = reason.last.map { ".?!".contains($0) } ?? true
         return "\(reason.prefix(1).uppercased())\(reason.dropFirst())\(isEnded ? "" : ".")"
@@ -260,7 +263,7 @@ import Telemetry
             time: now()
         )
         if await newestState.objection(to: .checkpoint(.restoreFailed(failure))) != nil {
-            // During an upgrade only damage makes the state give a checkpoint up; older ones are then tried in turn.
+            // Older agents drop a checkpoint only if it is damaged. The earlier checkpoints are then tried in turn.
             failure.isDamaged = true
             failure.isOutside = nil
             failure.code = nil
@@ -270,8 +273,7 @@ import Telemetry
 
     // MARK: Post-copy
 
-    /// Follows the memory of a container that has just been restored; until it has arrived, no checkpoint of it is
-    /// begun.
+    /// Tracks the post-copy of a restored container; no checkpoint starts until that has ended.
     private func follow(_ key: ContainerKey, _ checkpoint: CheckpointRecord, _ awaited: ByteCount) {
         runner.followPostCopy(key) { await self.arrived(key, checkpoint, awaited, $0) }
     }
@@ -291,7 +293,7 @@ import Telemetry
                 metadata: ["container": "\(key)", "bytes": "\(awaited)", "duration": "\(duration.text)"]
             )
             runner.postCopy = nil
-            // CRIU says the same of one that ended meanwhile: nothing is missing to it.
+            // CRIU also reports completion for a container that has ended meanwhile.
             guard runner.container?.key != key || runner.container?.exit == nil else { break }
             await note(.memoryArrived(awaited, after: duration))
         case .failed(let problem):
@@ -311,7 +313,7 @@ import Telemetry
         await controller.reconcile([key.job])
     }
 
-    /// Says how a container was restored.
+    /// Adds the duration and the kind of a restore to the job's history.
     private func reportRestore(
         _ key: ContainerKey,
         _ checkpoint: CheckpointRecord,
@@ -331,7 +333,9 @@ import Telemetry
 
     // MARK: Clones
 
-    /// Whether the container runs as a clone; if not, nothing of it exists and it can be started cold.
+    /// Tries to start a service instance from a sibling's checkpoint, which the state sees as an ordinary start.
+    ///
+    /// If it returns false, no container exists and the instance can be started cold.
     func startClone(_ plan: ContainerPlan, of record: JobRecord) async -> Bool {
         guard record.specification.type.servesRequests, let host = host.checkpoints,
             let (source, entry) = await newestState.cloneSource(for: record)

@@ -1,10 +1,12 @@
-/// A dump that begins while its container still runs, and waits when all that is left needs a frozen one.
+/// Starts runc and CRIU while the container still runs, which shortens the freeze.
+///
+/// The dump pauses at the first step that needs a frozen container.
 final class EarlyDump<Value: Sendable>: Sendable {
     private let task: Task<Value, any Error>
     private let ready: AsyncStream<Void>
     private let proceed: AsyncStream<Void>.Continuation
 
-    /// `body` dumps, and calls what it is given at that point.
+    /// `body` runs the dump, and calls `whenReady` where it must pause.
     init(_ body: @escaping @Sendable (_ whenReady: @escaping DumpPause) async throws -> Value) {
         let ready = AsyncStream<Void>.makeStream()
         let proceed = AsyncStream<Void>.makeStream()
@@ -22,14 +24,14 @@ final class EarlyDump<Value: Sendable>: Sendable {
 
     deinit { proceed.finish() }
 
-    /// Returns when the container should be frozen; throws what has kept the dump from coming so far.
+    /// Returns when the dump is ready for the freeze; throws if it has failed before that.
     func waitUntilReady() async throws {
         for await _ in ready { return }
         try Task.checkCancellation()
         _ = try await task.value
     }
 
-    /// Lets it go on, and waits for its end; cancelling the task cancels it.
+    /// Resumes the dump and waits for its end; cancelling the task cancels the dump.
     func finish() async throws -> Value {
         proceed.yield()
         return try await withTaskCancellationHandler {
@@ -39,7 +41,7 @@ final class EarlyDump<Value: Sendable>: Sendable {
         }
     }
 
-    /// Calls it off, and waits until nothing of it runs.
+    /// Cancels the dump and waits until it has stopped.
     func cancel() async {
         proceed.finish()
         task.cancel()

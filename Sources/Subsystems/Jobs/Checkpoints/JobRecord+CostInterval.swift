@@ -3,16 +3,17 @@ package import JobModel
 import ClusterState
 
 extension JobRecord {
-    /// The interval that holds because the job gives none; nil for a job that never goes on from a checkpoint, and
-    /// before anything is known.
+    /// The automatic checkpoint interval of a job that sets none, based on the cost of a checkpoint.
     ///
-    /// `memory` is what its container has in use.
+    /// It is nil before the first start, and for a job that never recovers from checkpoints. `memory` is the
+    /// container's current usage.
     package func costInterval(memory: ByteCount?, now: Timestamp) -> CostInterval? {
         guard specification.checkpoint.interval == nil, specification.checkpoint.recovery == .restore,
             !specification.resources.checkpointsGPUs, let first = firstStarted
         else { return nil }
         let newest = catalog.last
-        // A container each for the first start, retries and iterations; every other one follows a loss or a restore.
+        // The first start, each retry and each iteration use one incarnation. Any further one follows a loss or a
+        // restore.
         let losses = Int(incarnation.rawValue) - 1 - retriesUsed - completedIterations
         return CostInterval(
             frozen: newest?.frozen,

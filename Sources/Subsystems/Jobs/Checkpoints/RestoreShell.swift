@@ -4,10 +4,13 @@ import Copies
 import LinuxSystem
 import Logging
 
-/// Carries out the effects of one restore, in order, and answers its core.
+/// Performs the I/O of one restore for its core, the state machine `RestoreOperation`.
+///
+/// The core emits effects such as verify, extract and restore. The shell runs them in order, and returns each result as
+/// an event.
 actor RestoreShell {
     private var core: RestoreOperation
-    /// Whose checkpoint it is; for a clone, not the job of the plan.
+    /// The job that owns the checkpoint; for a clone, this differs from the plan's job.
     private let job: JobID
     private let plan: ContainerPlan
     private let host: any CheckpointHost
@@ -18,7 +21,7 @@ actor RestoreShell {
 
     private var folders: CheckpointFolders?
     private var extracted = ExtractedImages(hasLayer: false)
-    /// Why all memory has to be there before the container runs; nil when it need not.
+    /// Why post-copy cannot be used; nil if it can.
     private(set) var lazyObstacle: String?
     private var step: Task<Void, Never>?
     private var outcome: RestoreOutcome?
@@ -45,10 +48,10 @@ actor RestoreShell {
         self.lazyObstacle = lazyObstacle ?? own ?? host.lazyRestoreObstacle
     }
 
-    /// Tells the core to give up, if that is still possible; nothing of the container is left then.
+    /// Aborts the restore if that is still possible; the partial container is then removed.
     nonisolated func abort(_ reason: String) { events.send(.cancelled(reason: reason)) }
 
-    /// Memory that was still to come when the container ran; nil when all of it was there.
+    /// The memory that was left to post-copy; nil if all of it was restored first.
     var awaitedMemory: ByteCount? { extracted.pages?.byteCount }
 
     /// Runs the restore to its end.
@@ -96,7 +99,7 @@ actor RestoreShell {
             step?.cancel()
             await step?.value
             extracted.pages?.close()
-            // What CRIU could not do so, it may be able to do with all memory in place.
+            // A restore that failed with post-copy may succeed without it.
             if extracted.pages != nil { lazyObstacle = "an attempt without all of its memory failed" }
             extracted = ExtractedImages(hasLayer: false)
             begin(.cleaningUp, then: .cleanedUp) { [self] in

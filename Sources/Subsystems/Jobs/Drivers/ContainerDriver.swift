@@ -22,28 +22,28 @@ import Logging
         }
     }
 
-    /// Takes note of a container that runs, and reports it.
+    /// Watches a container that now runs, and reports its start.
     ///
-    /// Whether a restored one has got its limits is seen when they are written once more.
+    /// The limits of a restored container count as unwritten, so that the next pass writes them and sees a failure.
     func reportStart(_ plan: ContainerPlan, of record: JobRecord, isRestored: Bool = false) async {
         let cpuLimit = isRestored ? nil : plan.cpuLimit
         let memoryLimit = isRestored ? nil : plan.memoryLimit
         let outcomes = try? await runner.startReport.run {
             runner.watch(plan.key, allocation: plan.allocation, cpuLimit: cpuLimit, memoryLimit: memoryLimit)
             let moment = now()
-            // Before a leader is asked: there may be none.
+            // The hooks run before the report, which may wait long for a leader.
             for hook in controller.hooks { await hook.running(plan.key, of: record, since: moment, in: runner.hookContext) }
             return await report([.job(.started(job: job, incarnation: plan.key.incarnation, time: moment))])
         }
         if let refusal = outcomes?.last?.refusal, await !isStartRecorded(plan.key) {
-            // Somebody else's word is newer; this container has no right to run.
+            // The state has superseded this incarnation, so its container must not run.
             logger.warning("job.start.stale", metadata: ["job": "\(plan.key)", "reason": "\(refusal)"])
             await bestEffort("kill a stale container", of: plan.key) { try await host.stop(plan.key, grace: .zero) }
         }
         await controller.allocateCPUs()
     }
 
-    /// A report that is repeated after an unknown outcome is refused although the first one counted.
+    /// Whether the state has the start; a repeated report is refused if the first one was applied.
     private func isStartRecorded(_ key: ContainerKey) async -> Bool {
         guard let record = await newestState.job(job) else { return false }
         return record.incarnation == key.incarnation && record.incarnationStarted != nil
@@ -86,7 +86,7 @@ import Logging
         await controller.reconcile([key.job])
     }
 
-    /// An exit as every node of the cluster can read it.
+    /// Replaces an exit that older agents in the cluster could not decode.
     private func compatibleExit(_ exit: ContainerExit) async -> ContainerExit {
         guard exit == .shutdown else { return exit }
         return await newestState.mayUse(.shutdownExits) ? exit : .lost

@@ -22,7 +22,7 @@ import Waiting
             mirroring.followed.withLock { _ = $0.insert(key) }
             defer { mirroring.followed.withLock { _ = $0.remove(key) } }
             guard let journal = await openJournal(of: record, key, mirroring) else {
-                // The next look at the job tries again.
+                // The next pass tries again.
                 try? await Task.sleep(for: settings.stopRetry)
                 return
             }
@@ -51,7 +51,7 @@ import Waiting
             if let journal = try await tryOnThread({ try folder.journal() }) { return journal }
         } catch {
             logger.warning("mirror.journal.unreadable", metadata: ["job": "\(key)", "error": "\(error)"])
-            // It may have been submitted.
+            // The job may have been submitted, so count one attempt.
             return MirrorCore.Journal(attempts: 1, progress: record.mirror.map { .init(status: $0) })
         }
         if let status = record.mirror { return MirrorCore.Journal(attempts: 1, progress: .init(status: status)) }
@@ -95,7 +95,7 @@ import Waiting
             known = status
         }
         if record.state == .starting, let started = progress.started {
-            // Its cores count from its start, also if it has ended before a query saw it run.
+            // Cores are charged from the start, even if the batch job ended before a query saw it run.
             var running = MirrorStatus(id: progress.status.id, state: BatchJob.State.running.rawValue)
             running.cpus = progress.status.cpus
             let moment = min(max(started, record.stateSince), time)
@@ -114,7 +114,7 @@ import Waiting
             let time = min(max(end.time, record.stateSince), now())
             var commands = journal.progress.map { changes($0, to: record, at: time) } ?? []
             if journal.progress?.started != nil {
-                // To the hooks, a lost container is one whose work goes on elsewhere.
+                // Hooks store no output for a lost container, because they expect the job to continue elsewhere.
                 let exit = end.exit == .lost ? .exited(code: 1) : end.exit
                 for hook in controller.hooks {
                     commands += await hook.exited(key, with: exit, lastSample: nil, in: runner.hookContext)
@@ -123,9 +123,9 @@ import Waiting
             commands.append(
                 .job(.exited(job: job, incarnation: key.incarnation, exit: end.exit, consumed: nil, time: time))
             )
-            // This agent stops, and the next one needs the folder.
+            // The agent is stopping, and the next one needs the folder.
             guard await !report(commands).isEmpty else { return }
-            // Without its folder, a job that this node's state still has here would be submitted again.
+            // Wait until the local state shows the end. Otherwise the missing folder would cause a new submission.
             while await controller.mirroredJob(key) != nil { try? await Task.sleep(for: .milliseconds(200)) }
         }
         await runner.cleanUp(key)
@@ -143,7 +143,7 @@ extension NodeController {
     }
 
     fileprivate func intent(for key: ContainerKey) async -> MirrorCore.Intent {
-        // In this order: the state is then at least as new as the lease.
+        // Read the lease first, so that the state is at least as new as the lease.
         let hasLease = fence.mayRun
         let record = await mirroredJob(key)
         if record?.state == .stopping { return .cancel }

@@ -10,7 +10,7 @@ import class Containers.WritePermit
 @NodeActor struct WarmCallDriver: JobDriver {
     let runner: JobRunner
 
-    /// The time limit of a warm call that has none.
+    /// The time limit of a call that sets none.
     private static let defaultTimeLimit = Duration.seconds(3600)
 
     private struct WarmCallFailure: Error, CustomStringConvertible {
@@ -50,7 +50,7 @@ import class Containers.WritePermit
             commands.append(
                 .job(.exited(job: job, incarnation: key.incarnation, exit: exit, consumed: nil, time: now()))
             )
-            // This agent stops, and the next one needs the call's folder.
+            // The agent is stopping, and the next one needs the call's folder.
             guard await !report(commands).isEmpty else { return }
             await host?.discardInputs(of: job)
         }

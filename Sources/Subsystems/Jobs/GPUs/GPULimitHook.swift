@@ -2,7 +2,7 @@ import ClusterState
 import JobModel
 import ResourceSamples
 
-/// Gives a container with a share the driver's limit, where there is one.
+/// Sets the driver's GPU memory limit for a container that shares a GPU, if the driver supports limits.
 struct GPULimitHook: JobHook {
     let host: (any GPUHost)?
 

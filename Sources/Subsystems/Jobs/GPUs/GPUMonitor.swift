@@ -11,7 +11,7 @@ import Synchronization
 package final class GPUMonitor: Sendable {
     struct Device: Sendable {
         var sample: DeviceSample
-        /// As the node registers it.
+        /// The device as it appears in the node's record.
         var record: GPUDevice
     }
 
@@ -21,13 +21,13 @@ package final class GPUMonitor: Sendable {
         var hasDriverFailed = false
         /// The devices whose MPS daemon answered, and when that was.
         var mps: (devices: Set<String>, time: ContinuousClock.Instant)?
-        /// The devices on which the driver does not tell the memory of processes.
+        /// The devices for which the driver reports no memory usage per process.
         var unmeasured: Set<String> = []
     }
 
     let inventory: GPUInventory
     let configuration: GPUConfiguration
-    /// In the runtime folder, so that an error outlasts the agent but not a reboot.
+    /// This file is in the runtime folder, so that an error survives an agent restart but not a reboot.
     private let healthFile: String
     private let logger: Logger
     private let state: Mutex<State>

@@ -7,14 +7,14 @@ import ResourceSamples
 import Telemetry
 import Waiting
 
-/// What is known of a container's use of its GPUs.
+/// A container's measured GPU usage.
 struct GPUStatus {
     var uses: [WireDeviceUse] = []
-    /// Since when it has not computed, by the index of the device.
+    /// When the container became idle on each device, by device index.
     var idleSince: [Int: ContinuousClock.Instant] = [:]
     var isIdleReported = false
     var hasDriverLimit = false
-    /// Set when it is killed for exceeding its share.
+    /// The exit to report after the container was killed for exceeding its GPU memory.
     var excess: ContainerExit?
 }
 
@@ -44,7 +44,7 @@ extension JobRunner {
                 }
             }
             container?.gpus.uses.append(wire)
-            // Also under the other limits: the driver's comes just after the start, and that of MPS is per process.
+            // This backs up the other limits: the driver's is set only after the start, and that of MPS is per process.
             if let share, use.memory > share, operation == nil {
                 container?.gpus.excess = .outOfGPUMemory(used: use.memory, limit: share)
                 stop(key, grace: .zero)
@@ -110,7 +110,7 @@ extension JobRunner {
         try await host.stop(key, grace: grace)
     }
 
-    /// What a failure counts as if a GPU caused it; nil otherwise.
+    /// The exit to report instead if a GPU caused the failure; nil otherwise.
     func gpuCause(of exit: ContainerExit) async -> ContainerExit? {
         guard !exit.isSuccess, !exit.isInterruption, !heldGPUs.isEmpty else { return nil }
         if let excess = container?.gpus.excess { return excess }
@@ -124,7 +124,8 @@ extension JobRunner {
             let registered = await newestState.node(node)?.gpuDevices ?? []
             return !registered.contains { $0.id == failed.record.id && $0.fault == nil }
         }
-        // The state counts any exit of a job that it stops for the fault as a loss. A block would start its next task.
+        // If the state is stopping the job for the fault, it counts any exit as a loss. A task in a block still needs
+        // `lost`, or the block would start its next task.
         let isStopping = await newestState.job(job)?.state == .stopping
         return isStopping && blockRun == nil ? nil : .lost
     }

@@ -4,7 +4,7 @@ import JobModel
 import LinuxSystem
 import ResourceSamples
 
-/// The ability of a host to tell what its containers do with GPUs.
+/// A host that can measure and limit the GPU usage of its containers.
 protocol GPUHost: Sendable {
     var gpus: GPUMonitor { get }
     func processes(of job: JobID) -> [Int32]
@@ -21,7 +21,7 @@ extension SystemContainerHost: GPUHost {
         try await gpus.inventory.setMemoryLimit(limit, on: uuid, cgroup: folder)
     }
 
-    /// The devices of a container that starts; with a share of one that has MPS, it is a client of that.
+    /// The GPUs of a new container; a job that shares a GPU becomes an MPS client if the GPU has an MPS daemon.
     func containerDevices(of plan: ContainerPlan) -> [ContainerDevice] {
         var found = containerDevices(plan.devices)
         let resources = plan.specification.resources
@@ -40,7 +40,7 @@ extension SystemContainerHost: GPUHost {
         return indexes.map { index in
             var found = ContainerDevice(number: index, name: String(index), files: [])
             guard let device = present.first(where: { $0.index == index }) else { return found }
-            // Each maker's CDI specification counts its own devices.
+            // Each vendor's CDI specification numbers its own devices from zero.
             let first = present.first { $0.vendor == device.vendor }?.card ?? 0
             let files: [String?] =
                 switch device.vendor {

@@ -4,7 +4,7 @@ import ResourceSamples
 
 import class Containers.WritePermit
 
-/// Stores the result of a function's call that has succeeded; if that fails, the attempt has failed.
+/// Stores the result of a successful function call; if storing fails, the attempt fails.
 struct CallHook: JobHook {
     let host: (any CallHost)?
 
@@ -20,7 +20,7 @@ struct CallHook: JobHook {
         let permit = context.writePermit(for: key)
         let storing = Task(name: "call.result") {
             try await permit.run {
-                // It may have been cancelled during the wait for a lease.
+                // The call may have been cancelled during the wait for a lease.
                 await call(of: key, in: context) == nil ? [] : try await host.storeResult(of: key, for: record)
             }
         }

@@ -2,14 +2,12 @@ import JobModel
 
 /// Turns the results of one health check of one container into a verdict, and says when to check next.
 struct CheckProgress {
-    /// What the results so far amount to.
     enum Verdict: Equatable {
         case undecided
         case passing
         case failing(String)
     }
 
-    /// What a check decides.
     enum Purpose { case readiness, liveness }
 
     let check: HealthCheck
@@ -26,7 +24,7 @@ struct CheckProgress {
         verdict = hasPassed ? .passing : .undecided
     }
 
-    /// Takes the failure, or nil for a pass, of a check that began `age` after the container's start.
+    /// Records the result of a check that began `age` after the container's start; nil is a pass.
     mutating func take(_ failure: String?, age: Duration) {
         guard let failure else {
             verdict = .passing
@@ -35,7 +33,7 @@ struct CheckProgress {
             return
         }
         if !hasPassed, purpose == .readiness {
-            // It is not ready in any case. The verdict only tells users why, once a start is no longer quick.
+            // The instance is not ready either way. The verdict only tells users why a start is slow.
             if reportsFailure(age: age) { verdict = .failing(failure) }
             return
         }

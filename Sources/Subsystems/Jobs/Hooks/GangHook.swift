@@ -4,7 +4,7 @@ import JobModel
 import LinuxSystem
 import Transport
 
-/// Reports that a member is ready, waits for the others, and gives it their addresses and the gang's secret.
+/// Reports that a gang member is ready, waits for the others, and gives it their addresses and the gang's secret.
 struct GangHook: JobHook {
     let gangSecret: @Sendable (JobRecord) async throws -> [UInt8]
 
@@ -23,7 +23,7 @@ struct GangHook: JobHook {
         plan.specification.environment.add(
             defaults: GangLaunch.variables(of: member.number, in: job, port: listeners[0].port)
         )
-        // Open MPI refuses a list to include beside one to exclude.
+        // Open MPI refuses to have both an include list and an exclude list of interfaces.
         if job.usesHostNetwork, !job.environment.contains(where: { $0.name.hasSuffix("_if_exclude") }) {
             plan.specification.environment.add(defaults: GangLaunch.interfaceVariables(for: listeners.map(\.address)))
         }
@@ -48,7 +48,7 @@ struct GangHook: JobHook {
         if let refusal = await context.report([.gang(ready)]).last?.refusal { throw refusal }
     }
 
-    /// The leader bounds this wait: at the start timeout it stops the member.
+    /// Waits until all members are ready; the leader stops the member at the start timeout.
     private func released(_ record: JobRecord, in context: HookContext) async throws -> ClusterState {
         let (changes, signal) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
         context.onRecordChange { _ in signal.yield() }
@@ -62,7 +62,7 @@ struct GangHook: JobHook {
         throw CancellationError()
     }
 
-    /// The first of two free ports, below those that the kernel gives to outgoing connections.
+    /// The first of two consecutive free ports below the kernel's ephemeral range.
     private static func freePorts() throws -> UInt16 {
         for _ in 0..<100 {
             let port = 2 * UInt16.random(in: 10000..<14500)

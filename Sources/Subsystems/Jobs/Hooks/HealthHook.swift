@@ -6,14 +6,14 @@ import Logging
 struct HealthHook: JobHook {
     let host: (any InstanceHost)?
 
-    /// A failure whose text changes with every check must not fill the log.
+    /// The minimum time between reports of a failure whose text keeps changing, so that it cannot fill the log.
     private static let reasonPeriod = Duration.seconds(30)
 
     func update(_ record: JobRecord, in context: HookContext) {
         guard let instance = record.instance, let settings = record.specification.service,
             let key = context.container?.key
         else { return }
-        // From the record, so that it also holds for the next agent, or after a checkpoint that was in the way.
+        // The stop follows the record, so that it also happens after an agent restart or a running checkpoint.
         if instance.isNotAlive, context.isRunning, !context.hasOperation, record.task == .run(key.incarnation) {
             return context.stop(key, grace: record.specification.stopGrace)
         }

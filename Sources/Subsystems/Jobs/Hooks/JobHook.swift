@@ -3,10 +3,11 @@ package import ClusterState
 import QoS
 package import ResourceSamples
 
-/// One concern in the life of a job's containers, as a hook of Nomad's task runner.
+/// A step in the life cycle of a job's containers, like a task runner hook in Nomad.
 ///
-/// Every ``JobRunner`` calls the same hooks in the same order; a hook implements the stages that it needs. An agent may
-/// end between any two calls, so each stage must be safe to repeat.
+/// Every job has the same hooks in the same order, and a hook implements only the stages that it needs. It receives the
+/// node's services when it is created, and reaches its job through a ``HookContext``. An agent may crash between any
+/// two calls, so each stage must be safe to repeat.
 @NodeActor package protocol JobHook: Sendable {
     /// Completes the plan of a new container, but not of a restored one; an error fails the start.
     func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: HookContext) async throws

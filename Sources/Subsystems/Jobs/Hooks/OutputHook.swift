@@ -25,7 +25,7 @@ struct OutputHook: JobHook {
             record.incarnation == key.incarnation, record.node == node, record.isFinalExit(with: exit)
         else { return [] }
         let isDataset = record.specification.outputDataset != nil
-        // A version must be complete, and only the first member of a gang writes one.
+        // A data set version must be complete, and only the first member of a gang writes one.
         if isDataset, !exit.isSuccess || record.state == .stopping || record.member?.number ?? 0 > 0 { return [] }
         let output = record.specification.files.output
         let place = record.outputPlace + (record.specification.outputFolder == nil ? "" : " of node \(node)")
@@ -83,7 +83,7 @@ struct OutputHook: JobHook {
         return commands
     }
 
-    /// Short, since the job's record keeps it.
+    /// Lists the first paths only, because the text is stored in the job's record.
     private func listed(_ paths: [String]) -> String {
         paths.prefix(3).map { $0.prefix(200) }.joined(separator: ", ")
             + (paths.count > 3 ? " and \(paths.count - 3) more" : "")
@@ -97,17 +97,17 @@ extension JobRecord {
             + [member?.number ?? 0].filter { $0 > 0 }.map(GangLaunch.hostname)
     }
 
-    /// Where its output goes, for messages.
+    /// The destination of the job's output, for messages.
     var outputPlace: String {
         specification.files.output?.destination.appending(outputSubfolders.joined(separator: "/")).description
             ?? "its destinations"
     }
 
-    /// Whether its work ends with this container, as opposed to going on in another from a checkpoint or a move.
+    /// Whether the attempt ends with this container, instead of continuing after a restore or migration.
     func isFinalExit(with exit: ContainerExit) -> Bool {
         guard state.mayHaveContainer, !exit.isInterruption, datasets?.denial == nil else { return false }
         if case .cancel = request { return true }
-        // A checkpoint that stops, a move and a restore end it with SIGKILL.
+        // A stopping checkpoint, a migration and a restore all end the old container with SIGKILL.
         let isTaken = state == .stopping || openCheckpoint != nil || migration != nil
         return migration?.handover == nil && !(isTaken && exit == .killed)
     }

@@ -18,14 +18,14 @@ struct EnvironmentHook: JobHook {
     }
 }
 
-/// Tells a job that has a token where it finds agents.
+/// Sets `GODWIT_AGENT` for a job that has an API token.
 struct AgentAddressHook: JobHook {
     func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: HookContext) async throws {
         guard record.token != nil else { return }
         let state = await context.newestState
         let name = "GODWIT_AGENT"
         guard let node = state.node(context.node) else { return }
-        // More than its own node, which it may leave by a migration.
+        // Other agents are listed too, because the job may migrate away from this node.
         var agents = [node.address] + state.seeds(at: node.site)
         agents += plan.specification.environment.filter { $0.name == name }.map(\.value)
         if let port = record.agentPort { agents = ["127.0.0.1:\(port)"] + (node.owner == nil ? [] : agents) }
@@ -38,8 +38,8 @@ struct ImageHook: JobHook {
     let host: any ContainerHost
 
     func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: HookContext) async throws {
-        guard record.specification.execution.hasContainer else { return }
-        plan.array = record.role.isTask ? record.parent : nil
+        guard record.specification.hasContainer else { return }
+        plan.array = record.arrayID
         plan.image = try await host.image(for: plan)
     }
 }

@@ -16,7 +16,7 @@ struct TimeLimitHook: JobHook {
 
     func update(_ record: JobRecord, in context: HookContext) { setAlarm(record, in: context) }
 
-    /// Lets a container's alarm follow its record; `started` is a start that the record does not know yet.
+    /// Sets the alarm from the job's record; `started` is a start time that the record does not have yet.
     private func setAlarm(_ record: JobRecord, started: Timestamp? = nil, in context: HookContext) {
         guard let status = context.container, status.key.incarnation == record.lease?.incarnation ?? record.incarnation,
             let began = started ?? record.incarnationStarted
@@ -26,7 +26,7 @@ struct TimeLimitHook: JobHook {
             return setAlarm(nil, of: status.key, in: context)
         }
         var warning = record.specification.scheduling.warning
-        // What was due before this container took over was told to the one before.
+        // A warning signal that was due earlier was sent to the job's previous container.
         let moved = record.migration?.handover?.frozen ?? record.lastMove.map { $0.at - $0.downtime } ?? began
         if let grace = warning?.grace, end - grace < max(began, moved) { warning = nil }
         setAlarm(
@@ -42,7 +42,7 @@ struct TimeLimitHook: JobHook {
         context.container?.alarm = alarm
         context.container?.isAlarmUnknown = false
         do { try host.setAlarm(alarm, of: key) } catch {
-            // The shim of an older release has none to take back.
+            // The shim of an older release has no alarms, so there is nothing to clear.
             guard alarm != nil else { return }
             context.logger.warning("container.alarm.failed", metadata: ["container": "\(key)", "error": "\(error)"])
         }

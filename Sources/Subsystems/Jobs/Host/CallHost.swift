@@ -1,7 +1,7 @@
 package import ClusterState
 package import JobModel
 
-/// A host that can run the calls of functions; no error of it has the name of a call's file.
+/// A host that can run function calls; its errors never contain the name of a call's file.
 package protocol CallHost: ContainerHost {
     /// Stores the result that a call's container has left, or keeps it for the caller, and returns warnings.
     func storeResult(of key: ContainerKey, for call: JobRecord) async throws -> [String]

@@ -4,13 +4,14 @@ package import Copies
 
 /// A host that can checkpoint and restore containers.
 package protocol CheckpointHost: ContainerHost {
-    /// Says why this container cannot be checkpointed, before anything is touched; makes the folder for the images.
+    /// Creates the folders for a dump, or throws if the container cannot be checkpointed; the container is not changed.
     func prepareCheckpoint(_ key: ContainerKey, specification: JobSpecification) async throws -> CheckpointFolders
-    /// Stops every process and returns when all stand still.
+    /// Freezes the container, and returns when all its processes have stopped.
     func freeze(_ key: ContainerKey) async throws
     func thaw(_ key: ContainerKey) async throws
-    /// Writes CRIU's images of a container that is frozen when `whenReady` returns, and leaves it so. Cancelling the
-    /// task ends CRIU.
+    /// Writes the container's CRIU images, and leaves it frozen.
+    ///
+    /// The container must be frozen when `whenReady` returns. Cancelling the task kills CRIU.
     func dump(
         _ key: ContainerKey,
         into folders: CheckpointFolders,
@@ -19,45 +20,43 @@ package protocol CheckpointHost: ContainerHost {
     ) async throws
     /// Archives the writable layer of a frozen container; false when it is empty.
     func captureLayer(_ key: ContainerKey, into folders: CheckpointFolders) async throws -> Bool
-    /// Folders for a restore's images.
+    /// Creates the folders into which a checkpoint is extracted.
     func makeRestoreFolders(_ key: ContainerKey) async throws -> CheckpointFolders
-    /// Deletes images and archive.
+    /// Deletes the CRIU images and the archive of the writable layer.
     func removeFolders(_ folders: CheckpointFolders) async
-    /// Makes a container from images in memory and a captured writable layer (nil: empty); all or nothing, as `start`.
+    /// Creates a container from CRIU images and an optional writable layer; a failure leaves nothing behind.
     ///
-    /// A memory limit that the container does not fit into is left out.
-    ///
-    /// With `pages` it runs before that memory is there: see ``waitForPostCopy(of:)``.
+    /// A memory limit below the container's usage is not applied. With `pages`, the container resumes before that
+    /// memory is loaded (post-copy); see ``waitForPostCopy(of:)``.
     func restore(_ plan: ContainerPlan, images: String, layer: String?, pages: (any PageSource)?) async throws
-    /// Whether a container whose restore failed may have run for a moment: what it did then cannot be taken back.
+    /// Whether a container may have run briefly before its restore failed, with effects that cannot be undone.
     func mayHaveRun(_ key: ContainerKey) -> Bool
-    /// Why containers cannot run before their memory is there on this node; nil when they can.
+    /// Why this node does not support post-copy; nil if it does.
     var lazyRestoreObstacle: String? { get }
     /// The open SQLite databases whose device number a restore has changed, and whether each is in WAL mode.
     func takeMovedDatabases(of key: ContainerKey) async -> [String: Bool]
-    /// Waits until a container's memory has arrived, or cannot; nil when it waits for none.
+    /// Waits until a container's post-copy has completed or failed; nil if it has none.
     func waitForPostCopy(of key: ContainerKey) async -> PostCopyResult?
 }
 
-/// What a dump waits for before it needs its container frozen; an error calls the dump off.
+/// Called by a dump just before it needs a frozen container; an error aborts the dump.
 package typealias DumpPause = @Sendable () async throws -> Void
 
-/// What became of the memory that a container did not have yet when it ran.
+/// The result of loading a container's memory after it resumed.
 package struct PostCopyResult: Sendable, Equatable {
-    /// How it ended.
     enum End: Sendable, Equatable {
         case complete
-        /// The container ended of its own before all was there.
+        /// The container exited before all pages were loaded.
         case containerEnded
-        /// The container was killed before it could see anything in its place.
+        /// A page could not be loaded, and the container was killed before it could read wrong data.
         case failed(RestoreProblem)
     }
 
     var end: End
-    /// What was handed out.
+    /// The memory that was loaded.
     var bytes: ByteCount
-    /// From the beginning of the restore.
+    /// The time since the restore began.
     var duration: Duration
-    /// How long the container stood still waiting for pages.
+    /// How long the container was blocked on missing pages.
     var pageWait: Duration = .zero
 }

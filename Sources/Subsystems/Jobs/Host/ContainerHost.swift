@@ -8,9 +8,9 @@ package import struct Containers.ContainerIsolation
 package import struct Containers.ContainerMember
 package import struct Containers.PreparedImage
 
-/// One incarnation of one job: what a container on a node is known by.
+/// Identifies a container by its job and its incarnation, which counts the job's containers.
 package struct ContainerKey: Hashable, Comparable, Sendable, CustomStringConvertible {
-    /// The job that it belongs to.
+    /// The container's job.
     package var job: JobID
     package var incarnation: Incarnation
 
@@ -30,27 +30,27 @@ package struct ContainerKey: Hashable, Comparable, Sendable, CustomStringConvert
 package struct ContainerPlan: Sendable {
     var key: ContainerKey
     var specification: JobSpecification
-    /// The guarantee to start with.
+    /// The guaranteed vCPUs at the start, which become the cgroup's CPU weight.
     var allocation: VCPUCount
-    /// The hard ceiling that holds now.
+    /// The current CPU quota.
     var cpuLimit: VCPUCount?
-    /// The memory limit that holds now.
+    /// The current memory limit.
     var memoryLimit: ByteCount?
-    /// What a new container without a limit may use.
+    /// The memory that a new container without a limit may use.
     var memoryShare: ByteCount?
     /// Indexes of the GPU devices that it may use.
     var devices: [Int]
-    /// The network of its own; nil means the node's.
+    /// The container's own address and gateway; nil if it has none.
     var network: ContainerNetwork?
-    /// Whether what arrives for a restored container goes on being held until ``NetworkHost/unlockNetwork(_:)``.
+    /// Whether a restored container's incoming frames stay buffered until ``NetworkHost/unlockNetwork(_:)``.
     var staysLocked = false
     /// Whether it is frozen when the node's lease expires; see `LeaseFile`.
     var isFenced: Bool
-    /// What of the node it may use, and as whom; nil for a job that is bound to no account.
+    /// The job's Unix user and the node paths that it may use; nil if the job is not bound to a Unix user.
     var securityContext: SecurityContext?
-    /// Nil for a job that shares its node's users.
+    /// The settings of an isolated container; nil for a job that shares the node's user IDs.
     var isolation: ContainerIsolation?
-    /// Whose jobs and services it finds by their short names; nil for none.
+    /// The user whose jobs and services the container resolves by their short DNS names.
     var nameOwner: UserID?
     /// The array that the job is a task of.
     var array: JobID?
@@ -58,11 +58,11 @@ package struct ContainerPlan: Sendable {
     var image: PreparedImage?
     /// Input files and secrets that are put into the container.
     var files: [ContainerFile] = []
-    /// Whether `output` gets what the job prints.
+    /// Whether stdout and stderr are stored with the job's `output`.
     var storesStreams = false
-    /// Those whose output precedes this container's.
+    /// The number of iterations whose output precedes this container's.
     var completedIterations = 0
-    /// Names the run from the beginning to which its file journal belongs; nil if it has no journal.
+    /// The attempt to which the container's file journal belongs; nil if it has no journal.
     var trackedAttempt: String?
     /// Set for a member of a gang.
     var member: ContainerMember?
@@ -92,13 +92,12 @@ package struct ContainerPlan: Sendable {
     }
 }
 
-/// A start that came to nothing because the node's lease had ended: the job's container was taken from it, and did not
-/// fail.
+/// A start was refused because the node's lease had expired; this does not count as a failure of the job.
 struct StartFenced: Error, CustomStringConvertible {
     var description: String { "the lease of its node has expired" }
 }
 
-/// A memory limit that the kernel does not take, because more is in use and cannot be given back; the old one holds.
+/// The kernel refused a memory limit because it cannot reclaim enough memory; the old limit remains.
 struct MemoryLimitRefused: Error, CustomStringConvertible {
     var description: String
 }
@@ -106,43 +105,40 @@ struct MemoryLimitRefused: Error, CustomStringConvertible {
 /// The files of a container that starts, and its environment with the job's secrets.
 package typealias JobSupplies = (files: [ContainerFile], environment: [JobSpecification.EnvironmentVariable])
 
-/// What became of a container's output.
+/// The result of storing a container's output.
 package struct OutputReport: Sendable {
     /// The entries of `output.paths` that selected nothing.
     var missing: [String] = []
-    /// What else is not stored as the job asked, one sentence each.
+    /// Other deviations from what the job asked for, one sentence each.
     var warnings: [String] = []
     /// What `stageOut` has stored.
     var staging = StagingReport()
-    /// Why it was not stored; nil when it was.
+    /// Why the output was not stored; nil if it was.
     var failure: String?
-    /// Whether the node keeps it instead.
+    /// Whether the node keeps the output that could not be stored.
     var isKept = false
 
-    /// Of output that was stored whole.
+    /// A report of complete success.
     package init() {}
 }
 
 /// A container that an agent found when it started.
 package struct FoundContainer: Sendable, Equatable {
-    /// What it is doing.
     enum State: Sendable, Equatable {
         case running
-        /// It ended while no agent looked.
+        /// The container ended while no agent was running.
         case ended(ContainerExit)
     }
 
     var key: ContainerKey
     var state: State
-    /// When it started, where that is known.
     var startedAt: Timestamp?
-    /// When it ended, where that is known.
     var endedAt: Timestamp?
     /// Indexes of the GPU devices that it was given.
     var devices: [Int]
-    /// The job's move for which it stands still, when it may have been handed over: it was not thawed.
+    /// The number of the migration in which the container may have been handed over; it was then left frozen.
     var heldMigration: UInt64?
-    /// Whether anything of it may have run.
+    /// False if the job's program has certainly not run in this container.
     var mayHaveRun: Bool
 
     init(
@@ -164,9 +160,8 @@ package struct FoundContainer: Sendable, Equatable {
 
 /// The containers of one node: the boundary between the agent's decisions and runc, CRIU and cgroups.
 ///
-/// `SystemContainerHost` is the real one, `SimulatedContainerHost` (in the tests) the in-memory twin. Every call is
-/// about one container; calls about different containers may run at once. Errors say what failed, why, and what to do,
-/// in one line.
+/// `SystemContainerHost` is the real implementation, and tests use `SimulatedContainerHost`. Calls for different
+/// containers may run concurrently. An error says in one line what failed, why, and what to do.
 package protocol ContainerHost: Sendable {
     /// Checkpoints and restores; nil on a host that lacks them.
     var checkpoints: (any CheckpointHost)? { get }
@@ -177,25 +172,25 @@ package protocol ContainerHost: Sendable {
     /// Runs jobs in a batch system; nil on a host without one.
     var mirroring: Mirroring? { get }
 
-    /// Every container that exists on the node, whoever started it; what is half-made is removed first.
+    /// Removes partly created containers, and lists all others that earlier agents have left.
     func adopt() async throws -> [FoundContainer]
-    /// The first of these files and folders, of which containers are made or which they mount, that is not there; nil
-    /// when all are, or when that cannot be found out soon.
+    /// The first of these image or mount paths that is missing; nil if all exist or the check times out.
     func missing(of paths: [String]) async -> String?
     /// Fetches and unpacks the job's image; nil on a host that runs images as they are.
     func image(for plan: ContainerPlan) async throws -> PreparedImage?
     /// Fetches the job's input files and secrets, and checks that its output can be stored.
     func supplies(for plan: ContainerPlan) async throws -> JobSupplies
-    /// Makes and starts a container; afterwards it runs, or nothing of it exists.
+    /// Creates and starts a container; a failure leaves nothing behind.
     ///
-    /// Throws ``StartFenced`` when the node has no right to run it for the time being.
+    /// Throws ``StartFenced`` if the node has no lease.
     func start(_ plan: ContainerPlan) async throws
-    /// Waits for the end of a container's first process; returns at once when it is over already.
+    /// Waits until the container's first process has exited.
     ///
-    /// What it returns to a task that was cancelled means nothing.
+    /// The result is meaningless if the task was cancelled.
     func exit(of key: ContainerKey) async -> ContainerExit
-    /// Asks it to end, and makes it end after the grace; returns when it is gone, at once when it is gone already. A
-    /// frozen container is thawed first.
+    /// Sends the stop signal, kills the container after the grace period, and returns when it has ended.
+    ///
+    /// A frozen container is thawed first.
     func stop(_ key: ContainerKey, grace: Duration) async throws
     /// Stores the output of a container that has ended, or keeps it; may be repeated.
     func storeOutput(
@@ -205,36 +200,36 @@ package protocol ContainerHost: Sendable {
     ) async -> OutputReport
     /// Deletes everything of a container that has ended, but not the job's logs.
     func remove(_ key: ContainerKey) async throws
-    /// Deletes what is left of a job that is forgotten: its logs.
+    /// Deletes the logs of a job that the cluster no longer records.
     func forget(_ job: JobID) async throws
     /// Jobs that keep an image in the cache.
     func jobsWithImages() -> [JobID]
-    /// Lets go of the images of jobs that have ended, and shrinks the cache to its limit.
+    /// Unpins the images of jobs that have ended, and shrinks the cache to its limit.
     func releaseImages(of jobs: [JobID]) async
-    /// Jobs of which output is kept, whether anybody knows them or not.
+    /// The jobs that have logs on this node, including those that the state does not know.
     func archivedJobs() async throws -> [JobID]
 
     /// Reads the counters; nil when the cgroup is gone.
     func sample(_ key: ContainerKey) -> CgroupSample?
-    /// Carries out a guarantee: one write to the cgroup.
+    /// Sets the cgroup's CPU weight for these guaranteed vCPUs.
     func setAllocation(_ allocation: VCPUCount, of key: ContainerKey) throws
     func setCPULimit(_ limit: VCPUCount?, of key: ContainerKey) throws
-    /// Sets or lifts it. Throws ``MemoryLimitRefused`` when the container needs more than that.
+    /// Sets or removes the memory limit; throws ``MemoryLimitRefused`` if the container uses more.
     func setMemoryLimit(_ limit: ByteCount?, of key: ContainerKey) throws
-    /// Bounds a container without a limit; throws if it uses more already.
+    /// Bounds the memory of a container that has no limit; throws if it already uses more.
     func setMemoryShare(_ share: ByteCount, of key: ContainerKey) async throws
 
-    /// Has it warned and killed at a moment, also when no agent runs then; nil is never.
+    /// Sets or clears the times at which the shim warns and kills the container, even without an agent.
     func setAlarm(_ alarm: ContainerAlarm?, of key: ContainerKey) throws
-    /// Freezes it until this is taken back, also across ``adopt()``.
+    /// Pauses or resumes the container; a pause survives an agent restart.
     func setPaused(_ isPaused: Bool, of key: ContainerKey) async throws
     func isPaused(_ key: ContainerKey) -> Bool
 
-    /// Freezes it because the node's lease has expired; nothing but ``thawAfterLease(_:)`` lets it run again.
+    /// Freezes the container because the lease has expired; only ``thawAfterLease(_:)`` lets it run again.
     func freezeForLease(_ key: ContainerKey) throws
-    /// The containers that are frozen so, by this agent or by their shims.
+    /// The containers that this agent or their shims have frozen because the lease expired.
     func frozenForLease() -> [ContainerKey]
-    /// Takes that freeze back; a paused container stays frozen.
+    /// Undoes ``freezeForLease(_:)``; a paused container stays frozen.
     func thawAfterLease(_ key: ContainerKey) throws
 }
 
@@ -248,7 +243,7 @@ extension ContainerHost {
     package var network: (any NetworkHost)? { self as? any NetworkHost }
     /// A host has no batch system by default.
     package var mirroring: Mirroring? { nil }
-    /// Sets it as a limit.
+    /// Applies the share as an ordinary memory limit.
     package func setMemoryShare(_ share: ByteCount, of key: ContainerKey) async throws {
         try setMemoryLimit(share, of: key)
     }

@@ -1,13 +1,12 @@
 package import JobModel
 package import Containers
 
-/// Gives jobs their data sets, and makes versions of their output; `Datasets` has the real one.
+/// Provides the data sets of jobs, and stores their output as new versions; `Datasets` implements it.
 package protocol DatasetSupplier: Sendable {
-    /// Brings the job's versions to this node, unless they are here.
+    /// Downloads the data set versions of a job that this node lacks.
     func fetchDatasets(of job: JobID) async throws
-    /// The same, and opens them.
+    /// Downloads the job's data sets if necessary, and opens them for mounting.
     func datasetMounts(of job: JobID) async throws -> [SuppliedMount]
-    /// Adds a folder of the agent's as a version of the job's `output.dataset`; may be repeated.
+    /// Stores a local folder as a version of the job's `output.dataset`; may be repeated.
     func storeDataset(_ folder: String, of key: ContainerKey) async throws
 }
-

@@ -1,9 +1,9 @@
 package import FileJournal
 package import JobModel
 
-/// A host that takes the files in a job's writable mounts and volumes back to a checkpoint.
+/// A host that can roll back the files in a job's writable mounts and volumes to a checkpoint.
 package protocol FileRollbackHost: Sendable {
-    /// Adds the state of those files to the images of a frozen container; `oldest` is its first kept checkpoint.
+    /// Adds the file journal to a frozen container's dump; `oldest` is the job's oldest retained checkpoint.
     func recordFiles(
         of key: ContainerKey,
         as segment: SegmentID,
@@ -21,6 +21,6 @@ package protocol FileRollbackHost: Sendable {
 }
 
 extension ContainerHost {
-    /// Nil on a host that has no files.
+    /// Nil on a host that cannot roll back files.
     package var fileRollback: (any FileRollbackHost)? { self as? any FileRollbackHost }
 }

@@ -9,7 +9,7 @@ protocol GPUCheckpointHost: Sendable {
     ///
     /// After a failure or a cancellation too, ``resumeGPUs(of:)`` undoes what was done.
     func suspendGPUs(of key: ContainerKey, for job: JobSpecification, memoryLimit: ByteCount?) async throws -> ByteCount
-    /// Whether any of its processes may be locked or checkpointed, also by an earlier agent.
+    /// Whether this agent or an earlier one may have suspended the GPU work of any process in the container.
     func hasSuspendedGPUs(_ key: ContainerKey) -> Bool
     /// Lets all of its processes use their GPUs again; may be repeated.
     func resumeGPUs(of key: ContainerKey) async throws
@@ -18,7 +18,7 @@ protocol GPUCheckpointHost: Sendable {
 /// GPU state is intact, but cannot be restored now.
 struct GPUsUnavailable: Error, CustomStringConvertible {
     var description: String
-    /// The container is frozen, which its node's lease does for as long as it is expired.
+    /// Whether the cause is that the container is frozen, as it is while the node has no lease.
     var isFrozen = false
 }
 

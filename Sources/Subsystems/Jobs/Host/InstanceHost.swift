@@ -1,6 +1,6 @@
 package import JobModel
 
-/// A host that can look into the instances of services; on any other, every health check passes.
+/// A host that can probe and measure service instances; on other hosts every health check passes.
 package protocol InstanceHost: ContainerHost {
     /// Runs a check once against the container's own address and `port`; returns why it failed, or nil.
     ///

@@ -2,18 +2,18 @@ package import ClusterState
 package import JobModel
 package import Containers
 
-/// Gets a job what lies beyond its node, and takes its output there; `Files` has the real one.
+/// Fetches a job's inputs and stores its output outside the node; `Files` implements it.
 package protocol JobSupplier: Sendable {
-    /// The job's means to its image.
+    /// The credentials and rules for fetching the job's image.
     func imageAccess(of job: JobID) async -> ImageAccess
-    /// All files of a container that starts, and `environment` with the job's secrets.
+    /// The input files of a new container, and `environment` with the job's secrets added.
     func supplies(
         of job: JobID,
         environment: [JobSpecification.EnvironmentVariable]
     ) async throws -> (files: [ContainerFile], environment: [JobSpecification.EnvironmentVariable])
     /// The files that the job's checkpoints leave out.
     func sharedFiles(of job: JobID) async throws -> [ContainerFile]
-    /// Puts the files of a folder into storage, and gives the links among them, which that cannot hold.
+    /// Uploads a folder to storage; returns the symbolic links that were skipped, because storage cannot hold them.
     func store(_ folder: String, at place: StoragePlace, for job: JobID) async throws -> [String]
     /// Returns a warning if a failed attempt may have left files beside the output that was stored from `folder`.
     func leftoverWarning(for job: JobRecord, beside folder: String) async -> String?
@@ -23,17 +23,16 @@ package protocol JobSupplier: Sendable {
     func storeResult(_ folder: String, of call: JobID) async throws -> [String]
     /// Posts the inputs of a warm call to its service, stores the answers as its result, and returns warnings.
     func callService(for call: JobID) async throws -> [String]
-    /// Throws if the job's owner stores too much on this node, with a `folder` that is to be kept for them.
+    /// Throws if the job's owner would exceed their disk quota on this node, counting `folder` too.
     func requireSpace(for job: JobID, keeping folder: String?) async throws
 }
 
 /// What `stageOut` has stored.
 package struct StagingReport: Sendable {
-    /// Each with its path in the container.
+    /// The stored files; `path` is the path in the container.
     package var files: [(path: String, destination: String, size: ByteCount)] = []
-    /// Links, which only a folder can hold.
+    /// The symbolic links that were skipped, because only a folder can hold them.
     package var skippedLinks: [String] = []
 
     package init() {}
 }
-

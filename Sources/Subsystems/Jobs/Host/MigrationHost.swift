@@ -5,17 +5,16 @@ package import Copies
 
 /// A host that can migrate running containers to and from other nodes.
 package protocol MigrationHost: CheckpointHost {
-    /// As `prepareCheckpoint`, for a dump that goes to another node and outlives this agent once it is marked;
-    /// `isLazy`: without the memory.
+    /// Like `prepareCheckpoint`, for a dump that is sent to another node; a lazy dump omits the memory.
     func prepareMigration(
         _ key: ContainerKey,
         specification: JobSpecification,
         isLazy: Bool
     ) async throws -> CheckpointFolders
-    /// As `dump`, without the memory, which is read from the container as long as that stands still.
+    /// Like `dump`, but leaves the memory in the frozen container, from which pages are then read on demand.
     ///
-    /// The folders say that they have no memory; see ``lacksMemory(_:)``. When this agent ends, whoever reads gets no
-    /// more, and the container is as it was.
+    /// The dump is marked as lazy; see ``lacksMemory(_:)``. If the agent exits, reads fail and the container is
+    /// unchanged.
     func dumpLazily(
         _ key: ContainerKey,
         into folders: CheckpointFolders,
@@ -24,9 +23,9 @@ package protocol MigrationHost: CheckpointHost {
     ) async throws -> any HeldMemory
     /// Whether a dump was made without the memory.
     func lacksMemory(_ folders: CheckpointFolders) -> Bool
-    /// Notes that the container of a dump may be another node's: `adopt` leaves it frozen and names the move.
+    /// Marks a dump as possibly handed over, so that the next agent keeps the dump and leaves its container frozen.
     func markHeld(_ folders: CheckpointFolders, migration: UInt64) throws
-    /// What an agent before this one dumped and marked; nil when there is nothing.
+    /// The folders of a container's marked dump; nil if there is none.
     func heldFolders(_ key: ContainerKey) -> CheckpointFolders?
     /// The containers of marked dumps that have file locks; such a dump outlives its container.
     func heldDumpsWithLocks() -> [ContainerKey]
@@ -36,13 +35,13 @@ package protocol MigrationHost: CheckpointHost {
     func requireMigratableFiles(of key: ContainerKey, hasOlderNodes: Bool) async throws -> Bool
     /// Sends what a frozen container has written to its file servers, and notes its locked files in the dump.
     func flushMounts(of key: ContainerKey, _ folders: CheckpointFolders) async throws
-    /// Throws if somebody has begun to use the locked files since then; returns those whose use would not show.
+    /// Throws if another program has used the locked files since the flush; returns the files for which it cannot tell.
     func requireReleasableLocks(of key: ContainerKey, _ folders: CheckpointFolders) async throws -> Set<String>
     /// Whether a dump has an archive of the writable layer.
     func hasLayer(_ folders: CheckpointFolders) -> Bool
-    /// Reads what the page maps of a dump say that it has, and what it lacks.
+    /// Reads from a dump's page maps which pages it contains and which it omits.
     func dumpedMemory(in images: String) throws -> DumpedMemory
-    /// Finds out whether a job can come here from another node, and gets its image, by its key when it has one.
+    /// Checks that this node can take a migrating job, and fetches the image that the job runs from.
     func prepareDestination(
         _ specification: JobSpecification,
         of job: JobID,
@@ -51,10 +50,10 @@ package protocol MigrationHost: CheckpointHost {
     ) async throws
 }
 
-/// The memory of a container that stands still here while its job goes on elsewhere, page by page, or is about to.
+/// The memory of a frozen source container, which the destination of a migration reads page by page.
 package protocol HeldMemory: PageSource {
-    /// All of it is where the job runs: lets go of the container, which is not to run any more.
+    /// Detaches after the destination has received all pages; the container must not run again.
     func complete() async throws
-    /// Lets go of the container, which is as it was and stands still until it is thawed.
+    /// Detaches and leaves the container frozen and unchanged, so that it can be thawed.
     func abort() async
 }

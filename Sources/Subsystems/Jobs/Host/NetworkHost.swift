@@ -2,18 +2,18 @@ package import struct Containers.HeldFrames
 
 /// A host that can give containers their own address; for other containers these methods do nothing.
 ///
-/// Each may be repeated. `Containers.docc`, The network of a container, says in which order a move needs them.
+/// Each call may be repeated. The page of `Containers` describes their order in a migration.
 package protocol NetworkHost: ContainerHost {
     /// Buffers incoming frames until ``unlockNetwork(_:)`` or a thaw; the container keeps running.
     func lockNetwork(_ key: ContainerKey) async throws
-    /// Ends the part of this node in the container's network, and returns what was held.
+    /// Stops serving the container's address on this node, and returns the buffered frames.
     func handOverNetwork(_ key: ContainerKey) async throws -> HeldFrames
-    /// Lets nothing more of the container out, so that its peers do not hear of its end.
+    /// Drops the container's outgoing frames, so that its peers do not see its connections close.
     func cutNetwork(_ key: ContainerKey) async throws
-    /// Gives the container what was held elsewhere.
+    /// Delivers frames that another node has buffered.
     func inject(_ held: HeldFrames, into key: ContainerKey) async throws
-    /// Tells everybody on the bridges that the container is here.
+    /// Announces to the bridges that the container's address is now on this node.
     func announce(_ key: ContainerKey) async throws
-    /// Gives the container what was held here, and lets what comes reach it.
+    /// Delivers the frames that were buffered here, and stops buffering.
     func unlockNetwork(_ key: ContainerKey) async throws
 }

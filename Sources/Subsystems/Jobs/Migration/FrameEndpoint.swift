@@ -6,35 +6,34 @@ import SwiftProtobuf
 import Synchronization
 import Transport
 
-/// Gives the destinations of moves what arrived here for the addresses of containers that leave.
+/// Serves the network frames that were buffered for a migrating container to its destination.
 ///
-/// What is given is kept until the move is over: a destination whose line broke may ask again, and if the job stays
-/// here after all, its container gets it.
+/// The frames are kept until the migration ends. The destination may ask again after a broken connection, and the local
+/// container gets them if the migration is aborted.
 final class FrameEndpoint: Sendable {
-    /// Ends this node's part in a container's address, and returns what was held for it.
+    /// Stops serving a container's address on this node, and returns the buffered frames.
     typealias HandOver = @Sendable () async throws -> HeldFrames
 
     private enum Offer {
-        /// The job is this node's yet.
+        /// The job has not been handed over yet.
         case pending
         case open(to: NodeID, HandOver)
         case given(to: NodeID, Task<HeldFrames, any Error>)
     }
 
     private let offers = Mutex<[MigrationEndpoint.Key: Offer]>([:])
-    /// Who asks waits here for the hand-over, longer than it waits itself.
+    /// The requests that wait for the hand-over; the timeout exceeds the destination's own.
     private let waiting = KeyedWaiters<MigrationEndpoint.Key>(timeout: .seconds(5))
 
-    /// Bytes of frames in one message, about.
+    /// The approximate size of one message, in bytes.
     private static let partSize = 256 << 10
 
-    /// Nothing is offered yet.
     init() {}
 
-    /// Takes note that a container with an address is to leave, so that who asks for its frames waits.
+    /// Announces a migration, so that requests for its frames wait instead of failing.
     func expect(_ key: MigrationEndpoint.Key) { offers.withLock { if $0[key] == nil { $0[key] = .pending } } }
 
-    /// Gives what is held to one node from now on; the first time counts.
+    /// Makes the frames available to one node; later offers are ignored.
     func offer(_ key: MigrationEndpoint.Key, to node: NodeID, _ give: @escaping HandOver) {
         offers.withLock { offers in
             switch offers[key] {
@@ -45,10 +44,10 @@ final class FrameEndpoint: Sendable {
         waiting.wake(key)
     }
 
-    /// Ends this node's part in an address that was offered, asked or not.
+    /// Stops serving an offered address, even if the destination has not asked for the frames.
     func leave(_ key: MigrationEndpoint.Key) { _ = give(key, to: nil) }
 
-    /// Gives nothing any more, and returns what was given.
+    /// Ends the offer, and returns the frames that were already taken from the buffer.
     func withdraw(_ key: MigrationEndpoint.Key) async -> HeldFrames {
         let offer = offers.withLock { $0.removeValue(forKey: key) }
         waiting.wake(key)
@@ -56,9 +55,9 @@ final class FrameEndpoint: Sendable {
         return (try? await frames.value) ?? HeldFrames()
     }
 
-    /// Sends what was held, part by part.
+    /// Sends the buffered frames in parts.
     ///
-    /// - Throws: `RPCFailure`; `notFound` when it is not that node's to have.
+    /// - Throws: `RPCFailure`; `notFound` if they were not offered to that node.
     func send(_ request: MigrationRequest, to node: NodeID, _ sink: (HeldFrames) async throws -> Void) async throws {
         let key = MigrationEndpoint.Key(job: request.job, number: request.number)
         try await waiting.wait(for: key) { isPending(key) }
@@ -102,7 +101,6 @@ final class FrameEndpoint: Sendable {
 }
 
 extension HeldFrames {
-    /// The frames as they travel.
     var wire: WireMigrationFramesReply {
         .with { reply in
             reply.frames = frames.map { Data($0) }
@@ -110,7 +108,7 @@ extension HeldFrames {
         }
     }
 
-    /// Reads what another agent has sent; throws `RPCFailure` when it cannot be frames.
+    /// Decodes a reply; throws `RPCFailure` if a frame has an impossible length.
     init(_ wire: WireMigrationFramesReply) throws {
         self.init()
         guard wire.frames.allSatisfy({ Self.lengths.contains($0.count) }) else {

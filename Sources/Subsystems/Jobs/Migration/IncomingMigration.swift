@@ -11,7 +11,7 @@ import Telemetry
 @NodeActor struct IncomingMigration: RunnerComponent {
     let runner: JobRunner
 
-    /// Finds out whether the job can come here, and gets what it needs.
+    /// Claims resources for the job and fetches its image, or declines the migration.
     func prepare(_ record: JobRecord, _ migration: Migration) {
         let job = record.id
         let number = migration.number
@@ -58,7 +58,7 @@ import Telemetry
         }
     }
 
-    /// Also tells the source whether it may use post-copy, which it never does unasked.
+    /// Asks the source about the container, and tells it whether this node supports post-copy for the job.
     private func factsOfSource(_ migration: Migration, _ host: any MigrationHost) async throws -> MigrationFacts {
         let record = await newestState.job(job)
         let obstacle = record?.specification.lazyRestoreObstacle(hasUnixUser: record?.account != nil)
@@ -88,11 +88,11 @@ import Telemetry
         ])
     }
 
-    /// Takes the job in: its files come while the source still dumps, its container when it is handed over.
+    /// Fetches the dump as soon as it exists, and restores it once the job is handed over.
     func receive(_ record: JobRecord, _ migration: Migration) {
         let job = record.id
         let number = migration.number
-        // Without the ability it has declined the migration.
+        // A host that cannot migrate has already declined.
         guard let host = host.migration else { return }
         let key = ContainerKey(job: job, incarnation: migration.next ?? record.nextIncarnation)
         runner.operate(.migrate) { [self] in
@@ -117,7 +117,7 @@ import Telemetry
                 logger: logger,
                 isLazy: { [self] in await newestState.job(job)?.migration?.handover?.isLazy ?? false },
                 onRunning: { [self] memory, sent in
-                    // As with any restored one, the memory limit is written once more.
+                    // The memory limit counts as unwritten, as after any restore.
                     await runner.watch(
                         key,
                         allocation: planned.allocation,
@@ -153,7 +153,7 @@ import Telemetry
             announce: { [self] in
                 let started = Command.job(.started(job: key.job, incarnation: key.incarnation, time: now()))
                 if await report([started]).first?.acceptance != nil { return true }
-                // It may have been told before, by an answer that got lost.
+                // An earlier proposal may have been applied although its reply was lost.
                 let record = await newestState.job(key.job)
                 return record?.incarnation == key.incarnation && record?.state == .running
             },
@@ -162,7 +162,7 @@ import Telemetry
             },
             reportFailure: { [self] reason, hasRun in
                 if hasRun {
-                    // What it did in that moment cannot be taken back, so the source's container must not go on either.
+                    // The container has run here, which cannot be undone, so the source's container must not resume.
                     await report([
                         .job(
                             .exited(
@@ -178,7 +178,7 @@ import Telemetry
                 while let migration = await newestState.job(key.job)?.migration, migration.number == number,
                     migration.phase != .running
                 {
-                    // A hand-over that came between failure and news is seen in the second round.
+                    // If the hand-over is committed before this report, the report is refused and the loop repeats.
                     let outcomes = await report([
                         migration.isHandedOver
                             ? .migration(.migrationFailed(job: key.job, number: number, reason: reason, time: now()))
@@ -200,10 +200,9 @@ import Telemetry
 
     // MARK: Post-copy
 
-    /// Follows the memory of a container that has come from another node; when all is there, that node is not needed
-    /// any more.
+    /// Tracks the post-copy from the source, which is needed until all pages have arrived.
     ///
-    /// `sent` is what went across before it ran.
+    /// `sent` is the amount that was transferred before the container resumed.
     private func follow(_ key: ContainerKey, _ memory: RemoteMemory, from source: NodeID, sent: ByteCount) {
         runner.followPostCopy(key) { await self.arrived(key, memory, from: source, sent: sent, $0) }
     }
@@ -235,7 +234,8 @@ import Telemetry
                 metadata: ["container": "\(key)", "from": "\(source)", "reason": "\(problem.reason)"]
             )
             await note(.memoryLost(from: "node \(source)", problem.reason))
-        // Its end, which is about to be reported, says all; until then nobody may think that nothing is missing.
+        // The container's exit is about to be reported. `postCopy` stays set, so the migration does not count as
+        // complete.
         case .containerEnded, nil: break
         }
     }

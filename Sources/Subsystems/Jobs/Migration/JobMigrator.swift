@@ -13,12 +13,12 @@ import JobModel
     var outgoing: OutgoingMigration { OutgoingMigration(runner: runner) }
     private var incoming: IncomingMigration { IncomingMigration(runner: runner) }
 
-    /// Does what a job's move asks of this node; false when the job is to be looked at as any other.
+    /// Starts the step that the migration requires of this node; false if the job's ordinary task applies instead.
     func carryOut(_ task: MigrationTask, _ record: JobRecord, _ migration: Migration) -> Bool {
         let status = runner.container
         switch task {
         case .prepare, .await:
-            // Of an earlier stay; it must be gone before the job comes back.
+            // A container from the job's earlier run on this node must be gone first.
             if let status {
                 if status.exit == nil { runner.stop(status.key, grace: .zero) }
             } else if task == .prepare {
@@ -28,11 +28,11 @@ import JobModel
             }
             return true
         case .handOver(let incarnation):
-            // A checkpoint that somebody waits for comes first.
+            // A user's pending request, such as a checkpoint, comes first.
             guard record.request == nil, let status, status.key.incarnation == incarnation, status.exit == nil else {
                 return false
             }
-            // One whose memory still comes from its checkpoint cannot be dumped yet.
+            // A container cannot be dumped until its own post-copy has ended.
             if runner.postCopy == nil { outgoing.handOver(record, status.key, migration) }
             return true
         case .hold(let incarnation):
@@ -45,7 +45,7 @@ import JobModel
                 if status.key.incarnation != incarnation {
                     if status.exit == nil { runner.stop(status.key, grace: .zero) }
                 } else if status.exit == nil {
-                    // An agent before this one made it and could not tell.
+                    // A previous agent restored the container, but did not report it.
                     let started = Command.job(.started(job: record.id, incarnation: incarnation, time: now()))
                     runner.operate(.report) { [self] in await report([started]) }
                 }
@@ -55,7 +55,7 @@ import JobModel
             return true
         case .drain(let incarnation):
             guard let status, status.key.incarnation == incarnation, status.exit == nil else { return false }
-            // Its memory still comes: it is a job like any other until whoever follows that concludes.
+            // During the post-copy the job is reconciled like any other.
             guard runner.postCopy == nil else { return false }
             let measured = runner.migrated.take()
             let sent = measured?.sent ?? migration.handover?.bytes ?? .zero

@@ -1,10 +1,10 @@
 import Synchronization
 import Transport
 
-/// Lets callers of this node wait a while for what is to come, each for its key.
+/// Lets requests wait for an event, by key and with a timeout.
 ///
-/// Who makes it come changes its own state first and then wakes the key; who waits takes a place and then looks again
-/// whether it is to come. So nobody sleeps through it, and neither holds the other's lock.
+/// The producer changes its state first, and then wakes the key. A waiter registers first, and then checks its
+/// condition again. No wake-up can therefore be missed, although the two share no lock.
 final class KeyedWaiters<Key: Hashable & Sendable>: Sendable {
     private struct State {
         var wakers: [Key: [UInt64: AsyncStream<Void>.Continuation]] = [:]
@@ -16,19 +16,18 @@ final class KeyedWaiters<Key: Hashable & Sendable>: Sendable {
     private let limit: Int
     private let state = Mutex(State())
 
-    /// Nobody waits longer than `timeout`, and no more than `limit` at once.
+    /// `limit` is the maximum number of concurrent waiters.
     init(timeout: Duration, limit: Int = 256) {
         self.timeout = timeout
         self.limit = limit
     }
 
-    /// How many wait now.
+    /// The number of current waiters.
     var count: Int { state.withLock { $0.count } }
 
-    /// Waits until the key is woken, the patience, a shorter limit or the task has ended; not at all when nothing is to
-    /// come.
+    /// If `isPending`, waits until the key is woken, the time is up or the task is cancelled.
     ///
-    /// - Throws: `RPCFailure` with code `exhausted` when too many wait already.
+    /// - Throws: `RPCFailure` with code `exhausted` if there are too many waiters.
     func wait(for key: Key, within limit: Duration? = nil, while isPending: () -> Bool) async throws(RPCFailure) {
         guard isPending() else { return }
         let (wakes, waker) = AsyncStream<Void>.makeStream()
@@ -46,13 +45,13 @@ final class KeyedWaiters<Key: Hashable & Sendable>: Sendable {
         for await _ in wakes {}
     }
 
-    /// Wakes all who wait for the key.
+    /// Wakes all waiters of a key.
     func wake(_ key: Key) {
         let wakers = state.withLock { $0.wakers[key] ?? [:] }
         for waker in wakers.values { waker.finish() }
     }
 
-    /// nil when there is no place left.
+    /// Adds a waiter and returns its ID; nil if the limit is reached.
     private func register(_ key: Key, _ waker: AsyncStream<Void>.Continuation) -> UInt64? {
         state.withLock { state in
             guard state.count < limit else { return nil }

@@ -5,27 +5,27 @@ import Copies
 import Logging
 import Placement
 
-/// Lets jobs leave nodes that are drained, and gives up moves that take too long.
+/// Migrates jobs away from draining nodes, and aborts migrations that take too long.
 struct DrainController: LeaderController {
     let name = "node.drain"
     let period = Duration.seconds(1)
-    /// Jobs change all the time, and few changes let another one leave.
+    /// The minimum time between passes, because jobs change often and few changes allow another migration.
     let pause = Duration.milliseconds(100)
 
     func isConcerned(by jobs: [JobID], in state: ClusterState) -> Bool { state.hasCheckpoints(ofAny: jobs) }
 
     func steps(_ view: LeaderView) -> [LeaderStep] {
         guard view.state.keepsCopies else { return [] }
-        // What moves while it runs need not leave with a checkpoint, so it is asked first; the other is refused then.
+        // Live migrations are proposed first. The state then refuses the fallback, a final checkpoint of the same job.
         let moves = MigrationPlan().commands(view.state, suspects: view.suspects, now: view.now)
         return (moves + DrainPlan().commands(view.state, suspects: view.suspects, now: view.now)).map { .propose($0) }
     }
 }
 
-/// Saves deadlines that a node cannot keep, by `RescuePlan`.
+/// Migrates or preempts jobs to meet a deadline that a node would miss; `RescuePlan` decides.
 struct RescueController: LeaderController {
     let name = "deadline.rescue"
-    /// What is done here takes seconds, and is not worth a look at every change.
+    /// A rescue takes seconds, so a pass after every change would gain nothing.
     let period = Duration.seconds(1)
     var plan = RescuePlan()
 

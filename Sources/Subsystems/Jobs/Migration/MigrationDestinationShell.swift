@@ -7,17 +7,18 @@ import ImageStore
 import Logging
 import Transport
 
-/// Carries out the effects of the destination's side of one move, in order, and answers its core.
+/// Performs the I/O of a migration's destination for its core, the state machine `MigrationDestinationOperation`.
+///
+/// The core emits effects such as fetch, restore and connect. The shell runs them in order, and returns each result as
+/// an event.
 actor MigrationDestinationShell {
-    /// What the destination says to the replicated state; each returns when the answer is known, however long that
-    /// takes.
+    /// The destination's proposals to the replicated log; each is retried until its outcome is known.
     struct Proposals: Sendable {
-        /// Says that the container runs; false when it has no right to.
+        /// Reports that the container runs; false if the state refuses the start.
         var announce: @Sendable () async -> Bool
-        /// Says that nothing is missing, and how much went across.
+        /// Reports that the transfer is complete, and its size.
         var conclude: @Sendable (ByteCount) async -> Void
-        /// Says that nothing of the job is here, and why; and whether it may have run for a moment, so that nobody else
-        /// may go on where it was.
+        /// Reports a failure; if the container has run even briefly, the source must not resume it.
         var reportFailure: @Sendable (_ reason: String, _ hasRun: Bool) async -> Void
     }
 
@@ -38,22 +39,22 @@ actor MigrationDestinationShell {
 
     private var folders: CheckpointFolders?
     private var writer: DumpWriter?
-    /// Regions that have come.
+    /// The number of regions received, from which an interrupted fetch resumes.
     private var skip = 0
     private var sent: ByteCount = .zero
     private var lastProgress: ContinuousClock.Instant?
     private static let progressPeriod: Duration = .milliseconds(500)
-    /// Memory that comes after the container runs.
+    /// The memory that post-copy fetches after the container has resumed.
     private var memory: RemoteMemory?
     /// Whether the container has run here, if only for a moment.
     private var hasRun = false
     private var step: Task<Void, Never>?
     private var outcome: MigrationDestinationOutcome?
 
-    /// Takes what the effects need.
+    /// Creates a shell with its callbacks.
     ///
-    /// `isLazy` asks the state whether the dump lacks the memory; `onRunning` hears of the container as soon as it
-    /// runs, and of what is still to come.
+    /// `isLazy` asks the state whether the dump omits the memory. `onRunning` is called as soon as the container runs,
+    /// with the memory that is still on the source.
     init(
         _ core: MigrationDestinationOperation,
         plan: ContainerPlan,
@@ -82,7 +83,7 @@ actor MigrationDestinationShell {
         self.onRunning = onRunning
     }
 
-    /// Tells the core something that it has not asked for.
+    /// Passes an external event to the core.
     nonisolated func send(_ event: MigrationDestinationEvent) { events.send(event) }
 
     /// Runs the destination's side to its end.
@@ -182,7 +183,7 @@ actor MigrationDestinationShell {
         await onRunning(memory, sent)
     }
 
-    /// What the dump lacks, by its own page maps.
+    /// Prepares to fetch the pages that the dump omits, according to its page maps.
     private func findMemory(_ images: String) throws -> RemoteMemory {
         if let obstacle = host.lazyRestoreObstacle { throw RestoreProblem.unavailable(reason: obstacle) }
         let link = link
@@ -219,7 +220,7 @@ actor MigrationDestinationShell {
                 let isFinal = error.code != .damaged
                 events.send(.failed(during: .fetching, reason: "\(error)", isFinal: isFinal))
             } catch {
-                // A dump without memory does not outlive its agent.
+                // A lazy dump is lost when the source's agent restarts, so a retry cannot succeed.
                 let isGone = (error as? RPCFailure)?.code == .notFound
                 let isFinal = isGone ? await isLazy() : false
                 events.send(.failed(during: .fetching, reason: "\(error)", isFinal: isFinal))
@@ -246,7 +247,7 @@ actor MigrationDestinationShell {
             sent = sent + ByteCount(rawValue: Int64(part.pieces.reduce(0) { $0 + $1.stored.count }))
         }
         skip = max(skip, part.next)
-        // A large dump has many parts, and its events must not push others out.
+        // Progress events are throttled, so that they cannot push other events out of the buffer.
         guard lastProgress.map({ .now - $0 >= Self.progressPeriod }) ?? true else { return }
         lastProgress = .now
         events.send(.progressed)
@@ -260,7 +261,7 @@ actor MigrationDestinationShell {
         }
     }
 
-    /// Starts a step that takes time, after the one before; its answer comes as an event.
+    /// Runs a slow step after the previous one, and sends its result to the core as an event.
     private func begin(
         _ phase: MigrationDestinationPhase,
         then event: MigrationDestinationEvent,

@@ -8,17 +8,16 @@ import LinuxSystem
 import Synchronization
 import Transport
 
-/// Brings here what another node has of a job that moves here.
+/// The client with which the destination of a migration fetches a job from the source.
 package protocol MigrationLink: Sendable {
-    /// Fetches it part by part; the next part comes when `receive` has returned. What is thrown by the link is an
-    /// `RPCFailure`.
+    /// Fetches the dump, one part after `receive` has handled the previous; the link throws only `RPCFailure`.
     func fetchMigration(
         _ request: MigrationRequest,
         from node: NodeID,
         receiving receive: @escaping @Sendable (MigrationPart) async throws -> Void
     ) async throws
 
-    /// Brings what arrived at the source for the address of a job that runs here now; as `fetchMigration`.
+    /// Fetches in the same way the network frames that the source has buffered since the freeze.
     func fetchFrames(
         _ request: MigrationRequest,
         from node: NodeID,
@@ -29,7 +28,7 @@ package protocol MigrationLink: Sendable {
     func fetchPages(_ request: PagesRequest, from node: NodeID) async throws -> [DumpPiece]
 }
 
-/// The link of an agent that is alone.
+/// The link of an agent without peers, which refuses every request.
 package struct NoMigrations: MigrationLink {
     package func fetchMigration(
         _ request: MigrationRequest,
@@ -52,13 +51,13 @@ package struct NoMigrations: MigrationLink {
     }
 }
 
-/// What is known of a job's container before it is dumped.
+/// The source's description of a container, which the destination gets before the dump.
 package struct MigrationFacts: Sendable, Equatable {
-    /// The image that it was made from; nil when that is not known.
+    /// The container's image; nil if it is unknown.
     var image: PinnedImage?
-    /// What its memory takes now.
+    /// The container's current memory usage.
     var memory: ByteCount
-    /// Whether its memory stays where it is until the destination runs it.
+    /// Whether the memory is transferred by post-copy.
     var isLazy: Bool
     /// vCPUs that the job can use over the long run, as far as its usage has shown; nil when that is not known.
     var width: VCPUCount?
@@ -70,70 +69,66 @@ package struct MigrationFacts: Sendable, Equatable {
         self.width = width
     }
 
-    /// Below this all memory goes across while the container stands still, which is as quick, and the source can go at
-    /// once.
+    /// Less memory than this is sent during the freeze, which is as quick and releases the source at once.
     private static let lazyMinimum = ByteCount.mebibytes(32)
 
-    /// Whether so much memory stays where it is until the destination runs the job, where this node has no obstacle to
-    /// that.
+    /// Whether to use post-copy; `obstacle` is the reason why this node does not support it.
     static func isLazy(_ memory: ByteCount, obstacle: String?) -> Bool { memory >= lazyMinimum && obstacle == nil }
 
-    /// What the dump may take in the destination's memory; of a lazy one that is not known, and seldom much: shared
-    /// memory, files and pages of files.
+    /// The space that the dump needs in the destination's tmpfs.
+    ///
+    /// For a lazy dump this is an estimate. It holds only shared memory, files and file-backed pages, which are usually
+    /// small.
     var requiredSpace: ByteCount { (isLazy ? min(memory, Self.lazyMinimum) : memory) + .mebibytes(16) }
 }
 
-/// Gives the destinations of moves what this node has of jobs that leave it, so fast as it may.
+/// Serves the dumps and memory pages of outgoing migrations, within a bandwidth limit.
 ///
-/// The controller tells it of every move from here as soon as the state names one; who asks before that, or before
-/// there is a dump, waits. Only the destination that the state names gets anything: what is given is the job's memory
-/// as it is.
+/// A request waits until the local state shows the migration and the dump exists. Only the destination that the state
+/// names is served, because a dump contains the job's raw memory.
 package final class MigrationEndpoint: Sendable {
-    /// A move that this node is the source of.
+    /// Identifies an outgoing migration.
     struct Key: Hashable, Sendable {
         var job: JobID
         var number: UInt64
     }
 
-    /// What is here of a job that leaves.
     private struct Outgoing {
         enum Stage {
-            /// Its dump is to come, begun or not.
+            /// The dump is not complete yet.
             case pending
-            /// With what is left in a container that was dumped without its memory.
+            /// The dump is being served; after a lazy dump, so is the container's memory.
             case open(DumpReader, memory: (any HeldMemory)?)
-            /// Nothing is given any more.
+            /// The dump was withdrawn.
             case over
         }
 
         let number: UInt64
-        /// nil until the state has named it: whoever holds the container may know of the move first.
+        /// Nil until the local state shows the migration; the dump may be offered before that.
         var destination: NodeID?
         /// As in ``MigrationFacts``.
         var width: VCPUCount?
-        /// Whether the destination can run the job before its memory is there.
         var destinationSupportsPostCopy = false
         var stage = Stage.pending
         var whenSent: (@Sendable () async -> Bool)?
     }
 
-    /// What is here for the addresses of those jobs.
+    /// Serves the buffered network frames of the same migrations.
     let frames = FrameEndpoint()
     private let migrations = Mutex<[JobID: Outgoing]>([:])
-    /// Who asks waits here, for the state to name the move and then for its dump.
+    /// The requests that wait for the state to show a migration, or for its dump.
     private let waiting: KeyedWaiters<Key>
     private let knownWithin: Duration
     private let rate: Mutex<ByteRate>
     private let facts: @Sendable (JobID) -> MigrationFacts
 
-    /// Regions of one message, which must fit a frame.
+    /// The regions in one message, which must fit into an RPC frame.
     private static let regionCount = 3
 
-    /// `bytesPerSecond` bounds what is given in all, 0 means no bound; `facts` says what a destination asks before
-    /// there is a dump.
+    /// Creates an endpoint.
     ///
-    /// `dumpTimeout` bounds the wait for a dump; `knownWithin` is how far this node's state may be behind that of a
-    /// destination.
+    /// `bytesPerSecond` limits all migrations together, and 0 means unlimited. `knownWithin` is how far the local state
+    /// may lag behind a destination's. `facts` describes a job's container.
     package init(
         bytesPerSecond: Int64,
         dumpTimeout: Duration = .seconds(30),
@@ -146,16 +141,15 @@ package final class MigrationEndpoint: Sendable {
         self.facts = facts
     }
 
-    /// How many wait now.
+    /// The number of waiting requests.
     var waitingCount: Int { waiting.count }
 
-    /// Takes note of what the state says of a job: its move from here, or nil when it does not leave; `width` is for
-    /// its destination.
+    /// Records a job's outgoing migration as the state shows it, or nil for none; `width` is passed to the destination.
     func learn(_ migration: Migration?, of job: JobID, width: VCPUCount? = nil) {
         let (earlier, isNew) = migrations.withLock { migrations -> (UInt64?, Bool) in
             let known = migrations[job]
             guard let migration else {
-                // What the state has not named yet, whoever holds the container takes back.
+                // An offer that the state has not confirmed yet is withdrawn by its owner instead.
                 if known?.destination != nil { migrations[job] = nil }
                 return (known?.number, false)
             }
@@ -171,10 +165,10 @@ package final class MigrationEndpoint: Sendable {
         if isNew, let migration { waiting.wake(Key(job: job, number: migration.number)) }
     }
 
-    /// Whether the destination of a move has said that it can run the job before its memory is there.
+    /// Whether the destination has said that it supports post-copy.
     func takesLazily(_ key: Key) -> Bool { outgoing(key)?.destinationSupportsPostCopy ?? false }
 
-    /// Gives a dump from now on, and pages of the memory that is not in it.
+    /// Starts serving a dump, and the memory that it omits.
     ///
     /// The destination restores when the stream ends. `whenSent` runs just before, and can make the stream fail.
     func offer(_ dump: DumpReader, memory: (any HeldMemory)?, _ key: Key, whenSent: (@Sendable () async -> Bool)? = nil)
@@ -189,7 +183,7 @@ package final class MigrationEndpoint: Sendable {
         waiting.wake(key)
     }
 
-    /// Gives it no more.
+    /// Stops serving a dump.
     func withdraw(_ key: Key) {
         migrations.withLock { migrations in
             guard let outgoing = migrations[key.job], outgoing.number == key.number else { return }
@@ -198,10 +192,9 @@ package final class MigrationEndpoint: Sendable {
         waiting.wake(key)
     }
 
-    /// Sends a dump part by part.
+    /// Sends a dump in parts.
     ///
-    /// - Throws: `RPCFailure`; `notFound` when this node does not hold the job for that move, `unavailable` when its
-    ///   dump takes longer than who asks waits.
+    /// - Throws: `RPCFailure`; `notFound` for an unknown migration, `unavailable` if the dump is not ready in time.
     func send(_ request: MigrationRequest, to node: NodeID, _ sink: (MigrationPart) async throws -> Void) async throws {
         let key = Key(job: request.job, number: request.number)
         try await waiting.wait(for: key, within: knownWithin) { mayBecomeKnown(key) }
@@ -234,11 +227,11 @@ package final class MigrationEndpoint: Sendable {
         if await whenSent?() == false { throw Self.notHere(key) }
     }
 
-    /// Gives pages of a container that stands still until all of them are elsewhere.
+    /// Reads pages from the frozen container.
     ///
-    /// Who asks for them had the dump before, so nobody waits here.
+    /// The caller already has the dump, so this never waits for one.
     ///
-    /// - Throws: `RPCFailure`; `notFound` when this node does not hold that memory, or cannot get at it any more.
+    /// - Throws: `RPCFailure`; `notFound` if this node does not have the memory or cannot read it.
     func pages(_ request: PagesRequest, to node: NodeID) async throws -> [DumpPiece] {
         let key = Key(job: request.job, number: request.number)
         try check(key, node)
@@ -264,12 +257,12 @@ package final class MigrationEndpoint: Sendable {
         return pieces
     }
 
-    /// nil when there is no such move, or a later one.
+    /// Nil if the migration is unknown or was superseded.
     private func outgoing(_ key: Key) -> Outgoing? {
         migrations.withLock { migrations in migrations[key.job].flatMap { $0.number == key.number ? $0 : nil } }
     }
 
-    /// Whether the state may name the move yet; not when it names a later one.
+    /// Whether the local state may still come to show the migration; false if it shows a later one.
     private func mayBecomeKnown(_ key: Key) -> Bool {
         migrations.withLock { migrations in
             migrations[key.job].map { $0.number < key.number || ($0.number == key.number && $0.destination == nil) }
@@ -295,7 +288,7 @@ package final class MigrationEndpoint: Sendable {
         case .open(let dump, _): return dump
         case .pending:
             throw RPCFailure(.unavailable, "job \(key.job) is still being dumped for its migration \(key.number)")
-        // To a destination that takes memory later, a dump that is not here is gone for good.
+        // In a post-copy migration, the destination treats this error as final.
         case .over, nil: throw Self.notHere(key)
         }
     }

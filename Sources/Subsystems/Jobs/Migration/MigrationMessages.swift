@@ -8,31 +8,30 @@ import ImageStore
 import SwiftProtobuf
 import Transport
 
-/// What the destination of a move wants from its source.
+/// The destination's request for a dump, or for a description of the container.
 package struct MigrationRequest: Sendable, Equatable {
     var job: JobID
-    /// Of the job's moves.
+    /// The number of the migration, counted per job.
     var number: UInt64
-    /// Regions that have come already.
+    /// The number of regions that the destination already has.
     var skip = 0
-    /// Whether only the image is asked for, which is known before the dump.
+    /// Whether only the ``MigrationFacts`` are requested, which are known before the dump.
     var isInquiry = false
-    /// With an inquiry: whether the caller can run the job before its memory is there.
+    /// In an inquiry, whether the destination supports post-copy.
     var takesLazily = false
 }
 
-/// A part of what the source of a move gives.
+/// One message in the stream of a dump.
 package struct MigrationPart: Sendable, Equatable {
     var facts = MigrationFacts()
-    /// With the first part.
+    /// The dump's files; only the first part lists them.
     var files: [DumpFile] = []
     var pieces: [DumpPiece] = []
-    /// What `skip` would be to go on after this part.
+    /// The value of `skip` that resumes the stream after this part.
     var next = 0
 }
 
 extension MigrationRequest {
-    /// The request as it travels.
     var wire: WireMigrationFetchRequest {
         .with { request in
             request.job = job.rawValue
@@ -43,7 +42,7 @@ extension MigrationRequest {
         }
     }
 
-    /// Reads a request; whether it makes sense is seen when what it names is not there.
+    /// Decodes a request without validation; an invalid one matches no migration.
     init(_ wire: WireMigrationFetchRequest) {
         self.init(
             job: JobID(rawValue: wire.job),
@@ -56,7 +55,6 @@ extension MigrationRequest {
 }
 
 extension MigrationPart {
-    /// The part as it travels.
     var wire: WireMigrationFetchReply {
         .with { reply in
             reply.image = facts.image?.key.rawValue ?? ""
@@ -82,7 +80,7 @@ extension MigrationPart {
         }
     }
 
-    /// Reads a part; throws `RPCFailure` when it cannot be one.
+    /// Decodes a part; throws `RPCFailure` if it is malformed.
     init(_ wire: WireMigrationFetchReply) throws {
         let memory = ByteCount(rawValue: Int64(clamping: wire.memory))
         let image = PinnedImage(
@@ -116,7 +114,6 @@ extension MigrationPart {
 }
 
 extension DumpPiece {
-    /// The piece as it travels.
     fileprivate var wire: WireMigrationRegion {
         .with { wire in
             wire.file = UInt32(clamping: file)
@@ -129,7 +126,7 @@ extension DumpPiece {
         }
     }
 
-    /// Reads a piece; throws `RPCFailure` when it cannot be one.
+    /// Decodes a piece; throws `RPCFailure` if it is malformed.
     fileprivate init(_ wire: WireMigrationRegion) throws {
         guard let encoding = ImageRegion.Encoding(rawValue: UInt8(clamping: wire.encoding)), encoding != .zero else {
             throw MigrationPart.unreadable
@@ -150,7 +147,6 @@ extension DumpPiece {
 }
 
 extension PagesRequest {
-    /// The request as it travels.
     var wire: WireMigrationPagesRequest {
         .with { request in
             request.job = job.rawValue
@@ -166,7 +162,7 @@ extension PagesRequest {
         }
     }
 
-    /// Reads a request; throws `RPCFailure` when it asks for more than one answer may have.
+    /// Decodes a request; throws `RPCFailure` if it asks for more pages than fit into one reply.
     init(_ wire: WireMigrationPagesRequest) throws {
         let runs = wire.runs.map { PageRun(address: $0.address, pageCount: UInt64($0.pages)) }
         guard (1...Int(Self.pageLimit)).contains(runs.count), runs.allSatisfy({ $0.pageCount > 0 }),
@@ -184,7 +180,7 @@ extension PagesRequest {
     }
 }
 
-/// An answer with pages, as it travels.
+/// Encodes and decodes a reply with pages.
 enum PagesReply {
     static func wire(_ pieces: [DumpPiece]) -> WireMigrationPagesReply { .with { $0.regions = pieces.map(\.wire) } }
 

@@ -7,7 +7,7 @@ package import Peers
 import SwiftProtobuf
 
 extension Method<WireMigrationFetchRequest, WireMigrationFetchReply> {
-    /// Fetches what the source has of a job that moves to the caller.
+    /// Fetches the dump of a job that migrates to the caller.
     static let migrationFetch = Self(
         .migrationFetch,
         place: .here,
@@ -20,7 +20,7 @@ extension Method<WireMigrationFetchRequest, WireMigrationFetchReply> {
 }
 
 extension Method<WireMigrationFramesRequest, WireMigrationFramesReply> {
-    /// Fetches what arrived at the source for the address of a job that is the caller's now.
+    /// Fetches the network frames that the source has buffered for a job that was handed over.
     static let migrationFrames = Self(
         .migrationFrames,
         place: .here,
@@ -35,7 +35,7 @@ extension Method<WireMigrationFramesRequest, WireMigrationFramesReply> {
 extension Method<WireMigrationPagesRequest, WireMigrationPagesReply> {
     /// Fetches memory that was left out of the dump.
     ///
-    /// The bound of bandwidth may hold an answer back for long; a line that is dead is found out by the connection.
+    /// The timeout is long because the bandwidth limit can delay a reply. The connection itself detects a dead peer.
     static let migrationPages = Self(
         .migrationPages,
         place: .here,

@@ -7,26 +7,28 @@ import ImageStore
 import Logging
 import ResourceSamples
 
-/// Carries out the effects of the source's side of one move, in order, and answers its core.
+/// Performs the I/O of a migration's source for its core, the state machine `MigrationSourceOperation`.
+///
+/// The core emits effects such as freeze, dump and hand over. The shell runs them in order, and returns each result as
+/// an event.
 actor MigrationSourceShell {
-    /// What is moved.
+    /// The container to migrate.
     struct Subject: Sendable {
         var key: ContainerKey
         var specification: JobSpecification
         var cpuLimit: VCPUCount?
-        /// Where it goes, as the state says; nil when an agent before this one knew.
+        /// Nil if a previous agent began the migration and the local state does not show it.
         var destination: NodeID?
         /// Whether some agents cannot migrate file locks and SQLite databases yet.
         var hasOlderNodes: Bool
     }
 
-    /// What the source says to the replicated state; each returns what is true when the answer to a proposal is known,
-    /// however long that takes.
+    /// The source's proposals to the replicated log; each is retried until its outcome is known.
     struct Proposals: Sendable {
         var handOver: @Sendable (Migration.Handover) async -> MigrationVerdict
-        /// Ends what an agent before this one may have proposed.
+        /// Finds out through the log whether a previous agent has handed the job over.
         var settle: @Sendable () async -> MigrationVerdict
-        /// Ends the container for the sake of its file locks; false when the destination must not restore the job.
+        /// Kills the container to release its file locks; false if the destination must not restore the job.
         var releaseLocks: @Sendable () async -> Bool
         /// Whether a rollback takes the dump over.
         var keepDump: @Sendable () async -> Bool
@@ -51,17 +53,17 @@ actor MigrationSourceShell {
     private var early: EarlyDump<(any HeldMemory)?>?
     private var folders: CheckpointFolders?
     private var dump: DumpReader?
-    /// What is left in the container, when it was dumped without its memory.
+    /// The memory that a lazy dump has left in the container.
     private var memory: (any HeldMemory)?
     private var frozen: Timestamp?
     private var consumed: Duration?
     private var step: Task<Void, Never>?
     private var lockRelease: Task<Bool, Never>?
     private var outcome: MigrationSourceOutcome?
-    /// What was given of the container's network.
+    /// The frames that were taken for the destination; the container gets them back after an abort.
     private var handedOverFrames = HeldFrames()
 
-    /// `onFreeze` hears when the container stands still and when it runs again.
+    /// `onFreeze` is called after each freeze and thaw.
     init(
         _ core: MigrationSourceOperation,
         of subject: Subject,
@@ -89,20 +91,20 @@ actor MigrationSourceShell {
     /// Tells the core that the container is gone.
     nonisolated func containerEnded() { events.send(.core(.containerEnded)) }
 
-    /// Tells the core to give up, if that is still possible; the container runs again then.
+    /// Aborts the migration if that is still possible; the container is then thawed.
     nonisolated func abort(_ reason: String) { events.send(.core(.cancelled(reason: reason))) }
 
-    /// Tells what the state says now.
+    /// Tells the core which node owns the job according to the state.
     nonisolated func stateChanged(_ verdict: MigrationVerdict) { events.send(.state(verdict)) }
 
-    /// Tells that the destination's container runs.
+    /// Tells the core that the destination's container runs.
     nonisolated func destinationRuns() { events.send(.core(.destinationRuns)) }
 
-    /// Whether the container would stand still with nobody to thaw it, if the agent ended now.
+    /// Whether an agent exit would now leave the container frozen, or lose memory that the destination needs.
     var blocksAgentExit: Bool {
         switch core.phase {
         case .freezing, .dumping, .capturingLayer, .thawing: true
-        // The next agent finds the mark; but memory that the destination still lacks is gone with this one.
+        // The next agent finds the marked dump, but cannot serve the memory of a lazy one.
         case .handingOver, .holding: memory != nil
         case .preparing, .givingUp, .releasing, .finished: false
         }
@@ -112,7 +114,7 @@ actor MigrationSourceShell {
     func run() async -> MigrationSourceOutcome {
         if core.request.hasAddress { endpoint.frames.expect(endpointKey) }
         await events.drive(deadline: { await self.core.deadline }) { event in await self.advance(event) }
-        // A thaw that comes late must not meet the next move.
+        // A late thaw must not disturb the next migration.
         await step?.value
         endpoint.withdraw(endpointKey)
         _ = await endpoint.frames.withdraw(endpointKey)
@@ -123,7 +125,7 @@ actor MigrationSourceShell {
         switch event {
         case .core(let event): core.receive(event, now: .now)
         case .state(let verdict):
-            // Before, only the answer to a proposal counts.
+            // In earlier phases only the outcome of a proposal counts.
             if core.phase == .holding { deliver(verdict, known: "the migration is over") }
         case nil: core.tick(now: .now)
         }
@@ -236,7 +238,7 @@ actor MigrationSourceShell {
         case .removeWorkFiles:
             dump = nil
             if await proposals.keepDump() { break }
-            // After a restart of the agent they are known only once they were served.
+            // After an agent restart, `folders` is set only once the dump was served.
             if let folders = folders ?? host.heldFolders(key) { await host.removeFolders(folders) }
         case .warn(let text): logger.warning("migration.warning", metadata: ["job": "\(key.job)", "text": "\(text)"])
         case .finished(let end): outcome = end
@@ -257,11 +259,11 @@ actor MigrationSourceShell {
         return begun
     }
 
-    /// Gives the destination what there is; after a restart of the agent that is what the one before left.
+    /// Offers the dump to the destination; after an agent restart it is reopened first.
     private func serve() {
         if dump == nil, let held = host.heldFolders(subject.key) {
             folders = held
-            // The memory went with the agent before; whoever asks is to know at once that it cannot be had.
+            // Access to the memory ended with the previous agent, so requests must fail at once.
             if host.lacksMemory(held) { return endpoint.withdraw(endpointKey) }
             do { try open() } catch { warn("migration.dump.unreadable", error) }
         }
@@ -274,7 +276,7 @@ actor MigrationSourceShell {
         endpoint.offer(dump, memory: memory, endpointKey) { [weak self] in await self?.releaseLocks() ?? false }
     }
 
-    /// Once, however often the destination asks, and also if it hangs up.
+    /// Releases the locks only once, even if the destination asks again or disconnects.
     private func releaseLocks() async -> Bool {
         let task = lockRelease ?? Task(name: "migration.locks") { [proposals] in await proposals.releaseLocks() }
         lockRelease = task
@@ -297,13 +299,13 @@ actor MigrationSourceShell {
             case .handedOver: events.send(.core(.handedOver))
             case .isOurs: events.send(.core(.isOurs(reason: reason)))
             case .released: events.send(.core(.released))
-            // The agent stops: the next one asks.
+            // The agent is stopping, and the next one settles the migration.
             case .undecided: break
             }
         }
     }
 
-    /// Starts a step that takes time, after the one before; its answer comes as an event.
+    /// Runs a slow step after the previous one, and sends its result to the core as an event.
     private func begin(
         _ phase: MigrationSourcePhase,
         then event: MigrationSourceEvent,

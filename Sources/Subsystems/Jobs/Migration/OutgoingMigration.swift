@@ -21,7 +21,7 @@ import ResourceSamples
             return runner.operate(.migrate) { [self] in await report([.migration(abort)]) }
         }
         if runner.suspendGPUs(record, key, for: migration) { return }
-        // Of now: one that has just arrived had little when it was last looked at.
+        // Take a fresh sample, because the last one is too low for a container that has just arrived by post-copy.
         let memory = host.sample(key)?.memory ?? runner.container?.recent.last?.memory ?? .zero
         let endpointKey = MigrationEndpoint.Key(job: key.job, number: migration.number)
         let request = MigrationSourceRequest(
@@ -37,7 +37,7 @@ import ResourceSamples
         run(core, key, record, to: migration.destination, host)
     }
 
-    /// Goes on with a container that stands still because an agent before this one handed it over, or may have.
+    /// Continues the migration of a frozen container that a previous agent may have handed over.
     func hold(_ key: ContainerKey, migration number: UInt64, _ record: JobRecord?) {
         // Only a host that migrates can have handed a container over.
         guard let host = host.migration else { return }
@@ -91,7 +91,7 @@ import ResourceSamples
         }
     }
 
-    /// Lets the rest of the controller speak to the source's side of a move.
+    /// Forwards the container's exit, an abort and changes of the job's record to the shell.
     private func forwardEvents(_ shell: MigrationSourceShell, migration number: UInt64) async {
         guard let key = runner.container?.key else { return shell.containerEnded() }
         runner.operation?.containerEnded = { shell.containerEnded() }
@@ -101,7 +101,7 @@ import ResourceSamples
         await runner.observeRecord { record in
             let verdict = record?.verdict(on: key.incarnation, at: node, migration: number) ?? .released
             shell.stateChanged(verdict)
-            // The leader, a user or the destination has given it up.
+            // The leader, a user or the destination has aborted the migration.
             if verdict == .isOurs || verdict == .released { shell.abort("the migration was aborted") }
             if let migration = record?.migration, migration.number == number, migration.phase == .running {
                 shell.destinationRuns()
@@ -138,7 +138,7 @@ import ResourceSamples
         )
     }
 
-    /// Proposes until the outcome is known, and says what is true then.
+    /// Proposes commands until the state says which node owns the job.
     private func proposeUntilDecided(_ commands: [Command], _ key: ContainerKey, migration number: UInt64) async -> MigrationVerdict {
         var commands = commands
         while true {
@@ -147,7 +147,7 @@ import ResourceSamples
             let record = await newestState.job(key.job)
             let verdict = record?.verdict(on: key.incarnation, at: node, migration: number) ?? .released
             guard verdict == .undecided else { return verdict }
-            // It was refused and the move goes on: once that is given up, no hand-over of it can be accepted any more.
+            // The proposal was refused, but the migration is still open. Aborting it excludes a late hand-over.
             let reason = outcomes.first?.refusal?.message ?? "the hand-over was not accepted"
             commands = [
                 .migration(.abortMigration(job: key.job, number: number, reason: reason, declinedBy: nil, time: now()))

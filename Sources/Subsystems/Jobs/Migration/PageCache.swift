@@ -14,7 +14,7 @@ struct PageCache: Sendable {
 
     private struct Batch {
         let pageCount: Int
-        /// Both are empty until they are needed.
+        /// `pages` and `isRead` are allocated at their first use.
         var pages: [ArraySlice<UInt8>?] = []
         var isRead: [Bool] = []
         var readCount = 0
@@ -26,7 +26,7 @@ struct PageCache: Sendable {
     private var batches: [Batch]
     private let pageBytes: Int
     private let pageLimit: Int
-    /// The size of the batches that are here or coming, and have unread pages.
+    /// The total pages of the cached or in-flight batches that are not fully read.
     private var unreadPages = 0
     /// Batches that were read to their end, oldest first: a process that was forked meanwhile reads them again.
     private var consumed: [Int] = []
@@ -37,14 +37,14 @@ struct PageCache: Sendable {
     /// Batches that are fetched ahead at once.
     private static let requestLimit = 6
 
-    /// Holds up to `byteLimit` of unread batches, and a quarter as much of spent ones.
+    /// Holds up to `byteLimit` of unread batches, and a quarter as much of consumed ones.
     init(pageCounts: [Int], pageBytes: Int, byteLimit: Int = 128 << 20) {
         batches = pageCounts.map { Batch(pageCount: $0) }
         self.pageBytes = pageBytes
         pageLimit = byteLimit / pageBytes
     }
 
-    /// Appends as many of the first pages as are here, and returns their number.
+    /// Appends the cached pages at the start of the range, and returns their number.
     mutating func read(_ pages: Range<Int>, of batch: Int, into output: inout [UInt8]) -> Int {
         var count = 0
         if let exact, let bytes = exact.bytes, exact.fetch.batch == batch, exact.fetch.pages.elementsEqual(pages) {
@@ -69,7 +69,7 @@ struct PageCache: Sendable {
         return count
     }
 
-    /// What to fetch for a read that found nothing; nil when that is on its way.
+    /// The fetch that serves a cache miss; nil if one is already in flight.
     mutating func demand(_ pages: Range<Int>, of batch: Int, isFault: Bool) -> Fetch? {
         guard exact == nil else { return nil }
         if let inFlight = batches[batch].inFlight, inFlight.pages.contains(pages.lowerBound) {
@@ -83,12 +83,12 @@ struct PageCache: Sendable {
         return fetch
     }
 
-    /// What to fetch of the batches that are read next.
+    /// The fetches that read ahead into the given batches.
     mutating func readAhead(_ next: Range<Int>) -> [Fetch] {
         next.compactMap { inFlightCount < Self.requestLimit ? reserve($0, isUrgent: false) : nil }
     }
 
-    /// Takes the answer to a fetch.
+    /// Stores the reply to a fetch.
     mutating func store(_ bytes: [UInt8], for fetch: Fetch) {
         guard !fetch.isExact else {
             if exact?.fetch == fetch { exact?.bytes = bytes }

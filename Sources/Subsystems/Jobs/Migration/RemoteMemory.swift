@@ -5,7 +5,7 @@ import LinuxSystem
 import Synchronization
 import Transport
 
-/// Pages that lie side by side in a process.
+/// Contiguous pages in a process's address space.
 struct PageRun: Sendable, Equatable {
     /// A multiple of the page size.
     var address: UInt64
@@ -13,29 +13,29 @@ struct PageRun: Sendable, Equatable {
     var pageCount: UInt64
 }
 
-/// Pages of a job that moves, which the destination wants from its source.
+/// The destination's request for pages of a migrating job.
 package struct PagesRequest: Sendable, Equatable {
     var job: JobID
-    /// Of the job's moves.
+    /// The number of the migration, counted per job.
     var number: UInt64
-    /// In its own PID namespace.
+    /// The process ID inside the container.
     var process: UInt64
     /// At most `pageLimit` pages in all.
     var runs: [PageRun]
     /// Whether a process waits for them.
     var isUrgent = false
 
-    /// Of pages in one request, which fits a frame even if it cannot be compressed.
+    /// The most memory in one request, so that the reply fits into an RPC frame even without compression.
     static let byteLimit: UInt64 = 1 << 20
-    /// As many of the smallest pages.
+    /// The same limit in pages of the smallest size.
     static let pageLimit = byteLimit / 4096
 }
 
-/// The memory of a container that runs here and still lies, in part, with the node that it came from.
+/// Fetches the memory of a migrated container from the source while the container runs (post-copy).
 ///
-/// Knows from the page maps what there is, asks for the next stretches before CRIU does, several at once, and at once
-/// for what a process waits for. A line that is cut is tried again until nothing has come for `timeout`; what is
-/// thrown then ends the container.
+/// The missing pages are grouped into batches, which are read ahead of CRIU with several requests in flight. A page
+/// fault is fetched at once. Failed requests are retried until no reply has come for `timeout`. Reads then throw, which
+/// kills the container, so it never sees a wrong page.
 final class RemoteMemory: PageSource {
     /// Pages that are fetched together.
     private struct Batch: Sendable {
@@ -44,7 +44,7 @@ final class RemoteMemory: PageSource {
         var byteCount: Int
     }
 
-    /// A run of pages and where in its batch it lies.
+    /// A run of pages, and its byte offset in its batch.
     private struct Location: Sendable {
         var run: PageRun
         var batch: Int
@@ -52,7 +52,7 @@ final class RemoteMemory: PageSource {
     }
 
     private struct State {
-        /// Nil once it is closed.
+        /// Nil after ``close()``.
         var cache: PageCache?
         var tasks: [Int: Task<Void, Never>] = [:]
         var requestCount = 0
@@ -74,7 +74,7 @@ final class RemoteMemory: PageSource {
     private let replyEvent: ThreadEvent
     private let pageBytes: UInt64
 
-    /// Looks what `memory` lacks; `fetch` asks the source once, and nothing may come for `timeout`.
+    /// Groups the pages that the dump omits into batches; `fetch` sends one request to the source.
     init(
         _ memory: DumpedMemory,
         of migration: (job: JobID, number: UInt64),
@@ -123,7 +123,7 @@ final class RemoteMemory: PageSource {
 
     deinit { close() }
 
-    /// What went over the line.
+    /// The compressed bytes that were received.
     var sentBytes: ByteCount { state.withLock { $0.sent } }
 
     func read(process: UInt64, address: UInt64, pageCount: UInt64, into output: inout [UInt8]) throws -> Int {
@@ -136,7 +136,7 @@ final class RemoteMemory: PageSource {
         let count = min(pageCount, location.run.pageCount - skipped)
         let first = location.offset / Int(pageBytes) + Int(skipped)
         let pages = first..<first + Int(count)
-        // A single page is what a process waits for; the rest is asked for in order.
+        // CRIU asks for a single page after a fault, and for ranges in its background transfer.
         let isFault = pageCount == 1
         while true {
             let found: Int = try state.withLock { state in
@@ -151,7 +151,7 @@ final class RemoteMemory: PageSource {
                 return found
             }
             if found > 0 { return found }
-            // Whoever fetches it ends that, well or not, within its patience.
+            // The fetch signals its success or failure within the timeout.
             _ = replyEvent.wait(within: .seconds(5))
         }
     }
@@ -178,7 +178,7 @@ final class RemoteMemory: PageSource {
 
     // MARK: Fetching
 
-    /// Keeps requests under way for what comes next; the processes share 48 batches.
+    /// Prefetches the next batches of a process; all processes together read about 48 batches ahead.
     private func readAhead(in process: UInt64, _ state: inout State) {
         guard state.failure == nil, let first = locations[process]?.first, let last = locations[process]?.last else { return }
         let front = state.readPositions[process] ?? first.batch
@@ -241,7 +241,7 @@ final class RemoteMemory: PageSource {
         replyEvent.signal()
     }
 
-    /// What a failed request means; nil when it is to be asked again.
+    /// The problem that ends the post-copy; nil if the request should be retried.
     private func fatalProblem(_ error: any Error) -> RestoreProblem? {
         if let failure = error as? RPCFailure {
             switch failure.code {

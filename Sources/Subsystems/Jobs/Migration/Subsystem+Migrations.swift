@@ -6,7 +6,7 @@ import Peers
 import Transport
 
 extension Subsystem {
-    /// Moves running jobs between nodes: by order, to drain a node, and to save deadlines.
+    /// Migrates running jobs on request, to drain a node, and to meet deadlines.
     package static func migrations(endpoint: MigrationEndpoint) -> Subsystem {
         Subsystem(
             "migrations",

@@ -6,7 +6,7 @@ import JobModel
 ///
 /// The shell stores ``journal`` before it carries out a submission, so a restarted agent knows that one may exist.
 struct MirrorCore: Sendable {
-    /// What outlasts the agent.
+    /// The state that survives an agent restart.
     struct Journal: Sendable, Codable, Equatable {
         /// Submissions that may have reached the batch system.
         var attempts = 0
@@ -25,14 +25,14 @@ struct MirrorCore: Sendable {
         var time: Timestamp
     }
 
-    /// What the job has written into its folder; it outlasts the batch system's memory.
+    /// The marker files of the wrapper script, which remain after the batch system has forgotten the job.
     struct Traces: Sendable {
-        /// Of the one batch job that may run the script.
+        /// The one batch job that has claimed the right to run the script.
         var claim: (id: String, cpus: Int, time: Timestamp)?
         var exit: (code: Int32, time: Timestamp)?
     }
 
-    /// What the cluster wants.
+    /// The desired state of the batch job.
     enum Intent: Sendable {
         case run
         /// The node has no lease, so the job may have been cancelled.
@@ -54,7 +54,7 @@ struct MirrorCore: Sendable {
     private(set) var journal: Journal
     /// A listing from before this moment may lack the last submission.
     private var lastAttempt: Timestamp
-    /// Since when the batch job has been over without the traces of its end.
+    /// When the batch job was first seen as ended although it has no exit file.
     private var overSince: Timestamp?
     private var lastProblem = "the agent was restarted"
 
@@ -70,7 +70,7 @@ struct MirrorCore: Sendable {
         return intent == .cancel ? journal.progress.map { [.cancel(id: $0.status.id)] } ?? [] : []
     }
 
-    /// Takes the answer to ``Effect/submit``.
+    /// Handles the result of ``Effect/submit``.
     mutating func receive(_ answer: Result<String, BatchError>, now: Timestamp) {
         lastAttempt = now
         switch answer {
@@ -82,7 +82,7 @@ struct MirrorCore: Sendable {
         }
     }
 
-    /// Takes the batch jobs with this job's token from a listing, and the traces as they were after that.
+    /// Handles a queue listing: the batch jobs with this job's token, and the marker files as read after the listing.
     mutating func receive(_ jobs: [BatchJob], listed time: Timestamp, _ traces: Traces, _ intent: Intent) -> [Effect] {
         guard journal.end == nil else { return [] }
         // The clock was set back.

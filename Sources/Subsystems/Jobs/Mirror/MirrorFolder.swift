@@ -12,9 +12,9 @@ struct MirrorFolder: Sendable {
 
     /// Where the script runs.
     var work: String { "\(path)/work" }
-    /// What is submitted.
+    /// The script that is submitted; see ``MirrorScript``.
     var wrapper: String { "\(path)/wrapper" }
-    /// Gets the batch system's own messages about the job.
+    /// The file for the batch system's own messages about the job.
     var systemLog: String { "\(path)/system" }
     var standardOutput: String { "\(path)/stdout" }
     var standardError: String { "\(path)/stderr" }
@@ -30,7 +30,7 @@ struct MirrorFolder: Sendable {
     }
 
     func traces() throws -> MirrorCore.Traces {
-        // A line without its end is still being written.
+        // A line without a newline is still being written.
         func read(_ name: String) throws -> (words: [Substring], time: Timestamp)? {
             guard let line = try text(of: "\(path)/\(name)"), line.hasSuffix("\n"),
                 let time = FileSystem.status("\(path)/\(name)")?.modified
@@ -60,7 +60,7 @@ struct MirrorFolder: Sendable {
         try FileSystem.createFolder(work, mode: 0o700)
         for file in plan.files {
             do { try put(file) } catch let error as SystemError {
-                // The name of a call's input may be a patient's.
+                // The file name of a call's input may identify a patient, so the message omits it.
                 let name =
                     file.target.hasPrefix(FunctionCall.inputFolder) ? "an input" : String(file.target.dropFirst())
                 throw MirrorScript.Problem(description: "\(name) cannot be put into \(work): \(error.reason)")
@@ -90,7 +90,7 @@ struct MirrorFolder: Sendable {
 
     private func put(_ file: ContainerFile) throws {
         let target = work + file.target
-        // An unpacked archive could otherwise send a later file anywhere.
+        // Remove links in the path, with which an unpacked archive could redirect a later file.
         var above = FileSystem.parent(of: target)
         while above.utf8.count > work.utf8.count {
             if FileSystem.linkTarget(above) != nil { try FileSystem.removeAll(above) }

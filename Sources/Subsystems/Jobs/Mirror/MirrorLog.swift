@@ -8,7 +8,7 @@ import LinuxSystem
 struct MirrorLog: Sendable {
     /// How far the copy has come; stored after each write.
     struct Cursor: Codable {
-        /// In each source.
+        /// The read position in stdout, stderr and the batch system's log.
         var offsets: [Int64] = [0, 0, 0]
         var file = 1
         var size: Int64 = 0
@@ -23,19 +23,19 @@ struct MirrorLog: Sendable {
     private static let lineBytes = 16 << 10
     private var cursorFile: String { "\(folder)/cursor.json" }
 
-    /// Copies what is new; a line without its end waits unless `isLast`.
+    /// Copies new output; an incomplete line is copied only if `isLast`.
     func update(at time: Timestamp, isLast: Bool) throws {
         let stored = try? JSONDecoder().decode(Cursor.self, from: Data(FileSystem.read(cursorFile)))
         var cursor = stored ?? Cursor()
         let sources = [source.standardOutput, source.standardError, source.systemLog]
         for (index, path) in sources.enumerated() where FileSystem.status(path)?.kind == .file {
-            // Opening it makes a network file system look at it again.
+            // Opening the file makes a network file system refresh its cached size.
             let file = try OwnedDescriptor(opening: path, O_RDONLY)
             let size = Int64(lseek(file.rawValue, 0, SEEK_END))
             // The script has truncated it, as `>/dev/stderr` does.
             if size < cursor.offsets[index] { cursor.offsets[index] = 0 }
             if case let start = size - fileSize * Int64(fileCount), start > cursor.offsets[index] {
-                // It would be rotated away at once. Readers tell of the file that is skipped.
+                // Skip output that rotation would remove at once. The gap in the file numbers tells readers of it.
                 cursor.offsets[index] = start
                 cursor.file += 2
                 cursor.size = 0

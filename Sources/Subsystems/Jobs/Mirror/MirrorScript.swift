@@ -1,9 +1,9 @@
 import JobModel
 
-/// The script that the batch system gets: the directives of the user's script, and a few lines that run that.
+/// Generates the wrapper script that is submitted: the user's directives, followed by code that runs the user's script.
 ///
-/// Those lines let only one submission run it, and keep its exit status for an agent that comes after the batch system
-/// has forgotten the job.
+/// The wrapper claims a file, so that only one of several submissions runs the script. It also stores the exit status,
+/// which the batch system may forget before an agent asks.
 enum MirrorScript {
     /// Why a script cannot be submitted.
     struct Problem: Error, CustomStringConvertible {
@@ -13,7 +13,7 @@ enum MirrorScript {
     /// Slurm's default `max_script_size`.
     static let byteLimit = 4 << 20
 
-    /// `folder` is that of ``MirrorFolder``.
+    /// The wrapper for a script; `folder` is the path of its ``MirrorFolder``.
     static func wrapping(_ script: [UInt8], name: String, folder: String) throws(Problem) -> String {
         // Bash, because other shells drop exported functions such as `module`.
         """
@@ -50,7 +50,7 @@ enum MirrorScript {
         """
     }
 
-    /// Shell commands that set the script's variables and arguments, which so stay out of the batch system's records.
+    /// Shell commands that set the script's variables and arguments, to keep them out of the batch system's records.
     static func environment(
         _ variables: [JobSpecification.EnvironmentVariable],
         arguments: [String]

@@ -11,17 +11,17 @@ import Waiting
     let now: @Sendable () -> Timestamp
     let intent: @NodeActor () async -> MirrorCore.Intent
     var timeLimit: Duration?
-    /// Hears what is known of the batch job, after a submission and after each query.
+    /// Called with the batch job's status after a submission and after each query.
     var progress: @NodeActor (MirrorCore.Progress) async -> Void = { _ in }
-    /// Hears of a failure that may pass, once until a query has succeeded again.
+    /// Called for a transient failure, and not again until a query has succeeded.
     let problem: @NodeActor (String) async -> Void
 
-    /// How often the log is copied, and the intent looked at.
+    /// How often the log is copied and the intent is read.
     private static let period = Duration.seconds(1)
     private var folder: MirrorFolder { mirroring.folder(of: key) }
     private var token: String { "job:\(key)" }
 
-    /// Returns a journal that has an end.
+    /// Runs until the batch job has ended, and returns the final journal.
     func run(from journal: MirrorCore.Journal) async -> MirrorCore.Journal {
         var core = MirrorCore(journal, now: now())
         var lastIntent = MirrorCore.Intent?.none
@@ -66,7 +66,7 @@ import Waiting
         return core.journal
     }
 
-    /// Returns what went wrong, and will be tried again.
+    /// Runs the effects, and returns their transient failures.
     private func carryOut(_ effects: [MirrorCore.Effect], in core: inout MirrorCore) async -> [String] {
         var failures: [String] = []
         for effect in effects {
@@ -107,7 +107,8 @@ import Waiting
     private func copyLog(isLast: Bool) async {
         let log = mirroring.log(of: key)
         let time = now()
-        // What could not be copied is copied next time, and the stored output does not depend on it.
+        // A failed copy is repeated in the next period, so only the last is logged. Stored output does not depend on
+        // it.
         guard isLast else { return await onThread { try? log.update(at: time, isLast: false) } }
         await bestEffort("copy a mirrored job's log", of: key) {
             try await tryOnThread { try log.update(at: time, isLast: true) }

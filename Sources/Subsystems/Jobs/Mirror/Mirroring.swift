@@ -17,7 +17,7 @@ package final class Mirroring: Sendable {
     private let root: String
     private let configuration: AgentConfiguration
 
-    /// `folder` is shared with the compute nodes, and may be with other agents of this Unix user.
+    /// `folder` is shared with the compute nodes, and possibly with other agents of this Unix user.
     package init(
         queue: BatchQueue,
         folder: String,

@@ -1,7 +1,7 @@
 import ClusterState
 import JobModel
 
-/// What cannot be put back before a job resumes, and what follows from that.
+/// The file changes that cannot be rolled back before a job resumes, and the action that they require.
 struct FileFindings {
     typealias Action = JobSpecification.CheckpointRules.OnConflict
 
@@ -9,14 +9,14 @@ struct FileFindings {
 
     /// The job's own changes that cannot be undone.
     var conflicts: [String] = []
-    /// Changes that may be somebody else's.
+    /// Changes that another program may have made.
     var doubts: [String] = []
     /// Why a file could not be written.
     var failure: String?
 
     var isEmpty: Bool { conflicts.isEmpty && doubts.isEmpty }
 
-    /// Nil if the files are as they were.
+    /// The action under the job's `onConflict` rule; nil if there are no findings.
     func action(_ rule: Action?, for origin: Resumption.Origin) -> Action? {
         if isEmpty { return nil }
         let action = rule ?? (conflicts.isEmpty ? .continue : .restart)
@@ -28,7 +28,7 @@ struct FileFindings {
         }
     }
 
-    /// The end of a sentence.
+    /// Describes the findings as the end of a sentence.
     ///
     /// Paths come last, because they are cut off for a job with restricted data.
     func text(since point: String) -> String {

@@ -5,7 +5,10 @@ import FileJournal
 import JobModel
 import LinuxSystem
 
-/// The one check before a job resumes: its memory meets the files that it was saved with, or the user is warned.
+/// Rolls back a job's mounted files before it resumes from a checkpoint or starts again.
+///
+/// It compares each writable mount with the job's file journal, and undoes the job's later changes. A job never resumes
+/// with files that differ from those at its checkpoint unless the user is warned.
 @NodeActor struct FileRecovery {
     enum Verdict {
         case proceed
@@ -19,7 +22,7 @@ import LinuxSystem
     private let plan: ContainerPlan
     private let record: JobRecord
 
-    /// Nil for a job that has no such files.
+    /// Nil if the job's mounts are not compared, or the host cannot roll them back.
     init?(_ plan: ContainerPlan, of record: JobRecord, host: any ContainerHost, images: any CheckpointStore, in context: HookContext) {
         guard plan.specification.comparesFiles, let host = host.fileRollback else { return nil }
         self.context = context
@@ -29,7 +32,7 @@ import LinuxSystem
         self.record = record
     }
 
-    /// Takes the files back to a checkpoint that this node holds.
+    /// Rolls the files back to a checkpoint that this node holds.
     func prepareRestore(from entry: CatalogEntry, on checkpoints: any CheckpointHost) async throws -> Verdict {
         let (mounts, isStopped) = try await read(entry, on: checkpoints)
         let name = "checkpoint \(entry.generation)"
@@ -60,7 +63,7 @@ import LinuxSystem
         }
     }
 
-    /// Takes the files back to the beginning, if this attempt has run before.
+    /// Rolls the files back to the start of the attempt, if it has run before.
     func prepareStart() async throws {
         guard let attempt = plan.trackedAttempt, plan.key.incarnation.rawValue > 1 else { return }
         let owner = await context.newestState.attemptOwner(of: record)
@@ -118,7 +121,7 @@ import LinuxSystem
     }
 
     private func putBack(_ rollbacks: [MountRollback], to point: String, _ findings: inout FileFindings) async throws {
-        // Half a rollback could take away the only result of an input that is gone.
+        // A partial rollback could delete the only result of an input that no longer exists.
         guard findings.conflicts.isEmpty else { return findings.doubts += rollbacks.flatMap(\.changes) }
         for rollback in rollbacks {
             let present = await context.newestState.job(record.id)

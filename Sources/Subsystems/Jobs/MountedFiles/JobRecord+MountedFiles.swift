@@ -3,17 +3,17 @@ import FileJournal
 package import JobModel
 
 extension JobSpecification {
-    /// Whether its writes outside the container are compared before a restore.
+    /// Whether the job's writable mounts are compared with its checkpoint before a restore.
     ///
-    /// Never those of a service or work space: they were acknowledged to somebody.
+    /// Services and work spaces are exempt, because their writes were acknowledged to clients.
     package var comparesFiles: Bool {
         !type.servesRequests
             && (runsOnNodeFiles || mounts.contains { !$0.isReadOnly } || volumes.contains { !$0.isReadOnly })
     }
 
-    /// Whether they are also journaled.
+    /// Whether the job's writes are also journaled, so that they can be undone.
     ///
-    /// A job without checkpoints may keep its own in those files.
+    /// A job that Godwit does not checkpoint is exempt, because it may keep its own checkpoints in those files.
     var tracksFiles: Bool {
         comparesFiles && checkpoint.recovery == .restore && !resources.hasUnsavableGPUs && !reusesContainer
             && container.devices == nil && container.isAttended != true && !execution.isExternallyManaged
@@ -22,7 +22,7 @@ extension JobSpecification {
 }
 
 extension JobRecord {
-    /// Differs for each retry, iteration and `job restart`, which all begin with the files as they are.
+    /// Identifies the attempt; each retry, iteration and `job restart` is a new one, and keeps the files as they are.
     var attemptName: String { "\(submitted.rawValue).\(retriesUsed).\(completedIterations)" }
 
     /// Whether a start from the beginning repeats an attempt that has already run.
@@ -30,9 +30,9 @@ extension JobRecord {
         firstStarted != nil && (retriesUsed + completedIterations == 0 || lastExit.map(ExitDiagnosis.isLoss) == true)
     }
 
-    /// Whether both could write the same files.
+    /// Whether two jobs could write the same files.
     ///
-    /// With the node's programs, a job has all its user's folders.
+    /// A job that runs on the node's root file system can write all folders of its user.
     fileprivate func sharesFiles(with other: JobRecord) -> Bool {
         func folders(_ job: JobRecord) -> [NodePath] {
             job.specification.mounts.filter { !$0.isReadOnly }.map { NodePath($0.source) }
@@ -50,18 +50,18 @@ extension ClusterState {
 
     /// The record that counts a job's retries: for a member, that of its gang.
     func attemptOwner(of record: JobRecord) -> JobRecord {
-        record.role == .member ? record.parent.flatMap { job($0) } ?? record : record
+        record.gangID.flatMap { job($0) } ?? record
     }
 
     /// The IDs of the other members of a job's gang; none if they are too many to read their journals.
     func otherMembers(of record: JobRecord) -> [String] {
-        guard record.role == .member, record.specification.memberCount <= Self.neighbourLimit else { return [] }
+        guard record.gangID != nil, record.specification.memberCount <= Self.neighbourLimit else { return [] }
         return attemptOwner(of: record).memberIDs.filter { $0 != record.id }.map(\.rawValue)
     }
 
     /// The other jobs that could write this one's mounts or volumes after a time.
     func neighbours(of record: JobRecord, since time: Timestamp) -> Neighbours {
-        // Their siblings may be in the archive already.
+        // The siblings of a task or call may already be archived.
         if attemptOwner(of: record).arrayID != nil || record.role.returnsResult { return .unknown }
         let others = jobs(in: .all).filter { other in
             other.id != record.id && other.id != record.parent && attemptOwner(of: other).firstStarted != nil

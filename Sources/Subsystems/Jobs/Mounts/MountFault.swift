@@ -6,9 +6,9 @@ import Placement
 struct MountNeed: Sendable, Hashable {
     /// What it means if the path is missing.
     enum Absence: Hashable {
-        /// It is made, or had from elsewhere.
+        /// The path is created, or its content is fetched from elsewhere.
         case harmless
-        /// The node is at fault if another node may have it, and otherwise the job.
+        /// This is the node's fault if another node may have the path, and otherwise the job's.
         case ambiguous
         /// The storage of this name is not mounted.
         case storage(String)
@@ -17,18 +17,18 @@ struct MountNeed: Sendable, Hashable {
     var key: MountKey
     var path: String
     var absence: Absence
-    /// What the job's owner calls it.
+    /// The name of the path or volume in messages to the job's owner.
     var name: String
 }
 
-/// A need that this node cannot meet.
+/// A path that a job needs, and that is missing or unresponsive on this node.
 struct MountFault: Error, Equatable, CustomStringConvertible {
     var need: MountNeed
     var state: PathState
-    /// The job that has the need, or its parent.
+    /// The job that needs the path, or its array.
     var job: JobID
 
-    /// A mount that hangs excludes all jobs with paths below it.
+    /// The key by which placement avoids this node; a hanging mount excludes all jobs with paths below it.
     var key: MountKey {
         guard case .unresponsive(let place) = state, need.key == .path(need.path),
             NodePath(place).contains(NodePath(need.path))
@@ -38,7 +38,7 @@ struct MountFault: Error, Equatable, CustomStringConvertible {
 
     var code: Reason.Code { state == .missing && need.absence == .ambiguous ? .mountMissing : .mountUnavailable }
 
-    /// For the job's owner.
+    /// The message for the job's owner.
     var description: String {
         switch (state, need.absence) {
         case (.unresponsive, _): "the file system of \(need.name) is not mounted or does not answer"
@@ -70,7 +70,7 @@ extension ClusterState {
     /// The paths that a node touches for a job.
     func mountNeeds(of job: JobRecord, on node: NodeID) -> [MountNeed] {
         let specification = job.specification
-        guard specification.execution.hasContainer else { return [] }
+        guard specification.hasContainer else { return [] }
         var needs = specification.usedNodePaths.map { path in
             let isRequired =
                 specification.image == .rootFolder(path: path) || specification.mounts.contains { $0.source == path }
@@ -94,7 +94,7 @@ extension ClusterState {
         return needs
     }
 
-    /// Whether what a node has found is its own fault, and still matters.
+    /// Whether the fault is the node's and not the job's, and is still relevant.
     func blames(_ node: NodeID, for fault: MountFault) -> Bool {
         guard fault.state == .missing else { return fault.state != .present }
         switch fault.need.absence {
@@ -106,7 +106,9 @@ extension ClusterState {
         }
     }
 
-    /// An empty mount point looks like a storage, but lacks the folder that the first volume has made.
+    /// A path that exists only while the storage is mounted.
+    ///
+    /// An empty mount point exists too, but lacks the folder that was created for the first volume.
     private func proofOfMount(_ storage: VolumeStorage) -> String {
         volumes.all.contains { $0.storage == storage.name && $0.measurement != nil } ? storage.root : storage.path
     }

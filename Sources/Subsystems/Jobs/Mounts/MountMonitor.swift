@@ -4,7 +4,7 @@ import Synchronization
 
 /// Checks the paths of jobs before the node touches them, and remembers the faults until they have healed.
 package final class MountMonitor: Sendable {
-    /// Between two reviews.
+    /// The time between two reviews.
     static let period = Duration.seconds(10)
 
     private let look: @Sendable (String) async throws -> PathState
@@ -14,12 +14,12 @@ package final class MountMonitor: Sendable {
     /// `look` throws only if it is cancelled.
     package init(look: @escaping @Sendable (String) async throws -> PathState = { _ in .present }) { self.look = look }
 
-    /// Keeps the affected jobs away from the node.
+    /// The node labels with which placement keeps the affected jobs away.
     package var labels: [Label] { MountKey.labels(for: faults.withLock { $0.map(\.key) }) }
 
     var hasFaults: Bool { faults.withLock { !$0.isEmpty } }
 
-    /// One for each mount, storage or path.
+    /// One problem for each faulty mount, storage or path.
     package func problems(on node: NodeID) -> [Problem] {
         var seen: Set<Problem> = []
         return faults.withLock { $0 }.map { $0.problem(on: node) }.filter { seen.insert($0).inserted }
@@ -28,7 +28,7 @@ package final class MountMonitor: Sendable {
     /// Throws a ``MountFault`` if the node cannot run the job through its own fault.
     func check(_ job: JobRecord, on node: NodeID, _ state: ClusterState) async throws {
         for need in state.mountNeeds(of: job, on: node) {
-            let owner = job.role.isTask ? job.parent ?? job.id : job.id
+            let owner = job.arrayID ?? job.id
             let fault = MountFault(need: need, state: try await look(need.path), job: owner)
             guard state.blames(node, for: fault) else { continue }
             remember(fault)

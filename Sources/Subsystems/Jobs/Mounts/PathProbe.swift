@@ -11,15 +11,15 @@ package enum PathState: Sendable, Equatable {
     case unresponsive(place: String)
 }
 
-/// Looks at paths on threads of their own, and waits only a limited time for them.
+/// Checks paths on dedicated threads with a timeout, so that a hanging mount cannot block the agent.
 ///
-/// A blocked thread cannot be ended. While one is overdue, no further thread enters its mount.
+/// A blocked thread cannot be cancelled. While one is overdue, no further thread enters its mount.
 package final class PathProbe: Sendable {
-    /// That of this process.
+    /// The probe of this process.
     package static let shared = PathProbe()
 
     private struct Lookup {
-        /// The part of the path that is being looked at, without links.
+        /// The resolved prefix of the path that is being checked.
         var place = "/"
         /// The mount of that place, once the lookup is overdue.
         var hungMount: MountEntry?
@@ -82,7 +82,7 @@ package final class PathProbe: Sendable {
         return try? await search.value
     }
 
-    /// Follows the path name by name, so that a link cannot put the blame on the wrong mount.
+    /// Resolves the path component by component, so that a link cannot put the blame on the wrong mount.
     private func resolve(at path: String, as id: UInt64) -> PathState {
         let hung = hungPlaces()
         let expected = expectedMountPoints()
@@ -120,7 +120,7 @@ package final class PathProbe: Sendable {
         }
     }
 
-    /// A folder with files may be in use although its line in fstab is outdated.
+    /// Whether a folder is empty and not mounted; one with files may be in use despite an outdated line in fstab.
     private static func isBareMountPoint(_ place: String) -> Bool {
         (try? FileSystem.list(place, limit: 1))?.isEmpty == true
             && (try? Machine.mounts())?.contains { $0.mountPoint == place } == false
@@ -136,14 +136,14 @@ package final class PathProbe: Sendable {
         }
     }
 
-    /// A mount that was detached or covered does not count, although its thread stays blocked.
+    /// The paths that are known to hang, except on mounts that have since been detached or covered.
     private func hungPlaces() -> [String] {
         let overdue = lookups.withLock { $0.values.filter { $0.hungMount != nil } }
         guard !overdue.isEmpty, let mounts = try? Machine.mounts() else { return [] }
         return overdue.filter { Self.mount(of: $0.place, in: mounts)?.id == $0.hungMount?.id }.map(Self.blamedPlace)
     }
 
-    /// The root and an automounter's folder also lead to other file systems, which may be well.
+    /// The hanging mount point; under the root or autofs only the path, because other mounts there may be healthy.
     private static func blamedPlace(of lookup: Lookup) -> String {
         guard let mount = lookup.hungMount, mount.mountPoint != "/", mount.fileSystem != "autofs" else {
             return lookup.place

@@ -23,10 +23,9 @@ package struct KeptOutputs: Sendable {
     private var root: String { stateFolder + "/kept-output" }
     private var resultsRoot: String { stateFolder + "/results" }
 
-    /// Those of an agent.
     package init(stateFolder: String) { self.stateFolder = stateFolder }
 
-    /// Their identifiers, sorted, without those of results.
+    /// The sorted IDs of the kept outputs, without the results of calls.
     package var ids: [String] { ids(in: root) }
 
     /// The identifiers of the results of calls.
@@ -40,7 +39,7 @@ package struct KeptOutputs: Sendable {
         return ((try? FileSystem.list(root)) ?? []).filter { !$0.hasSuffix(".json") && FolderTransfer.isSafeName($0) }
     }
 
-    /// Where one is, or would be.
+    /// The folder of a kept output, which need not exist.
     package func folder(of id: String) throws(RPCFailure) -> String {
         guard FolderTransfer.isSafeName(id), !id.hasSuffix(".json") else {
             throw RPCFailure(.invalid, "this is not an ID of kept output; `godwit output list` shows them")
@@ -48,7 +47,7 @@ package struct KeptOutputs: Sendable {
         return "\(id.hasPrefix(Self.resultPrefix) ? resultsRoot : root)/\(id)"
     }
 
-    /// Describes one; for what release 0.4.0 kept, only as far as its folder tells.
+    /// Describes a kept output; release 0.4.0 wrote no description, so one is derived from the folder.
     package func description(of id: String) throws -> WireKeptOutput {
         let path = try folder(of: id)
         var kept = (try? WireKeptOutput(jsonString: FileSystem.readText(path + ".json"))) ?? WireKeptOutput()
@@ -62,19 +61,19 @@ package struct KeptOutputs: Sendable {
         return kept
     }
 
-    /// Moves a folder of the state folder here.
+    /// Keeps a folder by moving it here from elsewhere in the state folder.
     func keep(_ source: String, as description: WireKeptOutput) throws {
         var kept = description
         kept.sizeBytes = Self.size(of: source)
         kept.node = ""
         let path = try folder(of: kept.id)
         try FileSystem.createFolder(FileSystem.parent(of: path), mode: 0o700)
-        // On a full disk the output itself matters more.
-        try? FileSystem.writeAtomically(kept.jsonString(), to: path + ".json", mode: 0o600)
+        // On a full disk the description may fail, but the output must still be kept.
+        bestEffort("describe kept output", of: kept.id) { try FileSystem.writeAtomically(kept.jsonString(), to: path + ".json", mode: 0o600) }
         try FileSystem.move(source, to: path)
     }
 
-    /// Moves a folder of the state folder here as the result of a call, in place of an earlier attempt's.
+    /// Keeps a folder as the result of a call, replacing an earlier attempt's result.
     package func keep(
         _ source: String,
         asResultOf call: JobID,
@@ -84,7 +83,7 @@ package struct KeptOutputs: Sendable {
     ) async throws {
         let id = Self.id(ofResultOf: call)
         if FileSystem.status(source)?.kind != .folder {
-            // An agent before this one may have moved it.
+            // A previous agent may have moved the folder already.
             if try FileSystem.exists(folder(of: id)) { return }
             try FileSystem.removeAll(source)
             try FileSystem.createFolder(source, mode: 0o700)
@@ -106,11 +105,11 @@ package struct KeptOutputs: Sendable {
     package func expireResults(now: Timestamp) async {
         for id in resultIDs where !Task.isCancelled {
             let kept = Timestamp(seconds: (try? description(of: id))?.keptUnixSeconds ?? 0)
-            if now - kept > Self.resultRetention { try? await discard(id) }
+            if now - kept > Self.resultRetention { await bestEffort("remove an expired result", of: id) { try await discard(id) } }
         }
     }
 
-    /// Deletes one; one that is gone is no error.
+    /// Deletes a kept output, if it exists.
     package func discard(_ id: String) async throws {
         let path = try folder(of: id)
         try await tryOnThread { for path in [path, path + ".json"] { try FileSystem.removeAll(path) } }
@@ -124,14 +123,16 @@ package struct KeptOutputs: Sendable {
 
     // MARK: Transfer
 
-    /// Hands out one as a folder that has its identifier for a name.
+    /// Streams a kept output as a folder that is named after its ID.
     package func send(_ order: WireKeptOutputOrder, _ emit: (WireKeptOutputPiece) async throws -> Void) async throws {
         let id = order.id
         let path = try folder(of: order.id)
         guard FileSystem.exists(path) else { throw RPCFailure(.notFound, "the output \(id) is not kept here") }
         for entry in try await tryOnThread({ try FileSystem.tree(at: path) })
         where order.onlyPath.isEmpty || order.onlyPath == id + entry.path {
-            var piece = WireKeptOutputPiece.with { ($0.path, $0.mode) = (id + entry.path, entry.status.mode) }
+            var piece = WireKeptOutputPiece()
+            piece.path = id + entry.path
+            piece.mode = entry.status.mode
             switch entry.status.kind {
             case .other: continue
             case .folder: piece.kind = .folder
@@ -148,12 +149,12 @@ package struct KeptOutputs: Sendable {
         }
     }
 
-    /// Moves all that a node keeps to this one.
+    /// Moves all kept output from another node to this one.
     ///
-    /// `check` throws for one that the node must not have, or gives the `requireSpace` for it. Those without room stay
-    /// there, and the others are moved all the same.
+    /// `check` throws for output that the other node must not have, and otherwise returns its `requireSpace`. Output
+    /// for which there is no space stays there, and the rest is still moved.
     ///
-    /// - Returns: why the first had no room; nil if all were moved.
+    /// - Returns: why the first output was left behind; nil if all were moved.
     package func takeAll(
         from node: NodeID,
         through link: any PeerLink,
@@ -162,7 +163,7 @@ package struct KeptOutputs: Sendable {
         let order = WireKeptOutputOrder.with { $0.withResults = true }
         var left = Set<String>()
         var reason = String?.none
-        // A reply holds only the oldest.
+        // Each reply lists only the oldest outputs.
         while case let outputs = try await link.call(.keptOrder, order, on: node).outputs.filter({
             !left.contains($0.id)
         }),
@@ -185,7 +186,7 @@ package struct KeptOutputs: Sendable {
         return reason
     }
 
-    /// Moves one to this node; the other node deletes its copy only when this one's is on disk.
+    /// Moves a kept output to this node; the other node deletes its copy only when the new one is on disk.
     ///
     /// `requireSpace` is called before each piece, and throws a `ContainerError` to end the transfer.
     package func take(
@@ -195,7 +196,7 @@ package struct KeptOutputs: Sendable {
         requireSpace: (@Sendable () async throws -> Void)?
     ) async throws {
         var order = WireKeptOutputOrder.with { $0.id = kept.id }
-        // An earlier try may have come so far.
+        // An earlier attempt may have completed the copy.
         if try !FileSystem.exists(folder(of: kept.id)) {
             try await FolderTransfer(stateFolder: stateFolder).withStagingFolder(for: node) { [order] staging in
                 let receiver = Receiver(root: staging)

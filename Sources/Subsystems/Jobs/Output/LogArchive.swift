@@ -4,10 +4,10 @@ import ControlMessages
 import FoundationEssentials
 import LinuxSystem
 
-/// The output of containers that are gone: a folder for each incarnation of each job that is remembered.
+/// The logs of removed containers, with a folder for each incarnation of each job.
 ///
-/// A shim writes into its container's folder; when the container is removed, its logs move here by one rename. At most
-/// `incarnationLimit` incarnations of a job are kept, so a job that starts ten thousand times does not fill the disk.
+/// A shim writes into its container's folder. When the container is removed, one rename moves its logs here. At most
+/// `incarnationLimit` incarnations of a job are kept, so a job that restarts often cannot fill the disk.
 struct LogArchive: Sendable {
     let folder: String
     let incarnationLimit = 16
@@ -22,14 +22,14 @@ struct LogArchive: Sendable {
         try FileSystem.createFolder(jobFolder, mode: 0o700)
         let target = "\(jobFolder)/\(key.incarnation)"
         try FileSystem.removeAll(target)
-        // The lines are not forced to disk either, and all jobs of the node would wait.
+        // There is no fsync, because it would stall all jobs of the node, and the lines are not synced either.
         try FileSystem.move(logs, to: target, durably: false)
         let kept = incarnations(of: key.job)
         for old in kept.dropLast(incarnationLimit) { try FileSystem.removeAll("\(jobFolder)/\(old)") }
         return true
     }
 
-    /// Deletes the output of a job that is forgotten.
+    /// Deletes all logs of a job.
     func remove(_ job: JobID) throws { try FileSystem.removeAll("\(folder)/\(job)") }
 
     /// Whether rotation has removed nothing from a container's log.
@@ -48,7 +48,7 @@ struct LogArchive: Sendable {
             .map(Incarnation.init(rawValue:))
     }
 
-    /// Hands out lines of all incarnations, oldest first; `present` lists the logs of containers that still exist.
+    /// Emits the lines of all incarnations, oldest first; `present` lists the logs of containers that still exist.
     func read(
         _ query: LogQuery,
         present: @Sendable () -> [(incarnation: Incarnation, folder: String)],
@@ -59,7 +59,7 @@ struct LogArchive: Sendable {
         if let count = query.tailLineCount { cursor = try await emitTail(count, query, present, emit) }
         let began = ContinuousClock.now
         while true {
-            // Asked before reading, so that what a job wrote at its end is not missed.
+            // Check for the end before reading, so that the job's last lines are not missed.
             let isLast = query.follows ? await isOver() : true
             var isIdle = true
             var hasMoved = false
@@ -75,12 +75,11 @@ struct LogArchive: Sendable {
                     let wanted = lines.filter(query.wants).map { $0.wire(of: incarnation) }
                     if !wanted.isEmpty { try await emit(wanted) }
                 }
-                // A container that was removed meanwhile took its logs with it, into the archive: the rest is read
-                // there.
+                // If the container was removed meanwhile, the next round reads the rest from the archive.
                 hasMoved = hasMoved || !FileSystem.exists(folder)
             }
             if isLast && !hasMoved { return }
-            // Short at first, since `godwit run` of a short command waits for this.
+            // Poll quickly at first, because `godwit run` of a short command waits for this.
             let pause = min(max(began.duration(to: .now) / 20, .milliseconds(4)), .milliseconds(100))
             if isIdle { try await Task.sleep(for: pause) }
         }
@@ -105,8 +104,7 @@ struct LogArchive: Sendable {
         var missing = count
         var end: (Incarnation, LogPosition)?
         for (incarnation, folder) in folders(of: query.job, present).reversed() {
-            // A stream that is not wanted takes part of what is looked through, so more is looked through than asked
-            // for.
+            // Read extra lines if one stream is filtered out.
             let factor = query.includesOutput && query.includesErrors ? 1 : 8
             let (lines, position) = try LogReader(folder: folder) { false }.tail(max(1, missing) * factor)
             if end == nil { end = (incarnation, position) }
@@ -129,7 +127,6 @@ extension LogQuery {
 }
 
 extension LogLine {
-    /// The line as it travels.
     func wire(of incarnation: Incarnation) -> WireLogLine {
         var message = WireLogLine()
         message.incarnation = incarnation.rawValue

@@ -2,7 +2,7 @@ import JobModel
 import LinuxSystem
 import Synchronization
 
-/// Bounds what the archived logs of each user's isolated containers take on this node; the oldest are removed first.
+/// Limits the archived logs of each user's isolated containers on this node, by removing the oldest.
 final class LogQuota: Sendable {
     private struct Entry {
         var folder: String
@@ -11,7 +11,7 @@ final class LogQuota: Sendable {
 
     private let archive: LogArchive
     private let limit: ByteCount
-    /// Oldest first; nil until the archive was read.
+    /// Each user's logs, oldest first; nil until the archive was read.
     private let entries = Mutex<[UserID: [Entry]]?>(nil)
 
     init(_ archive: LogArchive, limit: ByteCount) {
@@ -19,7 +19,7 @@ final class LogQuota: Sendable {
         self.limit = limit
     }
 
-    /// Counts the logs that a container has just left in the archive, which themselves are kept whatever their size.
+    /// Charges a container's newly archived logs to a user; only older logs are removed to meet the limit.
     func charge(_ key: ContainerKey, to owner: UserID) throws {
         let folder = "\(archive.folder)/\(key.job)/\(key.incarnation)"
         guard FileSystem.exists(folder) else { return }
@@ -32,9 +32,9 @@ final class LogQuota: Sendable {
             own.removeAll { $0.folder == folder }
             func total() -> ByteCount { own.reduce(entry.size) { $0 + $1.size } }
             guard total() > limit || own.count >= countLimit else { return }
-            // Jobs are forgotten without a word to this.
+            // The archive deletes the logs of old jobs without telling the quota.
             own.removeAll { !FileSystem.exists($0.folder) }
-            // Well below the limits, so that the list is not gone through for every container.
+            // Shrink to 90 % of the limits, so that this does not run for every container.
             let surplus = max(0, own.count - countLimit / 10 * 9)
             for old in own.prefix(surplus) { try remove(old.folder) }
             own.removeFirst(surplus)
@@ -76,7 +76,7 @@ final class LogQuota: Sendable {
         return Dictionary(grouping: found.sorted { $0.time < $1.time }, by: \.owner).mapValues { $0.map(\.entry) }
     }
 
-    /// The number of its file says that something before it is missing.
+    /// Replaces a log with a notice, whose file number tells readers that earlier lines are missing.
     private func replaceWithNote(_ folder: String) throws {
         for name in (try? FileSystem.list(folder)) ?? [] { try FileSystem.removeAll("\(folder)/\(name)") }
         let text =

@@ -6,18 +6,17 @@ import LinuxSystem
 import SwiftProtobuf
 import Waiting
 
-/// Takes the output of ended containers from a machine that is about to go to a node that stays.
+/// Moves the logs of ended containers from a machine that autoscaling removes to a permanent node.
 package struct OutputFolders: Sendable {
     private let stateFolder: String
     private var folder: String { stateFolder + "/logs" }
     private var transfer: FolderTransfer { FolderTransfer(stateFolder: stateFolder) }
 
-    /// Those of an agent.
     package init(stateFolder: String) { self.stateFolder = stateFolder }
 
-    /// Hands out the files of the jobs that had a container here since some moment.
+    /// Streams the log files of the jobs that had a container here since the given time.
     package func send(since moment: Timestamp, _ emit: (WireOutputFetchReply) async throws -> Void) async throws {
-        // A container is removed a moment after its end is known, and its output comes here then.
+        // Logs reach the archive only when their container is removed, shortly after its exit is reported.
         try await waitUntil(within: .seconds(5), every: .milliseconds(50)) {
             (try? FileSystem.list(stateFolder + "/containers"))?.isEmpty != false
         }
@@ -42,10 +41,10 @@ package struct OutputFolders: Sendable {
         }
     }
 
-    /// Deletes what had half arrived when an earlier agent ended.
+    /// Deletes the partial transfers of a previous agent.
     package func removeLeftovers() { transfer.removeLeftovers() }
 
-    /// Keeps what `fetch` hands to the function that it is given; what is here already stays as it is.
+    /// Stores the log files that `fetch` passes to its callback; existing logs are not replaced.
     package func keep(
         from machine: NodeID,
         _ fetch: (@escaping @Sendable (WireOutputFetchReply) throws -> Void) async throws -> Void

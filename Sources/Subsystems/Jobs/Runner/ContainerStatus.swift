@@ -7,52 +7,52 @@ import struct Containers.ContainerAlarm
 /// A container, its last counters, and the limits that are written to its cgroup.
 struct ContainerStatus {
     var key: ContainerKey
-    /// Newest last; the ones of the last five seconds.
+    /// The samples of the last five seconds, oldest first.
     var recent: [CgroupSample] = []
     var allocation: VCPUCount
     var cpuLimit: VCPUCount?
     var memoryLimit: ByteCount?
-    /// What it was last allowed of the unreserved memory, if it has no limit.
+    /// The last bound on its use of unreserved memory, if the container has no limit.
     var memoryShare: ByteCount?
-    /// Whether that is being written.
+    /// Whether `memoryShare` is being written.
     var isSharingMemory = false
-    /// vCPU seconds that it could have used since its start: what the speed-up model relates its time to.
+    /// The vCPU seconds that were available to the container since its start, for the speed-up model.
     var availableSeconds = 0.0
     var watchedSeconds = 0.0
     var isFrozen = false
-    /// Whether it is frozen for a user.
+    /// Whether a user has paused the container.
     var isPaused = false
-    /// What its shim was told last; unknown when that was by another agent.
+    /// The alarm that was last sent to the shim; it is unknown after an adoption.
     var alarm: ContainerAlarm?
     var isAlarmUnknown = false
-    /// Since when it is frozen because the node's lease has expired.
+    /// When the container was frozen because the node's lease expired.
     var leaseExpired: Timestamp?
     /// Whether it is stopped with its last checkpoint because the machine shuts down.
     var isStoppedForShutdown = false
-    /// Why the last allocation, or a limit, is not in its cgroup; nil when all is.
+    /// Why the last allocation or limit could not be written to the cgroup.
     var allocationProblem: String?
     var limitsProblem: String?
     /// The newest memory limit that the container did not fit into, and what the kernel said.
     var refusedMemory: (limit: ByteCount, problem: String)?
-    /// Processes that the kernel ended for want of memory and that the job's story tells of.
+    /// The number of OOM kills that the job's history already has.
     var reportedOOMKills: UInt64 = 0
-    /// When the last of them was told, or the container was first seen.
+    /// When an OOM kill was last reported, or else when the container was first seen.
     var lastOOMReport = Timestamp.epoch
-    /// Tells what is wrong with a limit, and takes a refused one back.
+    /// The task that reports an OOM kill or a failed limit, and reverts a refused limit.
     var pendingReport: Task<Void, Never>?
     /// Whether its health checks have begun.
     var isChecked = false
-    /// What the `busy` command of a work space has last said.
+    /// The last result of a work space's `busy` command.
     var isBusy: Bool?
     var writtenVolumes: [VolumeID] = []
-    /// What its end counts as, once this agent has set out to kill it.
+    /// The exit to report if this agent kills the container.
     var killCause: ContainerExit?
     var suspendedGPUs: SuspendedGPUs?
     var usageMark: UsageMark?
     var gpus = GPUStatus()
     var exit: ContainerExit?
     var watch: Task<Void, Never>?
-    /// Stops storing its output, which the node then keeps.
+    /// Cancels the storing of the container's output, which the node then keeps.
     var abandonOutput: (@Sendable () -> Void)?
 
     /// vCPUs that it used between its last two samples.
@@ -66,7 +66,7 @@ struct ContainerStatus {
         recent.append(sample)
     }
 
-    /// Counts what it could have had between its last two samples, when the node had so many vCPUs left.
+    /// Adds the CPU time that was available between the last two samples; `idle` is the node's unused vCPUs.
     mutating func countAvailable(idle: Double) {
         guard recent.count >= 2 else { return }
         let period = max(0, (recent[recent.count - 1].time - recent[recent.count - 2].time).inSeconds)

@@ -13,21 +13,21 @@ extension JobRunner {
             container = ContainerStatus(key: key, allocation: record.allocation)
             await settleInterruptedCheckpoint(record, stored: stored)
             await failInterruptedCheckpoint(record)
-            // Its deadline is kept or missed by when it ended, not by when an agent looked.
+            // The deadline is judged by the container's real end, not by the time of the adoption.
             let moment = found.endedAt.map { min(max($0, record.incarnationStarted ?? $0), now()) }
             guard record.specification.files.hasOutput else { return await ended(key, exit, at: moment) }
-            // Storing may take hours, and the agent answers nobody before this has returned.
+            // Storing output may take hours, and the agent serves no requests until the adoption has returned.
             operate(.report) { [self] in await ended(key, exit, at: moment) }
         case .running:
-            // Its memory limit is written with the first look at the job: the agent before may have been refused it.
+            // The memory limit counts as unwritten, because the kernel may have refused it to the previous agent.
             watch(key, allocation: .zero, cpuLimit: record.cpuLimit, memoryLimit: nil)
             container?.isPaused = host.isPaused(key)
             container?.isAlarmUnknown = true
             await settleInterruptedCheckpoint(record, stored: stored)
             await failInterruptedCheckpoint(record)
-            // A container whose checkpoint was to stop it, and is complete, does nothing more.
+            // A container must not run again after a completed stopping checkpoint.
             guard await newestState.job(key.job)?.state.mayHaveContainer == true else { return }
-            // Whatever was being done with it when the last agent ended, only a pause lets it stand still.
+            // The previous agent's operation is over, so only a paused container stays frozen.
             if !host.isPaused(key) { await bestEffort("thaw a container", of: key) { try await host.checkpoints?.thaw(key) } }
             bestEffort("set the CPU limit", of: key) { try host.setCPULimit(record.cpuLimit, of: key) }
             for hook in controller.hooks { await hook.running(key, of: record, since: nil, in: hookContext) }

@@ -16,15 +16,15 @@ extension JobRunner {
             isCheckpointWaiting = true
             return
         }
-        // CRIU cannot dump pages that are not there; ``follow(_:)`` looks at the job again.
+        // CRIU cannot dump missing pages. The end of the post-copy reconciles the job again.
         guard postCopy == nil else { return }
         operate(.checkpoint) { [self] in
             await report([
                 .checkpoint(.beginCheckpoint(job: key.job, incarnation: key.incarnation, time: now()))
             ])
-            // The state has begun it for the whole gang, and `checkpointMember` follows.
-            if record.role == .member { return }
-            // The record decides: a write that is repeated after an unknown outcome is refused although it counted.
+            // For a gang member the state has begun the whole gang's checkpoint, and `checkpointMember` follows.
+            if !record.role.hasOwnLifecycle { return }
+            // Check the record and not the outcome, because a repeated write is refused if the first one was applied.
             guard let begun = await newestState.job(key.job), begun.state == .checkpointing,
                 begun.incarnation == key.incarnation, let open = begun.openCheckpoint
             else { return }
@@ -43,7 +43,7 @@ extension JobRunner {
 
     /// Takes the automatic checkpoint if it is due; false when it is not.
     func checkpointIfDue(_ record: JobRecord, at moment: Timestamp) -> Bool {
-        // The first member keeps the interval for its gang.
+        // The first member triggers the checkpoints of its gang.
         guard record.member?.number ?? 0 == 0 else { return false }
         guard let container, container.exit == nil, record.request == nil, record.node == node,
             let due = checkpointDue(record, moment), due <= moment
@@ -56,7 +56,7 @@ extension JobRunner {
         return true
     }
 
-    /// When the next automatic checkpoint is due, by the interval that the job gives or else by what one costs.
+    /// When the next automatic checkpoint is due, by the job's interval or else by the cost of a checkpoint.
     private func checkpointDue(_ record: JobRecord, _ moment: Timestamp) -> Timestamp? {
         if record.specification.resources.checkpointsGPUs { return record.nextGPUCheckpointDue(now: moment) }
         guard settings.intervalByCost, record.specification.checkpoint.interval == nil else {
@@ -79,7 +79,7 @@ extension JobRunner {
             beginResumingGPUs()
             return await checkpointFailed(open.generation, failure, isInterrupted: controller.isStopping)
         }
-        let isLast = controller.isShuttingDown && !open.stops && record.role != .member
+        let isLast = controller.isShuttingDown && !open.stops && record.role.hasOwnLifecycle
         container?.isStoppedForShutdown = isLast
         let request = CheckpointRequest(
             job: key.job,
@@ -112,7 +112,7 @@ extension JobRunner {
             }
         )
         operation?.containerEnded = { shell.containerEnded() }
-        if record.role == .member {
+        if !record.role.hasOwnLifecycle {
             operation?.recordChanged = {
                 if $0?.openCheckpoint?.generation != open.generation { shell.abort("another member has failed") }
             }
@@ -137,7 +137,7 @@ extension JobRunner {
         await setFrozen(key, false, cpuLimit: record.cpuLimit)
     }
 
-    /// Lets a container go on whose checkpoint could not be called off in time.
+    /// Thaws a container whose checkpoint could not be aborted in time.
     func abandonCheckpoint() async {
         guard let status = container, status.exit == nil, let record = await newestState.job(job),
             record.state.mayHaveContainer
@@ -149,7 +149,7 @@ extension JobRunner {
         } catch {
             logger.error("container.thaw.failed", metadata: ["container": "\(status.key)", "error": "\(error)"])
         }
-        // A follower that stops hears from no leader any more. The next agent reports it then.
+        // A stopping follower may not reach the leader. The next agent then reports the failure.
         let reporting = Task(name: "checkpoint.abandon") { await failInterruptedCheckpoint(record) }
         let limit = Task(name: "checkpoint.abandon.limit") {
             try await Task.sleep(for: .seconds(5))
@@ -159,8 +159,7 @@ extension JobRunner {
         limit.cancel()
     }
 
-    /// Notes that a container stands still or goes on; a thaw puts the CPU limit back that held when the checkpoint
-    /// began.
+    /// Records a freeze or thaw; `cpuLimit` is the limit from before the freeze, which the thaw has restored.
     func setFrozen(_ key: ContainerKey, _ isFrozen: Bool, cpuLimit: VCPUCount?) async {
         guard container?.key == key else { return }
         container?.isFrozen = isFrozen
@@ -176,7 +175,7 @@ extension JobRunner {
 
     // MARK: After a restart
 
-    /// A checkpoint whose images became complete before the agent ended is worth its record.
+    /// Records a checkpoint that the previous agent completed but did not report.
     func settleInterruptedCheckpoint(_ record: JobRecord, stored: [CheckpointRecord]) async {
         guard record.state == .checkpointing, let open = record.openCheckpoint,
             let complete = stored.first(where: {
@@ -187,7 +186,7 @@ extension JobRunner {
         await report([.checkpoint(.checkpointRecorded(job: record.id, entry: entry, time: now()))])
     }
 
-    /// A checkpoint that was not complete is none; a user's request for it is tried again.
+    /// Fails an incomplete checkpoint; a user's request for it is tried again.
     func failInterruptedCheckpoint(_ record: JobRecord) async {
         guard let current = await newestState.job(record.id), current.state == .checkpointing,
             let open = current.openCheckpoint

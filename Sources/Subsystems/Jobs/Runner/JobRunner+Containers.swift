@@ -12,8 +12,7 @@ extension JobRunner {
     func plan(_ record: JobRecord, _ key: ContainerKey) async -> ContainerPlan {
         let securityContext = record.account == nil ? nil : await newestState.securityContext(of: record)
         let routed = record.routedAddress == nil ? nil : await newestState.network.settings
-        // An agent that was restarted between the decision and the start knows of no promise yet.
-        // The leader may have chosen other GPUs since the claim.
+        // The leader may have chosen other GPUs since the claim. After an agent restart there may be no claim yet.
         if let gpus = record.gpus(on: node) { self.claim?.devices = gpus.indexes }
         let claim = claim ?? controller.claim(record)
         var plan = ContainerPlan(
@@ -42,24 +41,23 @@ extension JobRunner {
         {
             plan.trackedAttempt = await newestState.attemptOwner(of: record).attemptName
         }
-        if record.role == .member { plan.member = await newestState.containerMember(record) }
-        // A user's services call each other `db`, as they do under Compose and Kubernetes.
+        if record.specification.type.isCoscheduled { plan.member = await newestState.containerMember(record) }
+        // A user's services reach each other by short names such as `db`, as under Compose and Kubernetes.
         if record.specification.type.servesRequests || plan.isolation != nil { plan.nameOwner = record.submitter }
         return plan
     }
 
-    /// The weight that a container is made with: never less than one vCPU's.
+    /// The allocation with which a container is created, at least one vCPU.
     ///
-    /// The runtime's last steps and the program's first ones run inside the cgroup; with the weight of a best-effort
-    /// job beside busy neighbours they would take seconds. The policy's own allocation follows as soon as the container
-    /// runs.
+    /// The runtime's last steps and the program's first ones run inside the cgroup. With the weight of a best-effort
+    /// job on a busy node they would take seconds. The policy's own allocation follows as soon as the container runs.
     private var startAllocation: VCPUCount {
         max(runtimeStatus?.allocation ?? .zero, min(settings.capacity, 1))
     }
 
     /// Starts timing an array task; the times of an array's tasks decide the size of its blocks.
     func beginTimingTask(_ record: JobRecord) {
-        taskStart = record.role.isTask ? record.parent.map { ($0, now()) } : nil
+        taskStart = record.arrayID.map { ($0, now()) }
     }
 
     /// Runs the cleanup hooks.
@@ -71,7 +69,7 @@ extension JobRunner {
         var status = ContainerStatus(key: key, allocation: allocation, cpuLimit: cpuLimit, memoryLimit: memoryLimit)
         if let sample = host.sample(key) {
             status.recent = [sample]
-            // Of those before this agent, the one before has told.
+            // The previous agent has reported the earlier OOM kills.
             status.reportedOOMKills = sample.memoryKills
         }
         status.lastOOMReport = now()
@@ -83,14 +81,14 @@ extension JobRunner {
         container = status
     }
 
-    /// A container has ended, whoever caused it: reports it, deletes what is left, and looks at the job again.
+    /// Handles a container's exit: determines its cause, runs the exit hooks, and lets the driver report it.
     ///
-    /// `time` is when it ended; nil: just now.
+    /// `time` is the time of the exit, or nil for now.
     func ended(_ key: ContainerKey, _ exit: ContainerExit, at time: Timestamp? = nil) async {
         guard let status = container, status.key == key, status.exit == nil else { return }
         let exit = status.isStoppedForShutdown && exit == .killed ? .shutdown : exit
         container?.exit = exit
-        // First, so that a generation that turned out to be damaged is not restored again.
+        // The post-copy reports damage first, so that a damaged checkpoint is not restored again.
         await postCopy?.value
         operation?.containerEnded?()
         let last = host.sample(key)
@@ -101,18 +99,17 @@ extension JobRunner {
         logger.info("container.ended", metadata: ["container": "\(key)", "exit": "\(cause.sentence)"])
         let moment = time ?? now()
         if let (array, began) = taskStart.take() { controller.blockSizes.add(moment - began, of: array, at: moment) }
-        // The last point of its history, so that the history reaches to the end.
-        // After a migration, the ledger includes this container already.
+        // Add a last sample to the history. After a migration the ledger already includes this container.
         if let last, let record = await newestState.job(job), record.incarnation == key.incarnation {
             runtimeStatus?.consumed = record.ledger.settled + last.cpuTime
         }
         recordSample(at: moment)
-        // A short program can end before its start is reported. The job would then have no start time.
+        // Wait for the report of the start, or a very short job would have no start time.
         try? await startReport.run {}
         var commands: [Command] = []
         for hook in controller.hooks {
             commands += await hook.exited(key, with: cause, lastSample: last, in: hookContext)
-            // This agent stops; the next one runs the hooks again.
+            // The agent is stopping, and the next one runs the hooks again.
             if Task.isCancelled { return }
         }
         let end = ContainerEnd(
@@ -137,7 +134,7 @@ extension JobRunner {
         if container?.key == key { container = nil }
     }
 
-    /// Ends a container; its exit is reported by whoever watches it.
+    /// Stops a container; the task that watches it reports the exit.
     func stop(_ key: ContainerKey, grace: Duration) {
         let watch = container?.watch
         operate(.stop) { [self] in
@@ -146,7 +143,7 @@ extension JobRunner {
                 await watch?.value
             } catch {
                 logger.error("container.stop.failed", metadata: ["container": "\(key)", "error": "\(error)"])
-                // Not in a tight loop: the operation ends after a pause and is tried again.
+                // The next pass retries the stop, so pause to avoid a tight loop.
                 try? await Task.sleep(for: settings.stopRetry)
             }
         }

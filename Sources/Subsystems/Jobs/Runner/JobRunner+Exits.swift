@@ -3,13 +3,13 @@ import ClusterState
 import Glibc
 import ResourceSamples
 
-// Why a container ended, as it counts for the job, and what its story says of that.
+// Determining why a container ended, in particular whether the OOM killer caused it.
 extension JobRunner {
-    /// An end as it counts for the job.
+    /// The exit that is reported for the job, considering GPU faults, quotas and OOM kills.
     ///
-    /// A job without a memory limit may take all that its node has. When the kernel ends it for that, its retries are
-    /// used up: as a container that others took from it, it would fill the node again and again. One that had less than
-    /// half of the memory was not the one that filled it.
+    /// When the whole node runs out of memory, a killed job normally counts as lost and uses no retry. A job without a
+    /// limit that held at least half of the memory counts as out of memory instead. Otherwise it would fill the node
+    /// again and again.
     func causeOfEnd(_ exit: ContainerExit, _ last: CgroupSample?) async -> ContainerExit {
         if let cause = await gpuCause(of: exit) { return cause }
         if let cause = container?.killCause,
@@ -25,10 +25,10 @@ extension JobRunner {
         return .signalled(number: SIGKILL, isOutOfMemory: true)
     }
 
-    /// An end with what the kernel's count of processes that it killed for want of memory has to do with it.
+    /// Corrects an exit with the cgroup's count of OOM kills.
     ///
-    /// The count is of the whole container: a kill that is told for a minute is no reason for an end by another signal,
-    /// or by the same. A shell that waited for the killed process reports 128 + 9.
+    /// The count covers the container's whole life, so a kill that was reported over a minute ago does not explain the
+    /// exit. Nor does it explain another signal than SIGKILL.
     private func applyingOOMKills(_ exit: ContainerExit, _ last: CgroupSample?, _ status: ContainerStatus?) -> ContainerExit {
         let isRecent =
             if let last, let status {
@@ -43,11 +43,9 @@ extension JobRunner {
         }
     }
 
-    /// Whether a container had at least half of the node's memory when it was ended, by its last reading and the one
-    /// before that.
+    /// Whether the container held at least half of the node's memory when it was killed.
     ///
-    /// The highest that it ever had counts only when that is new: it may be of files that the job read long ago, whose
-    /// memory the kernel takes back.
+    /// The peak counts only if it rose since the previous sample, because an old peak may have been page cache.
     private func filledNode(_ last: CgroupSample, before: CgroupSample?) -> Bool {
         guard let peak = last.memoryPeak else { return true }
         let highest = before.map { peak > ($0.memoryPeak ?? .zero) ? peak : $0.memory } ?? peak
@@ -57,7 +55,7 @@ extension JobRunner {
     /// Reports OOM kills while the container runs on, since its other processes may wait for the dead ones for ever.
     func reportMemoryKills(_ state: ClusterState) {
         guard let status = container, status.exit == nil, status.recent.count > 1 else { return }
-        // One sample ago: if the container ends with them, its exit says more.
+        // Use the previous sample: if a new kill ends the container, the exit is the better report.
         let sample = status.recent[status.recent.count - 2]
         guard sample.memoryKills > 0, let warning = hookContext.memoryWarning(state.job(job), sample) else { return }
         container?.pendingReport = Task(name: "job.note") {
@@ -73,7 +71,7 @@ extension ContainerExit {
     /// The exit code of a shell whose child was ended by SIGKILL.
     fileprivate static let killedShellCode = 128 + SIGKILL
 
-    /// How a container ended, for people; empty when it has not.
+    /// Describes the exit for users.
     package var sentence: String {
         switch self {
         case .exited(let code): "exit code \(code)"

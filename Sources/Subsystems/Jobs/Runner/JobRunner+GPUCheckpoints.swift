@@ -3,14 +3,14 @@ import JobModel
 import LinuxSystem
 import Logging
 
-/// What a runner knows of a container whose GPUs are suspended, or partly so.
+/// The state of a container whose GPUs are fully or partly suspended.
 struct SuspendedGPUs {
-    /// The migration for which they were released.
+    /// The migration for which the GPUs were suspended.
     var migration: UInt64?
     var resuming: Task<Void, Never>?
-    /// Attempts to resume that the driver failed.
+    /// The number of attempts to resume that failed in the driver.
     var failures = 0
-    /// Since when something else is in the way.
+    /// Since when the GPUs have been temporarily unavailable.
     var waitingSince: ContinuousClock.Instant?
 }
 
@@ -68,7 +68,7 @@ extension JobRunner {
                 container?.suspendedGPUs?.migration = number
                 return
             }
-            // Before the report, which waits for a leader.
+            // Resume before reporting, because the report waits for a leader.
             beginResumingGPUs()
             await report([
                 .migration(.abortMigration(job: job, number: number, reason: reason, declinedBy: nil, time: now()))
@@ -100,7 +100,7 @@ extension JobRunner {
         return true
     }
 
-    /// Begins one attempt, unless one is under way, and returns it.
+    /// Starts an attempt to resume the GPUs, or returns the one in progress.
     @discardableResult
     func beginResumingGPUs() -> Task<Void, Never>? {
         guard let status = container, let gpus = status.suspendedGPUs, status.exit == nil, !status.isFrozen else {
@@ -179,8 +179,8 @@ extension NodeController {
 extension JobRecord {
     /// When the next automatic checkpoint of a job with GPU checkpoints is due.
     ///
-    /// Such a checkpoint can ruin the container. So there is none without `checkpoint.interval`, and the first one
-    /// comes twice as late after each container that left none, until the job can end without it.
+    /// A failed GPU checkpoint can kill the container, so none is taken without `checkpoint.interval`. Each container
+    /// that left no checkpoint doubles the time to the first one, until the job can finish without it.
     func nextGPUCheckpointDue(now: Timestamp) -> Timestamp? {
         guard let due = nextCheckpointDue(now: now), let interval = specification.checkpoint.interval,
             let started = incarnationStarted

@@ -3,7 +3,8 @@ import JobModel
 import LinuxSystem
 import Logging
 
-// A member's part in the checkpoints and restores of its gang.
+// A member's part in the checkpoints and restores of its gang. Every member locks its network and waits at a barrier in
+// the replicated state before any member is dumped, so that the dumps form a consistent snapshot.
 extension JobRunner {
     /// How long a member keeps its network locked for others that are not ready; Dask drops connections after 30 s.
     private static let lockTimeout = Duration.seconds(15)
@@ -11,7 +12,7 @@ extension JobRunner {
 
     /// Stores the member's part of the open checkpoint, unless it has done so.
     ///
-    /// It does not wait for one of the node's checkpoint slots, because all other members would stand still meanwhile.
+    /// It does not wait for one of the node's checkpoint slots, because that would stall all other members.
     func checkpointMember(_ record: JobRecord, _ key: ContainerKey) {
         guard let open = record.openCheckpoint, record.checkpoint(open.generation) == nil, isRunning else { return }
         operate(.checkpoint) { [self] in
@@ -40,7 +41,7 @@ extension JobRunner {
             $0.barrier == .open || $0.openCheckpoint?.generation != generation
         }
         if let record { return record.openCheckpoint?.generation == generation }
-        // Before the report, which waits for a leader.
+        // Unlock before reporting, because the report waits for a leader.
         await bestEffort("unlock the network", of: key) { try await host.network?.unlockNetwork(key) }
         let isLate = ContinuousClock.now >= deadline
         let reason = isLate ? await barrierTimeoutReason() : "it was interrupted before the dump"
@@ -48,7 +49,7 @@ extension JobRunner {
         return false
     }
 
-    /// Waits for the end of a post-copy, as CRIU cannot dump missing pages; false if the checkpoint is given up.
+    /// Waits for the end of a post-copy, as CRIU cannot dump missing pages; false if the checkpoint is aborted.
     ///
     /// The network is locked already, so the other members are dumped meanwhile and do not time out.
     private func waitForMemory(_ generation: CheckpointGeneration, _ key: ContainerKey) async -> Bool {
@@ -91,7 +92,7 @@ extension JobRunner {
         await bestEffort("kill a frozen member", of: key) { try await host.stop(key, grace: .zero) }
     }
 
-    /// Waits until all members have the files of a generation; false if the restore is called off.
+    /// Waits until all members have the files of a generation; false if the restore is aborted.
     ///
     /// The gang's start timeout bounds the wait.
     func waitToRestoreWithGang(_ generation: CheckpointGeneration, _ key: ContainerKey) async -> Bool {
@@ -107,7 +108,7 @@ extension JobRunner {
 
     /// Reports a command, and then waits for a record that meets the condition.
     ///
-    /// Returns nil if the command is refused, the deadline passes or the operation is given up, even without a leader.
+    /// Returns nil if the command is refused, the deadline passes or the operation is aborted, even without a leader.
     private func waitForRecord(
         after command: Command? = nil,
         deadline: ContinuousClock.Instant? = nil,

@@ -11,7 +11,7 @@ extension JobRunner {
     /// The permit under which a container's output, result or data set is stored.
     func writePermit(for key: ContainerKey) -> WritePermit {
         WritePermit(name: "\(key)") { [self] in
-            // In this order, the state is at least as new as the lease.
+            // Read the lease first, so that the state is at least as new as the lease.
             let hadLease = fence.mayRun
             let record = await newestState.job(key.job)
             guard hadLease, fence.mayRun else { return .unknown }

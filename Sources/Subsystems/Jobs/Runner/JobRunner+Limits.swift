@@ -4,24 +4,23 @@ import Logging
 
 // Writing the limits of jobs to their containers.
 extension JobRunner {
-    /// Writes the limits of a record to its container, where they differ from what is written, and tells once what
-    /// fails.
+    /// Writes changed limits to the container's cgroup, and reports each failure once.
     ///
-    /// What could not be written is tried again whenever the job is looked at. A memory limit that the job does not fit
-    /// into is taken back instead: it would end the job at its next start.
+    /// A failed write is retried in every pass. A memory limit below the job's usage is reverted instead, because it
+    /// would kill the job at its next start.
     func applyLimits(_ record: JobRecord) {
         guard let failure = writeLimits(record) else { return }
         container?.pendingReport = Task(name: "job.note") { await reportFailure(failure) }
     }
 
-    /// What is to be told of a limit that was refused.
+    /// The report of a limit that could not be written.
     private struct LimitFailure: Sendable {
         var warning: Decision
-        /// The memory limit that was refused, and what gives the job back the one before.
+        /// The refused memory limit, and the resize that restores the previous one.
         var refused: (limit: ByteCount, undo: Resize)?
     }
 
-    /// Writes what differs; returns what is news about it, nil when all is well or was told before.
+    /// Writes the changed limits; returns a failure unless it was already reported.
     private func writeLimits(_ record: JobRecord) -> LimitFailure? {
         guard let status = container, status.exit == nil else { return nil }
         var refused: ByteCount?
@@ -32,9 +31,9 @@ extension JobRunner {
         var failure = LimitFailure(warning: JobEvent.limitNotApplied(problem).decision(for: record.id, at: now()))
         if let refused {
             let before = status.memoryLimit ?? record.specification.resources.memory
-            // Zero: none, as the job says.
+            // A memory limit of zero means none.
             let undo = Resize(job: record.id, memory: before ?? .zero, by: UserID(rawValue: node.rawValue), time: now())
-            // After a restore it may not be known which limit holds; the job fits into a smaller one still less.
+            // After a restore the current limit may be unknown. Revert to the job file's limit only if that is larger.
             let isLarger = before.map { $0 > refused } ?? true
             guard status.memoryLimit != nil || isLarger else { return failure }
             failure.refused = (refused, undo)
@@ -46,17 +45,16 @@ extension JobRunner {
 
     private func reportFailure(_ failure: LimitFailure) async {
         var commands: [Command] = [.job(.note([failure.warning]))]
-        // Somebody may have chosen another limit meanwhile.
+        // A user may have set another limit meanwhile.
         if let (limit, undo) = failure.refused, await newestState.job(undo.job)?.memoryLimit == limit {
             commands.append(.job(.requestResize(undo)))
         }
         let outcomes = await report(commands)
-        // The next refusal is news again, whatever it says; not so that of a limit which stays, and is tried again.
+        // After a revert, the next refusal must be reported even if its text is the same.
         if failure.refused != nil, outcomes.last?.refusal == nil { container?.limitsProblem = nil }
     }
 
-    /// Writes each limit by itself, so that one that is refused does not keep the other back; returns the first
-    /// refusal.
+    /// Writes each limit separately, so that one failure does not block the other; returns the failures as text.
     private func writeLimits(_ record: JobRecord, _ status: ContainerStatus, refused: inout ByteCount?) -> String? {
         var problem: String?
         if status.cpuLimit != record.cpuLimit, !status.isFrozen {
@@ -65,7 +63,7 @@ extension JobRunner {
                 container?.cpuLimit = record.cpuLimit
             } catch { problem = "\(error)" }
         }
-        // The memory limit is raised for the copy of the GPUs' memory.
+        // While the GPUs are suspended, the memory limit stays raised to hold their memory.
         guard status.suspendedGPUs == nil else { return problem }
         if record.memoryLimit == nil, status.memoryLimit != nil {
             do {
@@ -81,7 +79,7 @@ extension JobRunner {
                 container?.refusedMemory = nil
                 claim?.memory = limit
             } catch {
-                // Together they differ from what was told of the first alone.
+                // The combined text differs from an earlier report of the CPU limit alone, so it is reported.
                 problem = problem.map { "\($0); \(error)" } ?? "\(error)"
                 if error is MemoryLimitRefused {
                     refused = limit

@@ -4,9 +4,9 @@ import Logging
 
 // Pausing a container for its user.
 extension JobRunner {
-    /// Takes the next step of a pause or of its end; false when there is none.
+    /// Takes the next step of pausing or resuming; false if there is none.
     ///
-    /// The record learns of a freeze after it and of a thaw before it, so a container never runs without its clock.
+    /// A freeze is reported after it happens and a thaw before, so all running time counts against the time limit.
     func carryOutPause(_ record: JobRecord) -> Bool {
         guard let status = container, status.exit == nil, status.key.incarnation == record.incarnation,
             record.state.mayHaveContainer

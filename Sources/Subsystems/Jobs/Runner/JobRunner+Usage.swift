@@ -7,7 +7,7 @@ import QoS
 import ResourceSamples
 import Telemetry
 
-// What a job is allocated and what it uses.
+// A job's CPU allocation and measured usage.
 extension JobRunner {
     /// Writes the policy's allocation to the cgroup, and keeps its forecast.
     func apply(_ allocation: JobAllocation, to record: JobRecord, decidedAt began: ContinuousClock.Instant) {
@@ -43,7 +43,7 @@ extension JobRunner {
         }
     }
 
-    /// Takes the newest readings into what is known of a job.
+    /// Updates the job's runtime status and metrics from the newest samples.
     func measure(_ record: JobRecord) {
         guard var current = runtimeStatus else { return }
         current.consumed = consumed(record)
@@ -72,7 +72,7 @@ extension JobRunner {
         )
     }
 
-    /// The ledger with the newest reading of the present container.
+    /// The job's total CPU time, including the newest sample of its container.
     func consumed(_ record: JobRecord) -> Duration {
         guard let status = container, status.key.incarnation == record.incarnation,
             let reading = status.recent.last?.cpuTime
@@ -80,7 +80,7 @@ extension JobRunner {
         return record.ledger.settled + max(reading, record.ledger.current)
     }
 
-    /// Adds a point to the job's history.
+    /// Adds a sample to the job's history.
     func recordSample(at moment: Timestamp) {
         guard let current = runtimeStatus else { return }
         controller.writer.add(
@@ -105,7 +105,8 @@ extension JobRunner {
         return LedgerReading(job: job, incarnation: container.key.incarnation, consumed: reading)
     }
 
-    /// Whether a job has just consumed what its objective grants: told at once, since the moment counts.
+    /// Whether the job has just received the CPU time of its objective; that moment decides whether it met its
+    /// deadline.
     private func isNewlyGranted(_ record: JobRecord) -> Bool {
         guard case .cpuTime(let amount, _) = record.specification.objective, consumed(record) >= amount else {
             return false

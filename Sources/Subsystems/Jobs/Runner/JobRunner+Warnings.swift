@@ -1,7 +1,7 @@
 import ClusterState
 import JobModel
 
-// What a node reports about the files that a job has outside its container.
+// Warnings and events about a job's mounted files.
 extension JobRunner {
     /// Gives the job a warning that lasts to its end; returns when that is durable.
     ///
@@ -12,7 +12,7 @@ extension JobRunner {
         let text = redactsPaths ? withoutPaths(text) : text
         let commands: [Command] = [
             .checkpoint(.warnAboutFiles(job: job, text: text, time: now())),
-            // During an upgrade: this one lasts as long as the container, and stays in the history.
+            // The fallback during an upgrade, which lasts only as long as the container but stays in the history.
             .flow(.warnOfOutput(job: job, incarnation: incarnation, sentence: text, time: now())),
         ]
         guard let command = commands.first(where: { state.objection(to: $0) == nil }) else {

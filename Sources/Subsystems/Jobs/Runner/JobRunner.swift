@@ -9,32 +9,33 @@ import Replication
 import Telemetry
 import Waiting
 
-/// Everything that a node holds of one job, and the job's life cycle there.
+/// Reconciles one job on this node with its record in the replicated state.
 ///
-/// `JobRecord.task` says what is to be done. The runner does one operation at a time, reports its result as a command,
-/// and looks at the record again.
+/// `JobRecord.task` names the next step. The runner passes a start to the job's ``JobDriver``, a restore to
+/// ``ContainerRestorer`` and a migration to ``JobMigrator``. It runs one operation at a time, and reconciles again when
+/// that has ended. A job has at most one container here, because an older one is removed before the next starts.
 @NodeActor final class JobRunner {
-    /// Memory, devices and disk that are promised to a job.
+    /// The memory, GPUs and disk that are set aside for a job.
     struct Claim: Equatable {
         var memory: ByteCount
         var devices: [Int]
         var disk: ByteCount?
-        /// The block whose tasks hand it on.
+        /// The block of tasks that pass this claim from one to the next.
         var block: JobID?
     }
 
-    /// Something that takes time, done for one job.
+    /// A slow step of a job, with callbacks for the events that happen meanwhile.
     struct Operation {
-        /// What it is; the word goes into logs.
+        /// The raw value names the operation's task.
         enum Kind: String { case start, restore, stop, checkpoint, migrate, pause, resumeGPUs, report, mirror }
         var kind: Kind
-        /// Hears that the container ended, while a checkpoint is being taken.
+        /// Called when the container has ended.
         var containerEnded: (@Sendable () -> Void)?
-        /// Ends it early, with the reason, where that is possible.
+        /// Ends the operation early with a reason, if that is possible.
         var abort: (@Sendable (String) -> Void)?
-        /// Hears of each change of the job's record.
+        /// Called after each change of the job's record.
         var recordChanged: (@Sendable (JobRecord?) -> Void)?
-        /// Whether a container would stand still with nobody to thaw it if the agent ended now.
+        /// Whether the agent must abort the operation before it exits, so that no container stays frozen.
         var blocksAgentExit: (@Sendable () async -> Bool)?
     }
 
@@ -49,11 +50,11 @@ import Waiting
     var claim: Claim?
     /// Set for a task that runs ahead of the log.
     var blockRun: BlockRun?
-    /// The array of a task, and when this node set out to start it.
+    /// The array of a task, and when this node decided to start the task.
     var taskStart: (array: JobID, time: Timestamp)?
     /// The policy's last allocation and forecast, with the newest samples.
     var runtimeStatus: JobRuntimeStatus?
-    /// `QoS.JobView.width`, while the policy does not know the job.
+    /// The vCPUs that the job can use (`QoS.JobView.width`), kept while the CPU policy does not track the job.
     var width: VCPUCount?
     /// Whether the job has data whose file names must stay out of the replicated log.
     private(set) var redactsPaths = false
@@ -95,12 +96,12 @@ import Waiting
     func reconcile(_ state: ClusterState) {
         let record = state.job(job)
         let knownWidth = controller.qos.width(of: job) ?? width
-        // The policy forgets jobs that do not run here, and a suspended one comes back.
+        // The CPU policy forgets jobs that do not run here, but a suspended job may resume.
         if let record {
             redactsPaths = record.specification.allowedSites != nil || record.specification.datasets != nil
         }
         if record?.state == .suspended { width = knownWidth }
-        // First of all: the destination asks as soon as it knows.
+        // Update the endpoint first, because the destination asks as soon as it sees the migration.
         controller.endpoint.learn(
             record?.migration.flatMap { $0.source == node ? $0 : nil },
             of: job,
@@ -180,14 +181,14 @@ import Waiting
             }
         case .receive: break
         case .run(let incarnation):
-            if record.state == .checkpointing, record.role != .member, let open = record.openCheckpoint {
+            if record.state == .checkpointing, record.role.hasOwnLifecycle, let open = record.openCheckpoint {
                 return closeOrphanedCheckpoint(open)
             }
             guard let status, status.key.incarnation == incarnation else {
                 return reportLost(ContainerKey(job: record.id, incarnation: incarnation))
             }
             applyLimits(record)
-            if record.role == .member { checkpointMember(record, status.key) }
+            if !record.role.hasOwnLifecycle { checkpointMember(record, status.key) }
         case .checkpoint(let incarnation, _):
             guard let status, status.key.incarnation == incarnation else {
                 return reportLost(ContainerKey(job: record.id, incarnation: incarnation))
@@ -201,7 +202,7 @@ import Waiting
         }
     }
 
-    /// Runs the body as the job's one operation, then looks at the job again.
+    /// Runs the body as the job's only operation, and then reconciles the job again.
     func operate(_ kind: Operation.Kind, _ body: @escaping @NodeActor () async -> Void) {
         operation = Operation(kind: kind)
         Task(name: "job.\(kind.rawValue)") {
@@ -211,7 +212,7 @@ import Waiting
         }
     }
 
-    /// Lets the operation be ended early; at once if the job or the agent is stopping already.
+    /// Sets the operation's abort handler, and calls it at once if the job or the agent is already stopping.
     func onAbort(_ abort: @escaping @Sendable (String) -> Void) async {
         operation?.abort = abort
         if controller.isStopping, operation?.kind == .checkpoint { return abort(NodeController.stopReason) }
@@ -242,7 +243,7 @@ import Waiting
     }
 }
 
-// What all runners of a node share.
+// The node's services, which all runners share.
 extension JobRunner {
     nonisolated var node: NodeID { controller.node }
     nonisolated var host: any ContainerHost { controller.host }

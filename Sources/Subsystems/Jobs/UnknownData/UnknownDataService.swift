@@ -12,7 +12,7 @@ package import SubsystemCore
 import SwiftProtobuf
 import Transport
 
-/// One kind of users' data on a node, as far as the state has no record of it.
+/// One kind of user data on a node that the state has no record of, as after the restore of a backup.
 package protocol UnknownDataStore: Sendable {
     /// The first part of its items' IDs.
     var kind: WireUnknownItem.Kind { get }
@@ -23,7 +23,7 @@ package protocol UnknownDataStore: Sendable {
     func delete(_ item: WireUnknownItem) async throws
 }
 
-/// Reports this node's unknown data, and is the only one to delete it, on an order of the leader.
+/// Reports this node's unknown data, which is deleted only here and only on the leader's order.
 package actor UnknownDataService: Service {
     /// The most items in one reply.
     package static let itemLimit = 500
@@ -143,7 +143,7 @@ extension WireUnknownItem {
         id = "\(kind.rawValue)/\(name)"
     }
 
-    /// Nil for a kind of a later release.
+    /// The item's kind; nil if only a later release knows it.
     package var kind: Kind? { Kind(rawValue: String(id.prefix { $0 != "/" })) }
 
     /// Its ID without the kind.
@@ -155,7 +155,7 @@ extension WireUnknownItem {
 }
 
 extension WireUnknownReply {
-    /// With its items in the order of adoption, and no more than fit a reply.
+    /// The reply with its items sorted for adoption and cut to the limit.
     package var bounded: Self {
         func rank(_ item: WireUnknownItem) -> (Int, Double, String) {
             (WireUnknownItem.Kind.allCases.firstIndex { $0 == item.kind } ?? .max, item.timeUnixSeconds, item.id)

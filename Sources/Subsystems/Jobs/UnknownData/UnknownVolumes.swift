@@ -9,7 +9,7 @@ import Transport
 
 /// The folders on this node's storages that belong to no volume.
 package actor UnknownVolumes: UnknownDataStore {
-    /// How many nodes of a shared storage look at it; the mount may be missing on one.
+    /// How many nodes scan a shared storage; one is not enough, because its mount may be missing.
     private static let scannerLimit = 3
 
     package nonisolated let kind = WireUnknownItem.Kind.volume
@@ -54,7 +54,7 @@ package actor UnknownVolumes: UnknownDataStore {
         }
     }
 
-    /// Its use, or null if it takes too long to measure.
+    /// The folder's disk usage as JSON, or null if measuring takes too long.
     package func adoptionRecord(of item: WireUnknownItem) async throws -> Data {
         let use = await DiskUse.of([try await path(of: item)], timeout: .seconds(7))
         return try JSONEncoder().encode(use.map(QuotaWatch.weight))
@@ -72,7 +72,7 @@ package actor UnknownVolumes: UnknownDataStore {
 }
 
 extension WireUnknownItem {
-    /// What its ID says, if it is a volume.
+    /// The storage and folder in the ID of a volume; nil for other items.
     package var volume: (storage: String, folder: VolumeFolderName)? {
         let parts = name.split(separator: "/", maxSplits: 1).map(String.init)
         guard kind == .volume, parts.count == 2, let folder = VolumeFolderName(text: parts[1]) else { return nil }

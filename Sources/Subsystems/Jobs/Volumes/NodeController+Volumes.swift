@@ -6,7 +6,7 @@ import Replication
 
 import struct Containers.ContainerID
 
-/// What a node is doing with volumes; each entry has a task, which removes it.
+/// The node's background work on volumes; each entry is removed by its task.
 struct VolumeTasks {
     /// The volumes whose quotas are watched, and whether a writer has started since the last check.
     var watched: [VolumeID: Bool] = [:]

@@ -2,13 +2,14 @@ import ClusterState
 import JobModel
 import LinuxSystem
 
-/// Decides when a volume that jobs write is measured, and when they have exceeded its quota.
+/// Decides when to measure a volume, and whether its writers have exceeded the quota.
 ///
-/// Measuring reads the whole volume, so it is done only when the file system has lost as much as the quota leaves.
+/// Measuring walks the whole volume. Between periodic measurements it is therefore done only when the file system's
+/// free space has dropped by the remaining quota.
 struct QuotaWatch {
-    /// Between two readings of the free space.
+    /// The time between two readings of the free space.
     static let period = Duration.milliseconds(200)
-    /// The least that a file counts for on average, so that the quota also limits inodes.
+    /// The minimum average size that is charged for a file, so that the quota also limits inodes.
     private static let bytesPerFile: Int64 = 4096
     /// What a full volume may grow by: a shell or JupyterLab writes a little before its user can delete anything.
     private static let allowance = ByteCount.mebibytes(1)
@@ -17,12 +18,12 @@ struct QuotaWatch {
     private var tolerated: ByteCount?
     private var used = ByteCount.zero
     private var lastFree: DiskUse?
-    /// What the file system has lost since the last measurement.
+    /// The drop in free space since the last measurement.
     private var written = ByteCount.zero
-    /// When the next measurement may and must be made.
+    /// The earliest and latest time of the next measurement.
     private var next: ClosedRange<ContinuousClock.Instant>?
 
-    /// What an amount of space and inodes counts for.
+    /// The bytes that are charged for an amount of space and inodes.
     static func weight(of use: DiskUse) -> ByteCount { .bytes(max(0, use.bytes, use.files * bytesPerFile)) }
 
     /// Takes a reading of the free space, and says whether to measure now.
@@ -36,7 +37,7 @@ struct QuotaWatch {
     /// Takes a measurement that took `cost`, and says whether the writers are to be killed.
     mutating func isExceeded(by use: ByteCount, of volume: Volume, cost: Duration, now: ContinuousClock.Instant) -> Bool
     {
-        // What others delete can hide what these jobs write, so it is also measured regularly.
+        // Deletions by others can hide these jobs' writes, so the volume is also measured periodically.
         next = (now + cost)...(now + max(.seconds(30), cost * 20))
         used = use
         written = .zero

@@ -16,15 +16,15 @@ struct VolumeFolder: Sendable {
     /// Holds the file journals of its jobs, and what their rollbacks have set aside.
     var recoveryPath: String { path + ".recovery" }
 
-    /// Creates it, but not the storage's own folder: that is missing where a file system is not mounted.
+    /// Creates the volume's folder, but not the storage's, whose absence means that it is not mounted.
     func create() throws {
         guard FileSystem.status(storage.path, followingLinks: true)?.kind == .folder else { throw missing }
         try FileSystem.createFolder(storage.root, mode: 0o700)
         try requirePrivateRoot()
         try FileSystem.createFolder(path, mode: 0o700)
-        // For any user of any image. The folders above it keep out the users of the node.
+        // Any user of any image may write. The parent folders keep out the node's users.
         try FileSystem.setMode(path, 0o777)
-        // Its record says from now on that it exists.
+        // The folder must be durable before the volume's record says that it exists.
         for made in [storage.root, FileSystem.parent(of: path), path] { try FileSystem.synchronizeFolder(of: made) }
     }
 
@@ -40,7 +40,7 @@ struct VolumeFolder: Sendable {
         )
     }
 
-    /// A missing folder is never created anew, because a job would then take the empty one for its data.
+    /// Opens the folder; a missing one is not recreated, because the job would mistake it for its data.
     func open() throws -> HeldFile {
         try requirePrivateRoot()
         guard FileSystem.exists(path) else { throw missing }

@@ -2,7 +2,7 @@ import ClusterState
 import JobModel
 import LinuxSystem
 
-/// Creates a job's volumes at their first use, and has those that it can write held to their quotas.
+/// Creates a job's volumes at their first use, and starts enforcing the quotas of the writable ones.
 struct VolumeHook: JobHook {
     let watchQuota: @NodeActor (VolumeID) -> Void
 

@@ -3,7 +3,9 @@ import ClusterState
 import Containers
 import ResourceSamples
 
-/// The containers that the tasks of arrays with `reuse` share, and which task is in which.
+/// Tracks the containers that are shared by the tasks of arrays with `reuse`.
+///
+/// A container runs one task at a time, and only tasks of the same ``Shape``. A retired container takes no more tasks.
 struct ContainerPool {
     /// What tasks must have in common to share a container; the rest is the same throughout an array.
     struct Shape: Equatable {
@@ -37,15 +39,15 @@ struct ContainerPool {
 
     struct Container {
         var channel: TaskChannel
-        /// Nil once it takes no further task.
+        /// Nil once the container is retired.
         var shape: Shape?
-        /// What comes before a task's own arguments.
+        /// The init's arguments, which precede each task's command.
         var prefix: [String] = []
         var environment: [JobSpecification.EnvironmentVariable] = []
-        /// Its counters, with the CPU time of all earlier tasks set aside.
+        /// The cgroup's counters, which exclude the CPU time of earlier tasks.
         var counters: SystemContainerHost.OpenContainer?
         var owner: UserID?
-        /// The task that runs in it.
+        /// The task that is running in the container.
         var task: ContainerKey?
         var taskCount = 0
         var lastUse = ContinuousClock.now
@@ -59,7 +61,7 @@ struct ContainerPool {
         var lastSample: CgroupSample?
     }
 
-    /// Bounds the journal, and the files that tasks leave behind.
+    /// The most tasks in one container, which bounds its journal and the files that tasks leave behind.
     static let taskLimit = 1000
     /// How long a container waits for another task.
     static let idleLimit = Duration.seconds(1)
@@ -86,7 +88,7 @@ struct ContainerPool {
         processes[key] = Process(container: id)
     }
 
-    /// Lets no task follow this one in its container.
+    /// Retires the container in which a task is running.
     mutating func retire(containerOf key: ContainerKey) {
         if let id = container(running: key) { containers[id]?.shape = nil }
     }

@@ -10,7 +10,7 @@ struct PortProbe: Sendable {
 
     var address: IPv4Address
     var port: Int
-    /// Nil only connects.
+    /// The path of an HTTP check; nil for a TCP check.
     var path: String?
     var timeout: Duration
     var headers: [Label] = []
@@ -39,7 +39,7 @@ struct PortProbe: Sendable {
             + "so change `port` or the program's setting"
     }
 
-    /// Those of this thread's network namespace; a kernel without IPv6 has only the first table.
+    /// The listening sockets in this thread's network namespace; a kernel without IPv6 has no `tcp6` table.
     private static var listeners: [(port: Int, isLoopback: Bool)] {
         ["tcp", "tcp6"].compactMap { try? FileSystem.readText("/proc/thread-self/net/\($0)", limit: 16 << 20) }
             .flatMap(TCPTable.listeners)
@@ -74,7 +74,7 @@ struct PortProbe: Sendable {
         return words.count > 1 && words[0].hasPrefix("HTTP/1.") && words[1].count == 3 ? Int(words[1]) : nil
     }
 
-    /// The error number, if it fails.
+    /// Connects the socket; returns the errno of a failure.
     private func connect(_ descriptor: Int32, until deadline: ContinuousClock.Instant) -> Int32? {
         var target = sockaddr_in()
         target.sin_family = sa_family_t(AF_INET)

@@ -2,16 +2,16 @@ import QoS
 
 /// Divides a node's CPUs among containers without cgroups, as the kernel would by their weights.
 enum ProcessorShares {
-    /// What one container is held to; nil is no restriction.
+    /// The CPU limit and affinity of one container; nil means unrestricted.
     struct Share: Equatable {
         var limit: Double?
-        /// Positions among the node's CPUs.
+        /// Indexes into the node's CPUs.
         var processors: Range<Int>?
     }
 
-    /// Restricts only those that want more than their share.
+    /// Limits each container whose demand exceeds its weighted share, and pins it to a range of CPUs of that size.
     ///
-    /// Stopping alone would not do: while a job with many threads runs, it crowds out the others on every CPU.
+    /// Throttling alone is not enough: whenever a job with many threads runs, it crowds out the others on every CPU.
     static func plan(_ claims: [(weight: Double, demand: Double)], processors: Int) -> [Share] {
         let demands = claims.map { min($0.demand, Double(processors)) }
         var plan = claims.map { _ in Share() }
@@ -28,6 +28,6 @@ enum ProcessorShares {
         return plan
     }
 
-    /// In vCPUs; demand is an average of samples, and never exact.
+    /// A margin in vCPUs, because demand is an average of samples and never exact.
     private static let tolerance = 0.05
 }

@@ -7,7 +7,7 @@ import Waiting
 
 // Calls that can block for long, and must not hold up other jobs.
 extension SystemContainerHost {
-    /// Runs the body on threads of its own if the job has paths of the node: a mount can hang after it was checked.
+    /// Runs the body on dedicated threads if the job uses node paths, because a mount can hang after it was checked.
     func isolatingBlocks(of job: JobSpecification, _ body: @escaping @Sendable () async throws -> Void) async throws {
         if job.touchesNodePaths { try await ThreadExecutor.run(body) } else { try await body() }
     }
@@ -21,7 +21,7 @@ extension SystemContainerHost {
         }
     }
 
-    /// On a thread, because the kernel first reclaims what exceeds the share.
+    /// Sets the bound on a separate thread, because the write blocks while the kernel reclaims memory.
     package func setMemoryShare(_ share: ByteCount, of key: ContainerKey) async throws {
         guard let group = open.withLock({ $0[key] })?.group else { return }
         try await tryOnThread { try group.setMemoryLimit(share) }

@@ -5,7 +5,7 @@ import LinuxSystem
 import Logging
 
 extension SystemContainerHost: CheckpointHost {
-    /// Names of what travels with CRIU's images: CRIU leaves files alone that it does not know.
+    /// The names of extra files beside CRIU's images, which CRIU ignores.
     static let specificationName = "godwit-container.json"
     static let imageKeyName = "godwit-image"
 
@@ -36,7 +36,7 @@ extension SystemContainerHost: CheckpointHost {
         try makeFolders(key, "restore")
     }
 
-    /// Whether a name is one that ``makeFolders(_:_:)`` gives; nothing else in that folder is ours to remove.
+    /// Whether ``makeFolders(_:_:)`` could have created a folder of this name; no other folder may be removed.
     static func isFolderName(_ name: String) -> Bool {
         guard let dash = name.lastIndex(of: "-"),
             ["checkpoint", "restore", "migration"].contains(name[name.index(after: dash)...])
@@ -52,7 +52,7 @@ extension SystemContainerHost: CheckpointHost {
     }
 
     package func freeze(_ key: ContainerKey) async throws {
-        // While it still runs, so that no frame finds it frozen.
+        // Lock the network first, so that no frame reaches the frozen container.
         try await runtime.lockNetwork(of: id(key))
         // A throttled process can be frozen only when its next period begins, so the quota goes first.
         let group = try runtime.group(of: id(key))
@@ -63,7 +63,7 @@ extension SystemContainerHost: CheckpointHost {
         }
     }
 
-    /// CRIU cannot stop a thread that waits in vfork(2) for a frozen child, so the child is given time to get on.
+    /// Freezes the container at a moment when no thread waits in vfork(2), because CRIU cannot stop such a thread.
     private func freezeOutsideVfork(_ key: ContainerKey) async throws {
         let group = try runtime.group(of: id(key))
         let deadline = ContinuousClock.now + .seconds(5)
@@ -92,7 +92,7 @@ extension SystemContainerHost: CheckpointHost {
         try await runtime.thaw(id(key))
         try runtime.unfreeze(id(key))
         do { try await unlockNetwork(key) } catch {
-            // It runs, and that is what was asked for; the next thaw tries again.
+            // The thaw itself has succeeded, and the next one tries to unlock again.
             logger.error("container.network.failed", metadata: ["container": "\(key)", "error": "\(error)"])
         }
     }
@@ -111,7 +111,7 @@ extension SystemContainerHost: CheckpointHost {
         try await completeImages(of: key, specification, in: folders)
     }
 
-    /// Puts beside CRIU's images what a restore needs besides them.
+    /// Adds the other files that a restore needs to CRIU's images.
     func completeImages(of key: ContainerKey, _ job: JobSpecification, in folders: CheckpointFolders) async throws {
         if folders.root.hasSuffix(Self.migrationSuffix) {
             await exportJournals(of: key, to: folders.images)
@@ -124,7 +124,7 @@ extension SystemContainerHost: CheckpointHost {
     }
 
     package func captureLayer(_ key: ContainerKey, into folders: CheckpointFolders) async throws -> Bool {
-        // The runtime copies the layer while CRIU dumps: both read what stands still.
+        // The runtime has already copied the layer, in parallel with the dump.
         FileSystem.exists(folders.layer)
     }
 

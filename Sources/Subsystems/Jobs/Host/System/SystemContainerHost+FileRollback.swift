@@ -39,7 +39,7 @@ extension SystemContainerHost: FileRollbackHost {
             guard try await runtime.summarizeFiles(of: id(key)) else { return }
             try await tryOnThread { [journals] in try journals[key.job.rawValue].exportForMigration(to: images) }
         } catch {
-            // The migration needs none of it, and a restore warns of what is missing.
+            // The migration does not need the journals, and a later restore warns if they are missing.
             logger.warning("journal.export.failed", metadata: ["container": "\(key)", "error": "\(error)"])
         }
     }
@@ -79,7 +79,7 @@ extension SystemContainerHost: FileRollbackHost {
         }
     }
 
-    /// What a container is tracked with; `images` is nil for one that starts from the beginning.
+    /// The file tracking of a container; `images` is nil if it starts from the beginning.
     func tracking(of plan: ContainerPlan, images: String?) async throws -> FileTracking? {
         guard let attempt = plan.trackedAttempt else { return nil }
         let mounts = try await writableMounts(of: plan, images: images).filter { !$0.isExempt }
@@ -87,7 +87,7 @@ extension SystemContainerHost: FileRollbackHost {
         return FileTracking(mounts, incarnation: plan.key.incarnation.rawValue, attempt: images == nil ? attempt : nil)
     }
 
-    /// In the background and one at a time, since the file server of a volume may not answer.
+    /// Starts at most one sweep in the background, because a volume's file server may hang.
     package func sweepJournals(at now: Timestamp, hasEnded: @escaping @Sendable (JobID) async -> Bool) {
         guard !isSweepingJournals.withLock({ exchange(&$0, with: true) }) else { return }
         Task(name: "journal.sweep") { [self, journals] in
@@ -99,7 +99,7 @@ extension SystemContainerHost: FileRollbackHost {
         }
     }
 
-    /// For a job that was forgotten before a sweep has seen its end.
+    /// Removes the journals of a job whose record was deleted before a sweep saw its end.
     func removeJournals(of job: JobID) async throws {
         let own = journals[job.rawValue]
         if own.exists { try await tryOnThread { try own.remove() } }

@@ -7,13 +7,13 @@ import LinuxSystem
 import Logging
 import SwiftProtobuf
 
-// What containers are given, and what is kept of them.
+// The mounts, input files and output of containers.
 extension SystemContainerHost {
-    /// The job's own, and for one among the node's programs the folders that are open to its user.
+    /// The job's mounts; a job that runs on the node's root file system also gets the folders open to its user.
     func mounts(of plan: ContainerPlan) -> [JobSpecification.Mount] {
         let own = plan.specification.mounts
         guard plan.specification.runsOnNodeFiles, let securityContext = plan.securityContext else { return own }
-        // One that this node lacks, or that the account cannot reach, is not the job's fault.
+        // Skip an open folder that this node lacks or the user cannot reach, because the job did not ask for it.
         return own
             + securityContext.openFolders(beside: own).filter { folder in
                 do { try runtime.userFiles.requireMounts([folder], under: securityContext) } catch {
@@ -43,10 +43,10 @@ extension SystemContainerHost {
 
     // MARK: Output
 
-    /// Where the output of a container lies until that is removed.
+    /// The folder that holds a container's output until the container is removed.
     func outputFolder(of key: ContainerKey) -> String { "\(runtime.configuration.stateFolder)/output/\(key)" }
 
-    /// What cannot be stored is moved to ``NodeFiles/keptOutputs``, from where a repetition takes it.
+    /// Stores a container's output; after a failure it is moved to ``NodeFiles/keptOutputs`` for a retry.
     package func storeOutput(
         of key: ContainerKey,
         for job: JobRecord,
@@ -60,7 +60,7 @@ extension SystemContainerHost {
         let keptOutputs = nodeFiles.keptOutputs
         do {
             try FileSystem.createFolder(folder, mode: 0o700)
-            // An agent before this one may have come so far.
+            // A previous agent may have kept the output already.
             if case let kept = try keptOutputs.folder(of: id), FileSystem.exists(kept) {
                 try FileSystem.move(kept, to: folder)
                 try await keptOutputs.discard(id)
@@ -70,7 +70,7 @@ extension SystemContainerHost {
             let plan = reused == nil ? try await takeOut(files.outputPaths, of: key, for: job) : nil
             report.missing = plan?.missing ?? []
             report.warnings = plan?.warnings ?? []
-            // Output that cannot be stored is kept, whereas a copy that hangs could not even be cancelled.
+            // Check the file servers first: after a failure the output is kept, but a hanging copy cannot be cancelled.
             let staged = files.stagedNodePaths.filter(\.isWritten).map(\.path)
             try await waitUntilResponsive(staged + [job.specification.outputFolder].compactMap(\.self), for: job)
             var links: [String] = []
@@ -110,7 +110,7 @@ extension SystemContainerHost {
                 )
             }
         } catch {
-            // Another attempt's output counts, and this one goes with its container.
+            // A newer attempt has superseded this one, whose output is removed with its container.
             if WritePermit.current?.isSuperseded == true { return report }
             let reason = error is CancellationError ? "it was cancelled meanwhile" : "\(error)"
             let description = WireKeptOutput.with {
@@ -135,5 +135,4 @@ extension SystemContainerHost {
         }
         return report
     }
-
 }

@@ -31,10 +31,10 @@ struct GPUSuspension: Codable {
 }
 
 extension SystemContainerHost: GPUCheckpointHost {
-    /// Beside CRIU's images.
+    /// The name of the suspension's file beside CRIU's images.
     private static let suspensionName = "godwit-gpus.json"
 
-    /// Not in the container's folder, because a restore needs it before that exists.
+    /// The suspension's file, which is outside the container's folder because a restore needs it earlier.
     func gpuSuspensionFile(_ key: ContainerKey) -> String {
         "\(runtime.configuration.runtimeFolder)/suspended-gpus/\(key)"
     }
@@ -48,7 +48,7 @@ extension SystemContainerHost: GPUCheckpointHost {
         let group = try runtime.group(of: id)
         guard !hasSuspendedGPUs(key) else { throw CUDAError("they are still being resumed") }
         try requireThawed(group)
-        // Saves the copy when CRIU would refuse anyway. The driver closes its own files and sockets.
+        // Avoid copying GPU memory if CRIU would refuse the dump anyway. The driver closes its own files and sockets.
         let obstacles = try await runtime.checkpointObstacles(of: id, tcpEstablished: job.checkpoint.tcpEstablished)
         if let obstacle = obstacles.first(where: { $0.kind != .gpuDevice && $0.kind != .externalUnixSocket }) {
             throw ContainerError(.checkpointObstructed, obstacle.reason, remedy: obstacle.remedy)
@@ -68,7 +68,7 @@ extension SystemContainerHost: GPUCheckpointHost {
                 suspension.processes?.append(process)
                 try suspension.write(to: file)
             } else if case .checkpoint = request, !hasReservedMemory {
-                // Again, now that the job can allocate no more.
+                // Measure again, now that the job cannot allocate more.
                 suspension.snapshot = try await measure()
                 try suspension.write(to: file)
                 try requireHostMemory(for: suspension)
@@ -149,7 +149,7 @@ extension SystemContainerHost: GPUCheckpointHost {
         if stored.processes == nil { mapping = try await gpuMapping(stored, onto: indexes, processes: processes) }
         let transition = GPUTransition(processes, to: .running(devices: mapping), timeouts: gpuTimeouts(stored))
         let found = try await helper.carryOut(transition, isMember: { try group.processes().contains($0) }) { request in
-            // A restore on a device without room ruins the process.
+            // Restoring onto a device without enough free memory would corrupt the process.
             if case .restore = request { _ = try await gpuMapping(stored, onto: indexes, processes: processes) }
         }
         // The driver answers alike for a process without CUDA and for one that it cannot reach, which would hang.
@@ -197,7 +197,7 @@ extension SystemContainerHost: GPUCheckpointHost {
         GPUTimeouts(call: gpus.configuration.checkpointTimeout, memory: suspension.snapshot.memory)
     }
 
-    /// The copy is in host memory twice: in the process, and in its dump.
+    /// Throws unless host memory can hold the GPU memory twice: in the process, and in its dump.
     private func requireHostMemory(for suspension: GPUSuspension) throws {
         let needed = suspension.hostMemory + suspension.snapshot.memory
         let free = try Machine.memory().available

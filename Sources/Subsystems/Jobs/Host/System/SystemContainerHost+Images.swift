@@ -4,18 +4,18 @@ package import Containers
 import LinuxSystem
 import Logging
 
-// Which image a job runs from, and which ones may go.
+// Choosing, pinning and garbage collecting the images of jobs.
 extension SystemContainerHost {
     /// Refuses a job that its security context forbids before anything is fetched.
     package func image(for plan: ContainerPlan) async throws -> PreparedImage? {
         try plan.securityContext?.check(plan.specification)
         guard let image = plan.image else { return try await prepareImage(plan) }
-        // It comes from the task before in the block. A task that can be checkpointed needs its own note.
+        // The image was inherited from the block's previous task. A task that can be checkpointed needs its own pin.
         if !plan.specification.reusesContainer { nodeFiles.pin(image.pin, of: plan.key.job, isStored: image.size > .zero) }
         return image
     }
 
-    /// The image of a checkpoint, which alone fits to it.
+    /// Prepares exactly the pinned image, as a checkpoint requires.
     func prepareImage(_ plan: ContainerPlan, pinned: PinnedImage) async throws -> PreparedImage {
         let access = await supplier.imageAccess(of: plan.key.job)
         let image = try await images.prepare(
@@ -28,15 +28,16 @@ extension SystemContainerHost {
         return image
     }
 
-    /// The image that the job had at its first start, so that a registry is asked once and all iterations run the same
-    /// program, as do the tasks of an array on this node.
+    /// Prepares the image of the job's first start, or resolves it now.
+    ///
+    /// The registry is thus asked once, and all iterations run the same program. So do an array's tasks on this node.
     func prepareImage(_ plan: ContainerPlan) async throws -> PreparedImage {
         let owner = plan.array ?? plan.key.job
         let access = await supplier.imageAccess(of: plan.key.job)
         if let known = jobImages.image(of: plan.key.job) ?? jobImages.image(of: owner),
             let image = await images.image(known.key)
         {
-            // The rules may have changed since then.
+            // The cluster's image policy may have changed since the image was pinned.
             if access.denial != nil || access.needsSignature { return try await prepareImage(plan, pinned: known) }
             nodeFiles.pin(known, of: plan.key.job, isStored: image.size > .zero)
             return image
@@ -61,12 +62,12 @@ extension SystemContainerHost {
         await collectImages()
     }
 
-    /// Removes images that no job can need any more, when all together are too large.
+    /// Removes unpinned images while the cache exceeds its limit.
     func collectImages() async {
         // On a small disk, the cache must not take the space that jobs need.
         let free = (try? FileSystem.space(at: runtime.configuration.stateFolder))?.available
         do {
-            // One that was prepared in this moment is not noted yet.
+            // Recent images are spared, because they may not be pinned yet.
             let removed = try await images.collectGarbage(
                 limit: min(cacheLimit, free ?? cacheLimit),
                 keeping: jobImages.all,

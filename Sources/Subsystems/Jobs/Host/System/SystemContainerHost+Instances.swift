@@ -5,7 +5,7 @@ import ResourceSamples
 import Synchronization
 
 extension SystemContainerHost: InstanceHost {
-    /// Threads that are read for one measurement.
+    /// The most threads that one measurement reads.
     private static let threadLimit = 512
 
     package func run(
@@ -32,7 +32,7 @@ extension SystemContainerHost: InstanceHost {
                 headers: check.headers ?? [],
                 explainsRefusal: explains
             )
-            // From inside, so that no firewall rule can make an instance fail its checks.
+            // Probe from inside the namespace, so that no firewall rule can fail the check.
             return try await NetworkNamespace.run(at: "/proc/\(process)/ns/net") { probe.run() }
         } catch { return "the check could not be run: \(error)" }
     }
@@ -70,7 +70,7 @@ extension SystemContainerHost: InstanceHost {
         var times: [Int32: Duration] = [:]
         for process in processes(of: key.job) {
             for name in (try? FileSystem.list("/proc/\(process)/task")) ?? [] {
-                // Too many to measure: a part of them would miss the busiest.
+                // Give up if there are too many threads, because a subset could miss the busiest.
                 guard times.count < Self.threadLimit else { return [:] }
                 guard let thread = Int32(name),
                     let line = try? FileSystem.readLine("/proc/\(process)/task/\(name)/schedstat"),

@@ -6,16 +6,16 @@ package import Copies
 import LinuxSystem
 import ResourceSamples
 
-// What outlives an agent of a move, and what a job that comes here needs.
+// The dumps of outgoing migrations, which survive an agent restart, and the checks for incoming ones.
 extension SystemContainerHost: MigrationHost {
-    /// Ends the name of a folder with a dump that goes to another node.
+    /// The suffix of a migration's dump folder.
     static let migrationSuffix = "-migration"
-    /// In such a folder: that the container may have been handed over, and for which of the job's moves.
+    /// A file in the dump folder that marks a possible hand-over, and contains the migration's number.
     private static let markName = "held"
-    /// In such a folder: that the memory is not in it.
+    /// A file in the dump folder that marks a dump without memory.
     private static let lazyName = "lazy"
 
-    /// Containers that may have been handed over, with their moves.
+    /// The containers that may have been handed over, with the numbers of their migrations.
     func heldMigrations() -> [ContainerID: UInt64] {
         var found: [ContainerID: UInt64] = [:]
         for name in (try? FileSystem.list(scratch)) ?? [] where name.hasSuffix(Self.migrationSuffix) {
@@ -23,7 +23,7 @@ extension SystemContainerHost: MigrationHost {
             guard id.parts != nil, let mark = try? FileSystem.readLine("\(scratch)/\(name)/\(Self.markName)") else {
                 continue
             }
-            // One that cannot be read is one all the same: no move has the number 0, so it is settled through the log.
+            // A corrupt mark still counts. No migration has the number 0, so the log decides who owns the job.
             found[id] = UInt64(mark) ?? 0
         }
         return found
@@ -114,7 +114,7 @@ extension SystemContainerHost: MigrationHost {
         try ContainerRuntime.dumpedMemory(in: images)
     }
 
-    /// What another node asks before it takes a job.
+    /// Describes a job's container to the destination of a migration.
     package func migrationFacts(of job: JobID) -> MigrationFacts {
         let key = openContainers.filter { $0.job == job }.max()
         let memory = key.flatMap { sample($0) }?.memory ?? .zero
@@ -151,7 +151,7 @@ extension SystemContainerHost: MigrationHost {
                 remedy: "Free memory, or give checkpoints.tmpfs more space."
             )
         }
-        // Now, while the job still runs.
+        // Fetch the files now, while the job still runs on the source.
         _ = try await sharedFiles(of: job, specification)
         _ = try await datasetMounts(of: job, specification)
         let access = await supplier.imageAccess(of: job)

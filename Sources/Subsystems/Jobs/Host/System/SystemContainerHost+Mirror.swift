@@ -5,7 +5,7 @@ import LinuxSystem
 import Logging
 
 extension SystemContainerHost {
-    /// The folder of a job that is a mirrored one.
+    /// The folder of a mirrored job; nil for other jobs.
     func mirrorFolder(of key: ContainerKey, for job: JobRecord) -> MirrorFolder? {
         job.specification.isMirrored ? mirroring?.folder(of: key) : nil
     }

@@ -6,12 +6,12 @@ import Logging
 import ResourceSamples
 import Synchronization
 
-// Tasks as processes in containers that stay. While a task runs, its key names that container, so limits, pauses,
-// alarms and the lease work as for any job. Whatever kills the container ends that one task.
+// Runs array tasks as processes in a reused container. While a task runs, its key maps to that container, so limits,
+// pauses, alarms and the lease work as for any job. Killing the container ends only that task.
 extension SystemContainerHost {
     private static let indexVariable = "GODWIT_TASK_INDEX"
 
-    /// Starts a task in an idle container of its array, or in a new one; false when it needs one for itself.
+    /// Starts a task in an idle or new shared container; false if the task needs its own container.
     func startReusing(_ plan: ContainerPlan, image: PreparedImage) async throws -> Bool {
         let job = plan.specification
         guard job.reusesContainer, plan.network == nil, runtime.hasInit,
@@ -37,7 +37,7 @@ extension SystemContainerHost {
         }
         var request = try await startRequest(shared, image: image)
         request.id = request.id.reused
-        // An agent may have ended between making it and starting this task in it.
+        // The ID is taken if a previous agent created the container but stopped before it started this task.
         if pool.withLock({ $0.containers[request.id] != nil }) { request.id = request.id.reused }
         let id = request.id
         var container = ContainerPool.Container(channel: try runtime.tasks(of: id), shape: shape)
@@ -61,7 +61,7 @@ extension SystemContainerHost {
         return container
     }
 
-    /// False when the container did not take the task.
+    /// Starts a task in a shared container; false if the container did not accept it.
     private func send(_ plan: ContainerPlan, to container: ContainerPool.Container) -> Bool {
         let job = plan.specification
         let key = plan.key
@@ -125,7 +125,7 @@ extension SystemContainerHost {
         return Self.exit(ofTask: own, in: whole, isMachineOutOfMemory: last?.isMachineOutOfMemory ?? false)
     }
 
-    /// A task without an end of its own has that of its container, unless that is only the init's exit code.
+    /// A task's exit, or else its container's; an ordinary exit code of the init means that the task was lost.
     private static func exit(
         ofTask own: Containers.ContainerExit?,
         in whole: Containers.ContainerExit?,
@@ -138,10 +138,10 @@ extension SystemContainerHost {
         return end
     }
 
-    /// Also when the lease has frozen it.
+    /// Kills a shared container, even one that is frozen for an expired lease.
     private func kill(_ id: ContainerID) async { await bestEffort("kill a reused container", of: id) { try await runtime.group(of: id).kill() } }
 
-    /// Kills a container that takes no more tasks, and removes it after the last of them, whose ends and logs it holds.
+    /// Kills a container once it is retired, and removes it after all its tasks, whose exits and logs it holds.
     private func removeWhenSpent(_ id: ContainerID) {
         Task(name: "container.reused") {
             while !pool.withLock({ $0.isSpent(id) }) { try? await Task.sleep(for: ContainerPool.idleLimit / 2) }
@@ -156,7 +156,7 @@ extension SystemContainerHost {
         }
     }
 
-    /// The tasks in a container of the previous agent; one may still run, and none follows it.
+    /// Adopts the tasks in a previous agent's shared container, which is retired; the last task may still run.
     func adoptReused(_ adopted: AdoptedContainer) throws -> [FoundContainer] {
         let id = adopted.id
         var container = ContainerPool.Container(channel: try runtime.tasks(of: id))

@@ -17,7 +17,7 @@ extension SystemContainerHost {
             (try? runtime.group(of: id(key)) as? ProcessTree).flatMap { tree in (try? tree.claim()).map { (tree, $0) } }
         }
         for (tree, share) in zip(trees, ProcessorShares.plan(trees.map(\.1), processors: Machine.processorCount)) {
-            // It may have been removed in this moment.
+            // The container may just have been removed.
             try? tree.0.confine(to: share.limit.map { VCPUCount($0) }, on: share.processors)
         }
     }

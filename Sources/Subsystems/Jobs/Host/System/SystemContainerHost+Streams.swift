@@ -19,14 +19,14 @@ extension RecordedStreams {
 
 // The `stdout` and `stderr` of `output`, which follow a job through its checkpoints, migrations and iterations.
 extension SystemContainerHost {
-    /// For a container that starts its program; nil when its streams are not stored.
+    /// The output that precedes a newly started container's; nil if its streams are not stored.
     func earlierOutput(of plan: ContainerPlan) -> EarlierOutput? {
         guard plan.storesStreams else { return nil }
         guard plan.completedIterations > 0 else { return .empty }
         return streams(of: plan.key.job, afterIterations: plan.completedIterations).last.map { .recorded($0) } ?? .lost
     }
 
-    /// For a container that is restored; nil also for a checkpoint of 0.5.0, whose output is only in the logs.
+    /// The output that precedes a restored container's; nil also for a checkpoint of 0.5.0, which has none.
     func earlierOutput(of plan: ContainerPlan, images: String) -> EarlierOutput? {
         let dumped = RecordedStreams.dumped(in: images)
         return plan.storesStreams && dumped.exists ? .recorded(dumped) : nil
@@ -90,7 +90,7 @@ extension SystemContainerHost {
         {
             let done = job.completedIterations + 1
             if done < count { try await tryOnThread { try streams.link(to: .afterIterations(done, in: logs)) } }
-            // The one before is still needed if this iteration is not counted after all.
+            // Keep the previous iteration's copy, in case this iteration must be repeated.
             for old in self.streams(of: key.job, afterIterations: done - 2) { try old.remove() }
         }
         if streams.isComplete { return nil }

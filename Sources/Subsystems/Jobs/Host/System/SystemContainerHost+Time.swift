@@ -2,25 +2,25 @@ package import Containers
 import Synchronization
 
 extension SystemContainerHost {
-    /// Through the shim.
+    /// Passes the alarm to the container's shim.
     package func setAlarm(_ alarm: ContainerAlarm?, of key: ContainerKey) throws {
         guard pool.withLock({ $0.processes[key] == nil || $0.container(running: key) != nil }) else { return }
         try runtime.setAlarm(alarm, of: id(key))
     }
 
-    /// With the freezer of its cgroup.
+    /// Freezes or thaws the container's cgroup.
     package func setPaused(_ isPaused: Bool, of key: ContainerKey) async throws {
         pool.withLock { $0.retire(containerOf: key) }
         try await runtime.setPaused(isPaused, of: id(key))
     }
 
-    /// By a mark in its folder.
+    /// Whether the container's folder has a pause marker.
     package func isPaused(_ key: ContainerKey) -> Bool { runtime.isPaused(id(key)) }
 
-    /// As its shim does.
+    /// Freezes the container, as its shim does when the lease expires.
     package func freezeForLease(_ key: ContainerKey) throws { try runtime.freezeForLease(id(key)) }
 
-    /// By their marks.
+    /// The containers that are marked as frozen for an expired lease.
     package func frozenForLease() -> [ContainerKey] {
         runtime.frozenForLease().compactMap { id in
             id.parts.map { ContainerKey(job: $0.job, incarnation: $0.incarnation) }
@@ -28,6 +28,6 @@ extension SystemContainerHost {
         }
     }
 
-    /// With the freezer of its cgroup.
+    /// Thaws the container's cgroup, unless it is paused.
     package func thawAfterLease(_ key: ContainerKey) throws { try runtime.thawAfterLease(id(key)) }
 }

@@ -14,7 +14,7 @@ package import ResourceSamples
 import Synchronization
 package import Tunnels
 
-/// The containers of this node through runc, CRIU and cgroups.
+/// Runs this node's containers with runc, CRIU and cgroups.
 package final class SystemContainerHost: ContainerHost, LogSource {
     let runtime: ContainerRuntime
     let nodeFiles: NodeFiles
@@ -41,7 +41,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     struct OpenContainer {
         let group: any ProcessGroup
         let read: @Sendable () throws -> CgroupSample
-        /// CPU time of the cgroup that is no work of the job's: CRIU's, in a restore, or that of earlier tasks.
+        /// The cgroup's CPU time that is not charged to the job: that of CRIU's restore, or of earlier tasks.
         var foreignTime: Duration
     }
 
@@ -96,14 +96,14 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         }
     }
 
-    /// What an agent's configuration means to its containers.
+    /// Derives the container runtime's configuration from the agent's.
     package static func containersConfiguration(_ configuration: AgentConfiguration) -> ContainersConfiguration {
         var containers = ContainersConfiguration(
             stateFolder: configuration.folders.state,
             runtimeFolder: configuration.folders.runtime
         )
         let identity = configuration.identity
-        // The last is where `godwit ca init` puts the authority when root runs it.
+        // The last path is where `godwit ca init` stores the CA when root runs it.
         containers.privatePaths = [
             identity.bundle, identity.issuer, configuration.checkpoints.tmpfs, "/root/.config/godwit",
         ].filter { !$0.isEmpty }
@@ -140,9 +140,8 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         let adopted = try await runtime.adopt(holding: Set(held.keys))
         let frozen = adopted.filter { if case .running = $0.state { held[$0.id] != nil } else { false } }
         let kept = Set((frozen.map(\.id) + heldDumpsWithLocks().map(ownID)).map { "\($0)\(Self.migrationSuffix)" })
-        // What a dump or restore left in memory belongs to an agent that is gone; and now that the runtime has adopted,
-        // those that went on without their agent are over, too. Only what was handed over, or may have been, is still
-        // wanted.
+        // Adoption has ended the previous agent's dumps and restores, so their folders can be removed. Only dumps that
+        // may have been handed over are still needed.
         for name in (try? FileSystem.list(scratch)) ?? [] where Self.isFolderName(name) && !kept.contains(name) {
             bestEffort("remove a dump folder") { try FileSystem.removeAll("\(scratch)/\(name)") }
         }
@@ -163,11 +162,11 @@ package final class SystemContainerHost: ContainerHost, LogSource {
                     found.append(FoundContainer(key: key, state: .running, devices: devices, heldMigration: number))
                     continue
                 }
-                // The runtime thaws what one of its own checkpoints froze; this also ends a freeze that had just begun.
+                // The runtime thaws only the containers that it was dumping. This covers a freeze just before a dump.
                 if !isPaused(key) { bestEffort("thaw a container", of: key) { try runtime.unfreeze(container.id) } }
                 found.append(FoundContainer(key: key, state: .running, devices: devices))
             case .exited(let exit):
-                // Its cgroup is still there, and with it the CPU time that it used.
+                // The cgroup still exists, so the container's CPU time can be read.
                 try openCounters(key)
                 let isMachineOutOfMemory = sample(key)?.isMachineOutOfMemory ?? false
                 let end = Self.exit(exit, isMachineOutOfMemory: isMachineOutOfMemory)
@@ -264,7 +263,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
             image =
                 if let pinned { try await prepareImage(plan, pinned: pinned) } else { try await prepareImage(plan) }
         } catch let error as ContainerError {
-            // The checkpoint is as good as it was: another generation of it needs the same image.
+            // The checkpoint is not at fault, and an older one would need the same image.
             throw RestoreProblem.unavailable(reason: "\(error)")
         }
         if plan.specification.isPortable {
@@ -304,7 +303,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         request.suppliedMounts += volumes + datasets
         request.tracking = tracking
         do { _ = try await runtime.restore(request) } catch let error as ContainerError {
-            // It may be quicker with all of its memory in place.
+            // A restore without post-copy may finish in time.
             if pages != nil, error.code == .timedOut { throw RestoreProblem.refused(reason: "\(error)") }
             throw error.restoreProblem
         }
@@ -343,11 +342,11 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         }
     }
 
-    /// What the runtime saw, as the cluster tells it.
+    /// Converts the runtime's exit to the cluster's.
     ///
-    /// Whom the kernel ended because the machine had no memory left did not need more than it may have: such a job was
-    /// lost, and goes on from its last checkpoint. `JobRunner` counts it otherwise when a job without a limit
-    /// filled the machine.
+    /// A container that was OOM-killed because the whole machine ran out of memory did not exceed its own limit. It
+    /// counts as lost, and the job recovers from its last checkpoint. ``JobRunner`` makes an exception for a job
+    /// without a limit that filled the machine itself.
     static func exit(
         _ exit: Containers.ContainerExit,
         isMachineOutOfMemory: Bool = false
@@ -357,7 +356,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         }
         if exit.isFenced { return .fenced }
         if exit.isShutdown { return .shutdown }
-        // The node's failure and not the program's: the job goes on from its last checkpoint.
+        // A failed post-copy is the node's fault, so the job recovers from its last checkpoint.
         if exit.isMemoryLost { return ClusterModel.ContainerExit.lost }
         return switch exit.cause {
         case .code(let code): .exited(code: code)
@@ -374,7 +373,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
                 try? runtime.unfreeze(id(key))
                 _ = try await runtime.stop(id(key), grace: grace)
             } else {
-                // Its job may have been restored elsewhere, whose connections its end would reset.
+                // The job may have been restored elsewhere, and killing this container would reset its connections.
                 if frozenForLease().contains(key) { await bestEffort("disconnect a container", of: key) { try await runtime.cutNetwork(of: id(key)) } }
                 try await runtime.kill(id(key))
                 // On cgroup v1 a process dies only when it is thawed, and without a lease the shim freezes it again.
@@ -383,7 +382,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
                 _ = try await runtime.exit(of: id(key))
             }
         } catch let error as ContainerError where error.code == .containerMissing {
-            // It ended by itself, and whoever saw that has removed it.
+            // The container has exited and was already removed.
         }
     }
 
@@ -428,7 +427,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
 
     func counters(of id: ContainerID) throws -> OpenContainer? {
         let group = try runtime.group(of: id)
-        // A container that has ended already has no cgroup to read; its exit tells the rest.
+        // A container that has already ended may have no cgroup.
         guard let read = try? group.makeReader() else { return nil }
         return OpenContainer(group: group, read: read, foreignTime: runtime.restoreTime(of: id))
     }
@@ -484,7 +483,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         try await archive.read(query, present: { presentLogs(of: query.job) }, isOver: isOver, emit)
     }
 
-    /// Jobs whose image is noted, too: ``forget(_:)`` deletes both.
+    /// The jobs that have logs or a pinned image here; ``forget(_:)`` deletes both.
     package func archivedJobs() async throws -> [JobID] { jobImages.jobs.union(try archive.jobs()).sorted() }
 
     /// The container that a job runs in.
