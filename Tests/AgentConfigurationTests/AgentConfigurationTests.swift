@@ -32,7 +32,7 @@ private func problems(
 }
 
 struct AgentConfigurationTests {
-    @Test func nothingGivenIsTheDefault() throws {
+    @Test func anEmptyConfigurationHasTheDefaults() throws {
         #expect(try AgentConfiguration.read(nil, role: .worker) == AgentConfiguration(role: .worker))
         #expect(try AgentConfiguration.read(mapping([]), role: .gateway) == AgentConfiguration(role: .gateway))
     }
@@ -83,7 +83,7 @@ struct AgentConfigurationTests {
         ),
         (["bridge=br0", "subnet=10.42.0.0/16", "gateway=10.42.0.0"], "network.gateway", "name the router"),
     ])
-    func keysOfTheNetworkThatDoNotAgreeAreTold(flags: [String], path: String, remedy: String) throws {
+    func contradictoryNetworkKeysAreReported(flags: [String], path: String, remedy: String) throws {
         let problem = try #require(problems(nil, flags: flags.map { "network.\($0)" }).first)
         #expect(problem.path == path)
         #expect(problem.message.contains(remedy), "\(problem.message)")
@@ -115,7 +115,7 @@ struct AgentConfigurationTests {
         }
     }
 
-    @Test func everyProblemIsToldAtOnceWithItsPlaceAndRemedy() {
+    @Test func allProblemsAreReportedWithPositionAndRemedy() {
         let document = mapping([
             ("lisen", mapping([])),
             ("listen", mapping([("prot", scalar("1")), ("port", scalar("70000", line: 3))])),
@@ -172,7 +172,7 @@ struct AgentConfigurationTests {
         #expect(try AgentConfiguration.read(file, role: .worker, flags: ["cluster.join="]).cluster.join == [])
     }
 
-    @Test func whatOnlyLooksLikeAnAddressIsRefusedInItsPlace() {
+    @Test func aMalformedAddressIsReportedWithItsPosition() {
         let nodes = [
             scalar("10.0.0.1:0", line: 1), scalar("knot_1", line: 2), scalar("10.0.0", line: 3), scalar("::", line: 4),
             scalar("0.0.0.0:7420", line: 5), scalar("[10.0.0.1]:1", line: 6), scalar("knot:99999", line: 7),

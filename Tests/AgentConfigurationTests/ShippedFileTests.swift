@@ -3,7 +3,7 @@ import ClusterModel
 import Foundation
 import Testing
 
-/// What lies in `agents/` is what the agent takes when nothing is set.
+/// The configuration files in `agents/` equal the agent's defaults.
 struct ShippedFileTests {
     /// `GODWIT_RECORD=1` writes the files anew.
     @Test(arguments: NodeRole.allCases)

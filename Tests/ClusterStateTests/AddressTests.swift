@@ -3,7 +3,7 @@ import ClusterState
 import Foundation
 import Testing
 
-/// Addresses that jobs have for themselves: one each, for life, the same on every replica.
+/// Jobs' own IP addresses, which are unique, kept to the job's end, and the same on every replica.
 struct AddressTests {
     private static func network(
         _ subnet: String = "10.42.0.0/16",
@@ -66,7 +66,7 @@ struct AddressTests {
         #expect(Self.address(bench, 3) == "10.42.1.0/16")
     }
 
-    @Test func anAddressThatAnotherJobHasIsRefusedByItsName() throws {
+    @Test func theRefusalOfATakenAddressNamesItsJob() throws {
         var bench = Bench()
         bench.submit(Self.job("first"), number: 1)
         bench.apply(Self.begin(1, try Self.network()))
@@ -84,7 +84,7 @@ struct AddressTests {
         }
     }
 
-    @Test func aJobBeginsOnlyWhereItsAddressIsToBeHad() throws {
+    @Test func aJobBeginsOnlyWhereItsAddressIsAvailable() throws {
         var bench = Bench()
         bench.submit(Self.job("any"), number: 1)
         #expect(bench.refusal(Self.begin(1, nil))?.message.contains("network.bridge") == true)
@@ -110,7 +110,7 @@ struct AddressTests {
         #expect(bench.refusal(.node(.registerNode(Bench.registration(2) { $0.speaks = 4 }))) != nil)
     }
 
-    @Test func aClusterThatHasOlderNodesRefusesIt() throws {
+    @Test func aClusterWithOlderNodesRefusesAddresses() throws {
         var bench = Bench()
         bench.apply(.node(.registerNode(Bench.registration(1))))
         bench.state = ClusterState()
@@ -128,7 +128,7 @@ struct AddressTests {
         )
     }
 
-    @Test func aNodeSaysWhatItOffers() throws {
+    @Test func aNodeRegistersItsNetwork() throws {
         var bench = Bench()
         bench.register(1)
         let network = try Self.network()

@@ -32,7 +32,7 @@ struct CheckpointTests {
         #expect(bench.job.nextCheckpointDue(now: Bench.at(64)) == nil)
     }
 
-    @Test func eachFailureDoublesThePauseAndASuccessEndsThat() {
+    @Test func checkpointBackoffDoublesAndASuccessResetsIt() {
         var bench = Bench.running { $0.checkpoint.interval = .seconds(600) }
         func fail(at seconds: Double, isInterrupted: Bool = false) {
             bench.apply(
@@ -62,12 +62,12 @@ struct CheckpointTests {
         #expect(pauses == [1200, 2400, 3600, 3600, 3600])
         bench.checkpoint(at: 60_000)
         #expect(bench.job.nextCheckpointDue(now: Bench.at(60_001)) == Bench.at(60_600.5))
-        // An agent that stops says nothing against the next try.
+        // An interrupted checkpoint does not count as a failure.
         fail(at: 70_000, isInterrupted: true)
         #expect(bench.job.nextCheckpointDue(now: Bench.at(70_000)) == Bench.at(70_600))
     }
 
-    @Test func whatHappenedAfterNowDoesNotPutACheckpointOff() {
+    @Test func aClockSetBackDoesNotDelayACheckpoint() {
         var bench = Bench.running { $0.checkpoint.interval = .seconds(30) }
         bench.checkpoint(at: 3600)
         // The clock was set back: the start is past, the last attempt is to come.
@@ -75,7 +75,7 @@ struct CheckpointTests {
         #expect(bench.job.nextCheckpointDue(now: Bench.at(-100)) == Bench.at(-100), "nothing is known: at once")
     }
 
-    @Test func aLostContainerGoesOnFromTheNewestCheckpoint() {
+    @Test func aLostContainerRestoresTheNewestCheckpoint() {
         var bench = Bench.running()
         bench.checkpoint(at: 5, consumed: .seconds(3))
         bench.checkpoint(at: 10, consumed: .seconds(8))
@@ -91,7 +91,7 @@ struct CheckpointTests {
         #expect(bench.job.retriesUsed == 0)
     }
 
-    @Test func aDamagedGenerationYieldsToTheOneBefore() {
+    @Test func aDamagedGenerationFallsBackToThePreviousOne() {
         var bench = Bench.running()
         bench.checkpoint(at: 5, consumed: .seconds(3))
         bench.checkpoint(at: 10, consumed: .seconds(8))
@@ -120,7 +120,7 @@ struct CheckpointTests {
             time: Bench.at(104)
         )
         bench.apply(.checkpoint(.restoreFailed(second)))
-        // Not damaged, but tried in vain: it may work another time, and only who owns the job may give it up.
+        // An undamaged checkpoint may be restorable later, so only the job's owner may give it up.
         #expect(bench.job.resumption?.generation == CheckpointGeneration(rawValue: 1))
         #expect(bench.job.state == .queued && bench.job.notBefore == Bench.at(106))
         #expect(bench.job.ledger.total == .seconds(3))
@@ -131,7 +131,7 @@ struct CheckpointTests {
         )
     }
 
-    @Test func checkpointsThatCannotBeRestoredNowAreTriedInTurnAfterGrowingPauses() {
+    @Test func undamagedCheckpointsAreRetriedWithBackoff() {
         var bench = Bench.running()
         bench.checkpoint(at: 5, consumed: .seconds(3))
         bench.checkpoint(at: 10, consumed: .seconds(8))
@@ -160,7 +160,7 @@ struct CheckpointTests {
         #expect(bench.kinds().count { $0 == .warned } == 2, "once for each of them")
     }
 
-    @Test func damageFoundWhileTheJobWaitsChangesWhereItGoesOn() {
+    @Test func damageFoundWhileQueuedSelectsAnotherCheckpoint() {
         var bench = Bench.running()
         bench.checkpoint(at: 5, consumed: .seconds(3))
         bench.checkpoint(at: 10, consumed: .seconds(8))
@@ -247,7 +247,7 @@ struct CheckpointTests {
         #expect(bench.apply(.job(.prune(time: Bench.at(1e7))))?.pruned == [Bench.id(1)])
     }
 
-    @Test func aUserCanGoBackWhileTheJobRuns() {
+    @Test func aRunningJobCanBeRestoredToAnEarlierCheckpoint() {
         var bench = Bench.running()
         bench.checkpoint(at: 5, consumed: .seconds(3))
         bench.checkpoint(at: 10, consumed: .seconds(8))
@@ -260,7 +260,7 @@ struct CheckpointTests {
         #expect(bench.job.state == .queued)
         bench.begin(at: 21)
         #expect(bench.job.task == .restore(Incarnation(rawValue: 2), from: first))
-        // What a user named is restored or nothing is.
+        // A generation that a user named has no fallback.
         let failure = RestoreFailure(
             job: Bench.id(1),
             incarnation: Incarnation(rawValue: 2),
@@ -274,7 +274,7 @@ struct CheckpointTests {
         #expect(bench.job.message.contains("Restore another one (2) with `godwit job restore job --generation`."))
     }
 
-    @Test func restoresThatCannotBeAreRefused() {
+    @Test func impossibleRestoresAreRefused() {
         var bench = Bench.running()
         func restore(_ generation: UInt32?) -> Command {
             .checkpoint(
@@ -335,7 +335,7 @@ struct CheckpointTests {
         )
     }
 
-    // MARK: What is in the way of a restore
+    // MARK: Blocked restores
 
     private func obstructed(_ bench: inout Bench, at seconds: Double, _ reason: String = "Port 7 is taken.") {
         let resumption = bench.job.resumption?.generation ?? .beginning
@@ -351,7 +351,7 @@ struct CheckpointTests {
         bench.apply(.checkpoint(.restoreFailed(failure)))
     }
 
-    @Test func aCauseOutsideOfTheCheckpointCostsNoWorkAndIsTriedAgainAfterGrowingPauses() {
+    @Test func aBlockedRestoreLosesNoWorkAndIsRetriedWithBackoff() {
         var bench = Bench.running()
         bench.checkpoint(at: 5, consumed: .seconds(3))
         bench.checkpoint(at: 10, consumed: .seconds(8))
@@ -390,7 +390,7 @@ struct CheckpointTests {
         #expect(bench.job.notBefore == nil && bench.job.restoreObstacle == nil, "who asks does not wait")
         #expect(bench.job.resumption?.origin == .recovery, "if this try fails, others follow as before")
         bench.begin(at: moment + 1)
-        // Asking while it is being tried changes nothing, and is no mistake.
+        // A request during the restore is accepted and changes nothing.
         bench.apply(
             .checkpoint(.requestRestore(job: Bench.id(1), generation: nil, by: Bench.user, time: Bench.at(moment + 1)))
         )
@@ -398,7 +398,7 @@ struct CheckpointTests {
         #expect(bench.job.state == .running && bench.job.ledger.total == .seconds(8))
     }
 
-    @Test func aCauseThatDiffersInItsNumbersOnlyIsToldOnce() {
+    @Test func obstaclesThatDifferOnlyInNumbersAreRecordedOnce() {
         var bench = Bench.running()
         bench.checkpoint(at: 5, consumed: .seconds(3))
         bench.exited(.lost, at: 100)
@@ -437,7 +437,7 @@ struct CheckpointTests {
         #expect(bench.job.state == .cancelled && bench.job.restoreObstacle == nil)
     }
 
-    @Test func whoAsksAgainHasAllCheckpointsTriedAgain() {
+    @Test func aNewRestoreRequestRetriesAllCheckpoints() {
         var bench = Bench.running()
         bench.checkpoint(at: 5, consumed: .seconds(3))
         bench.exited(.lost, at: 100)
@@ -468,7 +468,7 @@ struct CheckpointTests {
     }
 
     @Test(arguments: [JobState.running, .queued])
-    func aUserCanLetAJobBeginAnew(state: JobState) {
+    func aUserCanRestartAJobFromTheBeginning(state: JobState) {
         var bench = Bench.running()
         bench.checkpoint(at: 5, consumed: .seconds(3))
         let anew = Command.checkpoint(

@@ -44,7 +44,7 @@ struct ContainerTests {
         #expect(bench.job.ledger.total == .zero)
     }
 
-    @Test func whatIsSaidOfAPastIncarnationIsStale() {
+    @Test func reportsAboutAnEarlierIncarnationAreStale() {
         var bench = Bench.running()
         bench.exited(.lost, at: 100)
         bench.begin(at: 101)
@@ -122,7 +122,7 @@ struct ContainerTests {
         #expect(bench.job.lost == .seconds(3))
     }
 
-    @Test func lossesInARowFailAtLast() {
+    @Test func aCrashLoopFailsTheJob() {
         var bench = Bench.running()
         var seconds = 10.0
         for loss in 1...JobRecord.quickLossLimit + 1 {
@@ -153,7 +153,7 @@ struct ContainerTests {
         #expect(bench.job.ledger.total == .seconds(3))
     }
 
-    @Test func anIterationThatCannotStartCostsNoneOfThoseThatAreDone() {
+    @Test func aFailedStartKeepsTheCompletedIterations() {
         var bench = Bench()
         bench.submit(
             Bench.specification("job") {
@@ -181,7 +181,7 @@ struct ContainerTests {
         #expect(bench.job.ledger.total == .seconds(5))
     }
 
-    @Test func aJobThatHasRunWaitsForWhatItsNextStartLacks() {
+    @Test func aFailedStartIsRetriedIfTheJobHasRunBefore() {
         // As after a restart of the machine, before its network mounts are there.
         var bench = Bench.running()
         bench.exited(.lost, at: 10)
@@ -195,7 +195,7 @@ struct ContainerTests {
         bench.begin(at: 13)
         bench.started(at: 13)
         #expect(bench.job.state == .running && bench.job.restoreObstacle == nil)
-        // One that never ran is more likely wrong than early.
+        // A job that has never run is probably misconfigured, so it does not wait.
         var new = Bench()
         new.submit(Bench.specification("job"))
         new.begin()
@@ -222,7 +222,7 @@ struct ContainerTests {
         #expect(waits.last.map { $0 > 60 && $0 <= 300 } == true)
     }
 
-    @Test func aLongRunForgivesEarlierLosses() {
+    @Test func aLongRunResetsTheCountOfLosses() {
         var bench = Bench.running()
         bench.exited(.lost, at: 3)
         bench.begin(at: 4)
@@ -257,7 +257,7 @@ struct ContainerTests {
         )
     }
 
-    @Test func waitingSaysWhyOnce() {
+    @Test func aWaitReasonIsRecordedOnce() {
         var bench = Bench()
         bench.submit()
         bench.apply(.job(.waiting(job: Bench.id(1), reason: "No GPU is free.", time: Bench.at(1))))
@@ -340,7 +340,7 @@ struct RequestTests {
         #expect(bench.job.catalog.map(\.generation.rawValue) == [2])
     }
 
-    @Test func theStrongerOfTwoCheckpointRequestsWins() {
+    @Test func aStoppingCheckpointRequestOverridesAPlainOne() {
         var bench = Bench.running()
         bench.apply(.checkpoint(.requestCheckpoint(job: Bench.id(1), stops: true, by: Bench.user, time: Bench.at(5))))
         bench.apply(.checkpoint(.requestCheckpoint(job: Bench.id(1), stops: false, by: Bench.user, time: Bench.at(6))))
@@ -353,7 +353,7 @@ struct RequestTests {
         )
     }
 
-    @Test func resizingChangesWhatHolds() {
+    @Test func resizingChangesTheEffectiveLimits() {
         var bench = Bench.running { $0.resources.cpuLimit = 2 }
         var resize = Resize(
             job: Bench.id(1),
@@ -382,7 +382,7 @@ struct RequestTests {
         #expect(bench.job.allocation == 0.3)
     }
 
-    @Test func aMemoryLimitIsTakenBack() {
+    @Test func aResizedMemoryLimitCanBeReset() {
         for specified in [ByteCount.gibibytes(2), nil] {
             var bench = Bench.running { $0.resources.memory = specified }
             let steps: [(ByteCount, ByteCount?)] = [(.gibibytes(1), .gibibytes(1)), (.zero, specified)]

@@ -6,7 +6,7 @@ import Testing
 extension Bench {
     static let seal = ImageSeal(key: 1, digest: String(repeating: "ab", count: 32))
 
-    /// Takes a sealed checkpoint on the node that runs job 1; gives its generation.
+    /// Takes an encrypted checkpoint on the node that runs job 1, and returns its generation.
     @discardableResult
     mutating func sealed(on node: Int, consumed: Duration = .seconds(5), at seconds: Double) -> CheckpointGeneration {
         apply(.checkpoint(.beginCheckpoint(job: Self.id(1), incarnation: job.incarnation, time: Self.at(seconds))))
@@ -155,7 +155,7 @@ struct CopyTests {
         let second = bench.sealed(on: 1, at: 20)
         bench.place(second, on: 2, at: 21)
         let third = bench.sealed(on: 1, at: 30)
-        // The first is safe, the second is on its way, the third is the newest.
+        // The first is safe, the second is being copied, the third is the newest.
         #expect(bench.job.goodCheckpoints.map(\.generation) == [first, second, third])
         bench.held(second, by: 2, at: 32)
         #expect(bench.job.goodCheckpoints.map(\.generation) == [second, third])
@@ -282,7 +282,7 @@ struct CopyTests {
     }
 
     @Test("a job that leaves a drained node with a last checkpoint loses nothing, and goes on without being asked")
-    func movedAway() throws {
+    func evicted() throws {
         var bench = Bench.onNodeOne()
         let away = Command.migration(.moveAway(job: Bench.id(1), time: Bench.at(20)))
         #expect(bench.refusal(away)?.message.contains("not being drained") == true)
@@ -343,7 +343,7 @@ struct CopyTests {
     }
 
     @Test("a last checkpoint that fails lets the job run on, and is tried again later")
-    func movedAwayInVain() {
+    func failedEviction() {
         var bench = Bench.onNodeOne()
         bench.apply(.node(.drain(node: Bench.nodeID(1), restartsJobs: false, by: Bench.user, time: Bench.at(19))))
         bench.apply(.migration(.moveAway(job: Bench.id(1), time: Bench.at(20))))
@@ -395,7 +395,7 @@ struct CopyTests {
     }
 
     @Test("an agent alone has a key before its first job, and registers with it")
-    func keyOfOneAlone() {
+    func keyOfASingleNode() {
         var bench = Bench()
         func key(_ number: UInt64, gossipKey: UInt16) -> Command {
             let secret = SecretBytes([UInt8](repeating: 1, count: 32))

@@ -24,7 +24,7 @@ struct DrainTests {
         bench.assign(2, to: 1, at: 32)
     }
 
-    @Test func withNowJobsBeginAnewElsewhere() {
+    @Test func anImmediateDrainRestartsJobsElsewhere() {
         var bench = Bench.onNodeOne()
         bench.reading(.seconds(8), at: 19)
         bench.apply(drain(1, now: true))
@@ -40,21 +40,21 @@ struct DrainTests {
         )
     }
 
-    @Test func withNowAJobThatMayNotStartAgainIsLeftAlone() {
+    @Test func anImmediateDrainSparesAJobThatMayNotRestart() {
         var bench = Bench.onNodeOne { $0.checkpoint.recovery = .fail }
         bench.apply(drain(1, now: true))
         #expect(bench.job.state == .running)
     }
 
     /// A program that ends well when it is told to stop has not done its work.
-    @Test func aStopIsNoSuccess() {
+    @Test func aCleanExitAfterAnEvictionDoesNotCompleteTheJob() {
         var bench = Bench.onNodeOne()
         bench.apply(drain(1, now: true))
         bench.exited(.exited(code: 0), at: 25)
         #expect(bench.job.state == .queued)
     }
 
-    @Test func aStopDuringACheckpointMovesToo() {
+    @Test func aJobIsAlsoEvictedDuringACheckpoint() {
         var bench = Bench.onNodeOne()
         bench.apply(
             .checkpoint(.beginCheckpoint(job: Bench.id(1), incarnation: bench.job.incarnation, time: Bench.at(15)))
@@ -65,7 +65,7 @@ struct DrainTests {
         #expect(bench.job.state == .queued)
     }
 
-    @Test func iterationsGoOnElsewhere() {
+    @Test func theNextIterationStartsOnAnotherNode() {
         var bench = Bench.onNodeOne {
             $0.kind = .iterative
             $0.objective = .iterations(count: 3, expected: .seconds(5), startOverhead: .zero, deadline: .seconds(600))
@@ -81,7 +81,7 @@ struct DrainTests {
         #expect(bench.job.state == .starting)
     }
 
-    @Test func cordoningKeepsWhatIsThere() {
+    @Test func aCordonedNodeKeepsItsJobs() {
         var bench = Bench.onNodeOne()
         bench.apply(.node(.cordon(node: Bench.nodeID(1), by: Bench.user, time: Bench.at(5))))
         #expect(bench.job.state == .running)
@@ -92,7 +92,7 @@ struct DrainTests {
         #expect(bench.state.audit.count == audited)
     }
 
-    @Test func anUnknownNodeIsNamedWithTheClosest() {
+    @Test func anUnknownNodeGetsASuggestion() {
         var bench = Bench()
         bench.apply(.node(.registerNode(Bench.registration(1) { $0.node = NodeID(rawValue: "worker-1") })))
         let refusal = bench.refusal(

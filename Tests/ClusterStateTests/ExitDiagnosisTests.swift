@@ -7,7 +7,7 @@ struct ExitDiagnosisTests {
         ExitDiagnosis(exit, specification: Bench.specification(), memoryLimit: memory).sentence
     }
 
-    @Test func everyEndSaysWhatToDo() {
+    @Test func everyExitHasARemedy() {
         #expect(
             sentence(.exited(code: 2))
                 == "'work' ended with exit code 2; its own messages say why, see `godwit job logs job`."

@@ -101,7 +101,7 @@ extension FlowTests {
     }
 
     @Test(arguments: ["skip|s[1]|overlap: skip", "wait|s[1]|has not begun", "allow|s[1] s[2] s[3]|", "replace|s[3]|"])
-    mutating func aRunByHandObeysOverlap(line: String) throws {
+    mutating func aManualRunObeysOverlap(line: String) throws {
         let parts = line.components(separatedBy: "|")
         var schedule = JobSpecification.Schedule(when: "R//PT1H")
         schedule.overlap = try #require(.init(rawValue: parts[0]))

@@ -55,7 +55,7 @@ struct FlowTests {
         bench.apply(.job(.requestCancel(job: try self[name].id, grace: .zero, by: Bench.user, time: time)))
     }
 
-    /// Which jobs may begin, what one says, and that a snapshot holds it all.
+    /// Checks which jobs may begin, one job's message, and that the state survives a snapshot.
     func expect(
         ready: String,
         _ name: String,
@@ -73,7 +73,7 @@ struct FlowTests {
         #expect(isKept, sourceLocation: place)
     }
 
-    @Test mutating func aLargeArrayIsSmall() throws {
+    @Test mutating func aLargeArrayHasFewRecords() throws {
         submit(try submission("a") { $0.array = .init(indices: .init(count: 100_000)) })
         try run("a[0]")
         try cancel("a[99999]")
@@ -143,14 +143,14 @@ struct FlowTests {
         }
     }
 
-    /// Every ten minutes; the first turn still waits when a leader looks again after so many seconds.
+    /// A run is due every ten minutes, and the first is still queued when the leader next checks the schedule.
     @Test(arguments: [
         "once skip 600|s[1]|1 skipped, 1 left", "once wait 600|s[1]|failed, 2 left", "once allow 600|s[1] s[2]|2 left",
         "once replace 600|s[2]|1 failed, 1 left", "skip allow 2000|s[1]|1 skipped", "once allow 2000|s[1] s[2]|2 left",
         "all allow 2000|s[1] s[2] s[3] s[4]|4 left", "all skip 2000|s[1]|failed, 2 left",
         "skip allow 1810|s[1] s[2]|1 skipped",
     ])
-    mutating func lateAndOverlappingTurnsDoAsChosen(line: String) throws {
+    mutating func lateAndOverlappingRunsFollowTheirPolicies(line: String) throws {
         let parts = line.components(separatedBy: "|")
         let words = parts[0].components(separatedBy: " ")
         var schedule = JobSpecification.Schedule(when: "R//PT10M")
@@ -166,7 +166,7 @@ struct FlowTests {
         try expect(ready: parts[1], "s", says: parts[2])
     }
 
-    @Test mutating func aWorkflowDoesNotCompleteWithoutWhatAMendedFailureHadCancelled() throws {
+    @Test mutating func restartingAFailedJobDoesNotCompleteAWorkflowWithSkippedDependents() throws {
         var workflow = try submission("w")
         workflow.flow?.steps = [.init(job: Bench.id(2), name: "a"), .init(job: Bench.id(3), name: "b")]
         submit(workflow)
@@ -183,7 +183,7 @@ struct FlowTests {
         try expect(ready: "", "w", says: "failed: Jobs: 1 done, 1 failed")
     }
 
-    @Test mutating func aTurnMayBeAnArray() throws {
+    @Test mutating func aScheduledRunMayBeAnArray() throws {
         submit(
             try submission("s") { ($0.schedule, $0.array) = (.init(when: "R1//P1D"), .init(indices: .init(count: 2))) }
         )
@@ -231,7 +231,7 @@ struct FlowTests {
     }
 
     @Test(arguments: [(JobSpecification.Dependency.Condition.end, true), (.failure, true), (.success, false)])
-    mutating func anArrayOwesOneNotificationAndStaysForIt(
+    mutating func anArrayIsNotArchivedBeforeItsSingleNotification(
         on: JobSpecification.Dependency.Condition,
         isOwed: Bool
     ) throws {

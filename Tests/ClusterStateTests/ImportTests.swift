@@ -2,7 +2,7 @@ import JobModel
 import ClusterState
 import Testing
 
-/// Checkpoints that users bring and take away.
+/// Checkpoints that users import and remove.
 struct ImportTests {
     private static func entry(
         _ generation: UInt32,

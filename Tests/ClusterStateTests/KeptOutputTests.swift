@@ -14,7 +14,7 @@ struct KeptOutputTests {
         .keepOutput(job: Bench.id(1), incarnation: incarnation, sentence: "It is kept in /k.", time: Bench.at(9))
     }
 
-    @Test func workThatIsDoneIsNotDoneAgain() {
+    @Test func aJobWhoseOutputWasNotStoredIsNotRetried() {
         var bench = ended(with: 0)
         #expect(bench.job.state == .failed && bench.job.message.contains("kept in /k"))
         #expect(bench.refusal(.flow(keep(bench.job.incarnation))) != nil)
@@ -28,7 +28,7 @@ struct KeptOutputTests {
     }
 
     @Test(arguments: [Int32(0), 1])
-    func aWarningIsPartOfTheEnd(code: Int32) {
+    func theFinalMessageIncludesAnOutputWarning(code: Int32) {
         var bench = Bench.running { $0.retries.limit = 0 }
         warn(&bench, "No /r.")
         bench.exited(.exited(code: code), at: 10)
@@ -36,14 +36,14 @@ struct KeptOutputTests {
         #expect(bench.job.outputWarning == "No /r." && bench.job.message.hasSuffix(" Warning: No /r."))
     }
 
-    @Test func aWarningEndsWithItsTry() {
+    @Test func aRetryClearsAnOutputWarning() {
         var bench = Bench.running { $0.retries.limit = 1 }
         warn(&bench, "No /r.")
         bench.exited(.exited(code: 1), at: 10)
         #expect(bench.job.state == .queued && bench.job.outputWarning == nil)
     }
 
-    @Test func aTryThatFailedDoesNotSpoilTheNext() {
+    @Test func unstoredOutputOfAFailedAttemptDoesNotFailTheNext() {
         var bench = ended(with: 1)
         bench.begin(at: 100)
         bench.started(at: 101)

@@ -60,11 +60,11 @@ extension Bench {
     func task(_ node: Int) -> MigrationTask? { job.migrationTask(on: Self.nodeID(node)) }
 }
 
-/// A job moves from node to node and is never two nodes' at once.
+/// Live migration, in which two nodes never own a job at once.
 struct MigrationTests {
     private static let (one, two) = (Incarnation(rawValue: 1), Incarnation(rawValue: 2))
 
-    @Test func aMoveFromBeginToEnd() {
+    @Test func aMigrationPassesThroughAllPhases() {
         var bench = Bench.onThreeNodes()
         bench.apply(bench.order(to: 2))
         #expect(bench.task(2) == .prepare && bench.task(1) == nil && bench.task(3) == nil)
@@ -136,7 +136,7 @@ struct MigrationTests {
         #expect(bench.job.migration == nil)
     }
 
-    @Test func beforeTheHandOverAnybodyMayGiveItUp() {
+    @Test func aMigrationCanBeAbortedBeforeTheHandover() {
         var bench = Bench.onThreeNodes()
         for isPrepared in [false, true] {
             bench.apply(bench.order(to: 2))
@@ -153,7 +153,7 @@ struct MigrationTests {
                 )
             )
             #expect(bench.job.state == .running && bench.job.migration == nil && bench.job.incarnation == Self.one)
-            // What was proposed before and comes late is refused, whatever move is under way by then.
+            // A late command of an aborted migration is refused, even during the next migration.
             let late = bench.handOver()
             #expect(bench.refusal(late)?.code == .stale)
             bench.apply(bench.order(to: 3))
@@ -166,7 +166,7 @@ struct MigrationTests {
         #expect(!bench.job.mayMigrate(at: Bench.at(13)) && bench.job.mayMigrate(at: Bench.at(400)))
     }
 
-    @Test func aDestinationThatFailsGivesTheJobBackAndItsNumberIsNotUsedAgain() {
+    @Test func aFailedDestinationReturnsTheJobAndItsIncarnationIsNotReused() {
         var bench = Bench.onThreeNodes()
         bench.apply(bench.order(to: 2))
         bench.apply(bench.prepared())
@@ -202,7 +202,7 @@ struct MigrationTests {
         #expect(bench.job.state == .running && bench.job.node == Bench.nodeID(1) && bench.job.incarnation == Self.one)
     }
 
-    @Test func aLostSourceLeavesItToTheDestination() {
+    @Test func theDestinationKeepsTheJobIfTheSourceIsLost() {
         var bench = Bench.onThreeNodes()
         bench.apply(bench.order(to: 2))
         bench.apply(bench.prepared())
@@ -228,7 +228,7 @@ struct MigrationTests {
         #expect(bench.job.state == .cancelled)
     }
 
-    @Test func whatCannotBeginIsRefused() {
+    @Test func impossibleMigrationsAreRefused() {
         var bench = Bench.onThreeNodes()
         #expect(bench.refusal(bench.order(to: 1))?.message.contains("runs on node n1 already") == true)
         #expect(bench.refusal(bench.order(to: 9))?.code == .notFound)
@@ -238,7 +238,7 @@ struct MigrationTests {
         #expect(bench.refusal(bench.order(to: 3))?.message.contains("migrating from n1 to n3") == true)
     }
 
-    @Test func undrainingEndsMovesThatTheDrainBegan() {
+    @Test func undrainingAbortsTheMigrationsOfTheDrain() {
         var bench = Bench.onThreeNodes()
         bench.apply(.node(.drain(node: Bench.nodeID(1), restartsJobs: false, by: Bench.user, time: Bench.at(9))))
         bench.apply(bench.order(to: 2, by: nil))

@@ -90,7 +90,7 @@ struct MirroredJobTests {
         #expect(bench.state.machines.histories["hpc"]?.spendings.map(\.amount) == [8, 8])
     }
 
-    @Test func whatNeedsAContainerIsRefused() {
+    @Test func containerOperationsAreRefused() {
         var bench = running()
         let (job, time) = (Bench.id(1), Bench.at(5))
         let commands: [Command] = [

@@ -3,7 +3,7 @@ import ClusterState
 import Testing
 
 struct NodeLossTests {
-    @Test func aJobGoesOnFromACheckpointThatIsLeft() {
+    @Test func aJobRestoresACheckpointOnALiveNode() {
         var bench = Bench.onNodeOne()
         bench.checkpoint(on: 2, consumed: .seconds(5), at: 10)
         bench.checkpoint(on: 1, consumed: .seconds(9), at: 20)
@@ -28,7 +28,7 @@ struct NodeLossTests {
         #expect(bench.job.incarnation.rawValue == 2)
     }
 
-    @Test func withoutOneItWaitsForTheNodeThatHasItsWork() {
+    @Test func aJobWaitsForTheLostNodeWithItsOnlyCheckpoint() {
         var bench = Bench.onNodeOne()
         bench.checkpoint(on: 1, consumed: .seconds(9), at: 20)
         bench.reading(.seconds(12), at: 30)
@@ -51,7 +51,7 @@ struct NodeLossTests {
         #expect(bench.job.task == .restore(Incarnation(rawValue: 2), from: CheckpointGeneration(rawValue: 1)))
     }
 
-    @Test func whenThatNodeIsGivenUpItBeginsAnewAndSaysWhatIsLost() {
+    @Test func removingTheLostNodeRestartsTheJobAndReportsLostWork() {
         var bench = Bench.onNodeOne()
         bench.checkpoint(on: 1, consumed: .seconds(9), at: 20)
         bench.lose(1, at: 70)
@@ -80,7 +80,7 @@ struct NodeLossTests {
         #expect(bench.job.resumption == nil)
     }
 
-    @Test func whatTheLostNodeStillSaysIsPast() {
+    @Test func reportsFromALostNodeAreStale() {
         var bench = Bench.onNodeOne()
         bench.lose(1, at: 70)
         let old = Incarnation(rawValue: 1)
@@ -104,7 +104,7 @@ struct NodeLossTests {
         #expect(bench.refusal(.job(.begin(job: Bench.id(1), node: Bench.nodeID(1), time: Bench.at(84)))) != nil)
     }
 
-    @Test func aCancelIsDoneWithTheNode() {
+    @Test func losingTheNodeCompletesACancellation() {
         var bench = Bench.onNodeOne()
         bench.apply(.job(.requestCancel(job: Bench.id(1), grace: .seconds(5), by: Bench.user, time: Bench.at(10))))
         bench.lose(1, at: 70)
@@ -122,7 +122,7 @@ struct NodeLossTests {
         #expect(bench.decisions.last?.sentence.contains("waits for another node") == true)
     }
 
-    @Test func aQueuedRestoreTakesWhichCheckpointThereIs() {
+    @Test func aQueuedRestoreSwitchesToAnAvailableCheckpoint() {
         var bench = Bench.onNodeOne()
         bench.checkpoint(on: 2, consumed: .seconds(5), at: 10)
         bench.checkpoint(on: 1, consumed: .seconds(9), at: 20)

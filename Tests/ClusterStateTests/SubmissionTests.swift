@@ -104,7 +104,7 @@ struct SubmissionTests {
         #expect(bench.refusal(.job(.configure(limits)))?.code == .invalid)
     }
 
-    @Test func jobsAreFoundByNameIdentityAndBeginning() throws {
+    @Test func jobsAreFoundByNameIDAndPrefix() throws {
         var bench = Bench()
         bench.apply(.job(.submit(submission(1, "alpha"))))
         bench.apply(.job(.submit(submission(2, "beta"))))
@@ -121,7 +121,7 @@ struct SubmissionTests {
         #expect(try bench.state.resolve("alpha").id == Bench.id(3))
     }
 
-    @Test func endedJobsAreForgottenAfterTheirTimeAndBeyondTheirNumber() {
+    @Test func endedJobsArePrunedByAgeAndCount() {
         var bench = Bench()
         var limits = StateLimits()
         limits.endedRetention = .seconds(100)
