@@ -42,7 +42,7 @@ struct FrameEndpointTests {
         } catch { return (error as? RPCFailure)?.code }
     }
 
-    @Test func `The destination gets all, in order, as often as it asks, and nobody else does`() async throws {
+    @Test func `Only the destination gets the frames, in order and on every request`() async throws {
         let endpoint = FrameEndpoint()
         endpoint.expect(Self.key)
         endpoint.offer(Self.key, to: Self.here) { Self.held }
@@ -56,7 +56,7 @@ struct FrameEndpointTests {
         #expect(await code { try await ask(endpoint) } == .notFound)
     }
 
-    @Test func `Who asks before the hand-over waits for it`() async throws {
+    @Test func `A request before the hand-over waits for it`() async throws {
         let endpoint = FrameEndpoint()
         endpoint.expect(Self.key)
         async let receiver = ask(endpoint)
@@ -67,7 +67,7 @@ struct FrameEndpointTests {
         #expect(await refused == .notFound)
     }
 
-    @Test func `A move that is over gives nothing, and one that gave nothing has nothing to take back`() async throws {
+    @Test func `An ended migration serves no frames, and an unused offer returns none`() async throws {
         let endpoint = FrameEndpoint()
         endpoint.expect(Self.key)
         async let refused = code { try await ask(endpoint) }
@@ -91,7 +91,7 @@ struct FrameEndpointTests {
         #expect(await calls.count == 1)
     }
 
-    @Test func `A network that cannot be left is told, and what is no frame is not taken`() async throws {
+    @Test func `A failed network hand-over is reported, and malformed frames are refused`() async throws {
         let endpoint = FrameEndpoint()
         endpoint.offer(Self.key, to: Self.here) { throw CancellationError() }
         #expect(await code { try await ask(endpoint) } == .unavailable)

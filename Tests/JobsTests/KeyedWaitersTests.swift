@@ -15,7 +15,7 @@ struct KeyedWaitersTests {
         while waiters.count != count { await Task.yield() }
     }
 
-    @Test func `Waking a key wakes all who wait for it, and nobody else`() async throws {
+    @Test func `Waking a key wakes only its own waiters`() async throws {
         let waiters = waiters
         let others = Task { try await waiters.wait(for: "b") { true } }
         async let one: Void = waiters.wait(for: "a") { true }
@@ -31,7 +31,7 @@ struct KeyedWaitersTests {
         #expect(waiters.count == 0)
     }
 
-    @Test func `What came before somebody waits, or while he takes his place, is not missed`() async throws {
+    @Test func `An event before or during registration is not missed`() async throws {
         try await waiters.wait(for: "a") { false }
         for arrival in 1...2 {
             let looks = Mutex(0)
@@ -48,13 +48,13 @@ struct KeyedWaitersTests {
         #expect(waiters.count == 0)
     }
 
-    @Test func `Who has waited long enough goes, and his place is free`() async throws {
+    @Test func `A waiter that times out frees its slot`() async throws {
         let waiters = KeyedWaiters<String>(timeout: .milliseconds(5), limit: 1)
         for _ in 0..<3 { try await waiters.wait(for: "a") { true } }
         #expect(waiters.count == 0)
     }
 
-    @Test func `Who is cancelled goes at once, and his place is free`() async throws {
+    @Test func `A cancelled waiter returns at once and frees its slot`() async throws {
         let waiters = waiters
         let waiting = Task { try await waiters.wait(for: "a") { true } }
         await whenWaiting(1, in: waiters)
@@ -63,7 +63,7 @@ struct KeyedWaitersTests {
         #expect(waiters.count == 0)
     }
 
-    @Test func `Who finds no place is told so, until one is free`() async throws {
+    @Test func `Waiters over the limit are refused until a slot is free`() async throws {
         let waiters = KeyedWaiters<String>(timeout: .seconds(3600), limit: 1)
         let first = Task { try await waiters.wait(for: "a") { true } }
         await whenWaiting(1, in: waiters)

@@ -17,7 +17,7 @@ struct LeaseFileTests {
         try body(folder)
     }
 
-    @Test func theLineIsTheOneThatShimsUnderstand() throws {
+    @Test func `The lease file has the format that shims read`() throws {
         try withFolder { folder in
             let file = LeaseFile(path: "\(folder)/lease")
             #expect(try file.read() == nil)
@@ -37,7 +37,7 @@ struct LeaseFileTests {
         #expect(SystemContainerHost.containersConfiguration(configuration).leaseFile == "/r/lease")
     }
 
-    @Test func aMomentIsWrittenByTheClockThatGoesOnInSuspension() throws {
+    @Test func `The expiry uses the clock that keeps running during a suspend`() throws {
         try withFolder { folder in
             let file = LeaseFile(path: "\(folder)/lease")
             let before = BootClock.nanoseconds()
@@ -53,7 +53,7 @@ struct LeaseFileTests {
         }
     }
 
-    @Test func aPromiseIsNeverTakenBackByALateWriter() throws {
+    @Test func `A late writer never shortens the lease`() throws {
         try withFolder { folder in
             let file = LeaseFile(path: "\(folder)/lease")
             try file.extend(untilNanoseconds: 2_000)
@@ -68,7 +68,7 @@ struct LeaseFileTests {
         }
     }
 
-    @Test func whatAnotherBootLeftIsNoLease() throws {
+    @Test func `A lease from an earlier boot is invalid`() throws {
         try withFolder { folder in
             let file = LeaseFile(path: "\(folder)/lease")
             let texts: [(String, LeaseFile.Lease?)] = [
@@ -82,7 +82,7 @@ struct LeaseFileTests {
         }
     }
 
-    @Test func aFileSystemThatOthersFilledStillTakesTheNextEnd() throws {
+    @Test func `The lease can be renewed on a full file system`() throws {
         try withFolder { folder in
             try Mounts.tmpfs(on: folder, size: .mebibytes(1))
             defer { try? Mounts.unmount(folder, isLazy: true) }
@@ -100,7 +100,7 @@ struct LeaseFileTests {
         }
     }
 
-    @Test func aFailureIsToldWithItsPlaceAndTriedAgain() throws {
+    @Test func `A failed write is reported with its path and retried`() throws {
         try withFolder { folder in
             let file = LeaseFile(path: "\(folder)/run/lease")
             let error = #expect(throws: SystemError.self) { try file.extend(untilNanoseconds: 7) }

@@ -46,7 +46,7 @@ struct MigrationEndpointTests {
         try FileSystem.removeAll(folder)
     }
 
-    @Test func `A dump that takes long is not one that is gone`() async {
+    @Test func `A slow dump is not reported as missing`() async {
         let endpoint = makeEndpoint(dumpTimeout: .milliseconds(5))
         #expect(await ask(endpoint) == .notFound)
         endpoint.learn(Self.move, of: Self.key.job)
@@ -55,7 +55,7 @@ struct MigrationEndpointTests {
         #expect(await ask(endpoint) == .notFound)
     }
 
-    @Test func `Who asks before the state names the move waits for that, and then for the dump`() async throws {
+    @Test func `An early request waits for the state and then for the dump`() async throws {
         try await withDump { dump in
             let endpoint = makeEndpoint()
             async let answer = ask(endpoint)
@@ -77,11 +77,11 @@ struct MigrationEndpointTests {
         }
     }
 
-    @Test func `A move that the state does not name in time is none`() async {
+    @Test func `A migration that the state does not show in time is not found`() async {
         #expect(await ask(makeEndpoint(knownWithin: .milliseconds(5))) == .notFound)
     }
 
-    @Test func `Who waits for a dump hears at once when it does not come`() async {
+    @Test func `A waiting request fails at once when the dump is withdrawn`() async {
         let endpoint = makeEndpoint()
         endpoint.learn(Self.move, of: Self.key.job)
         async let answer = ask(endpoint)
@@ -94,7 +94,7 @@ struct MigrationEndpointTests {
     }
 
     @Test(arguments: [nil, Migration.sample(4, of: key.job, to: destination)])
-    func `Who waits hears at once when the state has given the move up`(next: Migration?) async {
+    func `A waiting request fails at once when the migration is aborted`(next: Migration?) async {
         let endpoint = makeEndpoint(knownWithin: .milliseconds(5))
         endpoint.learn(Self.move, of: Self.key.job)
         async let answer = ask(endpoint)

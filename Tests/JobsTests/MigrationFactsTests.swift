@@ -8,13 +8,13 @@ struct MigrationFactsTests {
     @Test(arguments: [
         (4, false, 20), (4, true, 20), (1000, false, 1016), (1000, true, 48),
     ])
-    func roomIsForWhatComesBeforeItRuns(memory: Int64, isLazy: Bool, room: Int64) {
+    func `Required space covers only the data sent before the job resumes`(memory: Int64, isLazy: Bool, room: Int64) {
         let facts = MigrationFacts(memory: .mebibytes(memory), isLazy: isLazy)
         #expect(facts.requiredSpace == .mebibytes(room))
     }
 
     @Test(arguments: [true, false])
-    func onlyWhoCanRunItBeforeIsToldThatMemoryFollows(takesLazily: Bool) async throws {
+    func `Post-copy is offered only to a destination that supports it`(takesLazily: Bool) async throws {
         let endpoint = MigrationEndpoint(bytesPerSecond: 0) { _ in MigrationFacts(memory: .gibibytes(1), isLazy: true) }
         let (job, b) = (JobID(rawValue: "job1aaaaaaaa"), NodeID(rawValue: "b"))
         endpoint.learn(.sample(1, of: job, to: b), of: job)
@@ -26,7 +26,7 @@ struct MigrationFactsTests {
     }
 
     @Test(arguments: [VCPUCount(0.25), nil])
-    func itIsToldWhatTheJobCanUse(width: VCPUCount?) async throws {
+    func `The destination learns how many vCPUs the job can use`(width: VCPUCount?) async throws {
         let endpoint = MigrationEndpoint(bytesPerSecond: 0) { _ in MigrationFacts() }
         let (job, b) = (JobID(rawValue: "job1aaaaaaaa"), NodeID(rawValue: "b"))
         endpoint.learn(.sample(1, of: job, to: b), of: job, width: width)

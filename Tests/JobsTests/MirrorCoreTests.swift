@@ -133,7 +133,7 @@ struct MirrorCoreTests {
         }
     }
 
-    @Test func aRefusalEndsItWithTheBatchSystemsWords() {
+    @Test func `A refused submission fails the job with the batch system's message`() {
         var core = MirrorCore(MirrorCore.Journal(), now: Self.start)
         _ = core.receive(.run, now: Self.start)
         core.receive(.failure(BatchError(.refused, "no such partition")), now: Self.start)

@@ -89,7 +89,7 @@ extension NodeControllerAdoptionTests {
         await bench.stop()
     }
 
-    @Test func aCheckpointThatBecameCompleteIsWorthItsRecord() async throws {
+    @Test func `A completed but unreported checkpoint is recorded`() async throws {
         let (bench, id) = try await interrupted(stops: false)
         bench.images.put(Self.stored(bench, id, 1, .seconds(12)))
         bench.host.plant(Self.plan(bench.key(id)), isFrozen: true)
@@ -102,7 +102,7 @@ extension NodeControllerAdoptionTests {
         await bench.stop()
     }
 
-    @Test func aStopThatIsCompleteLetsTheContainerRunNoMore() async throws {
+    @Test func `A container does not resume after a completed stopping checkpoint`() async throws {
         let (bench, id) = try await interrupted(stops: true)
         bench.images.put(Self.stored(bench, id, 1, .seconds(12)))
         bench.host.plant(Self.plan(bench.key(id)), consumed: .seconds(12), isFrozen: true)
@@ -116,7 +116,7 @@ extension NodeControllerAdoptionTests {
         await bench.stop()
     }
 
-    @Test func aStopWhoseImagesAreCompleteIsASuspensionAlsoWhenTheContainerIsGone() async throws {
+    @Test func `A completed stopping checkpoint suspends the job even without its container`() async throws {
         let (bench, id) = try await interrupted(stops: true)
         bench.images.put(Self.stored(bench, id, 1, .seconds(12)))
         try await bench.start()
@@ -126,7 +126,7 @@ extension NodeControllerAdoptionTests {
         await bench.stop()
     }
 
-    @Test func aStopWithoutImagesWhoseContainerIsGoneIsALoss() async throws {
+    @Test func `An incomplete stopping checkpoint without its container counts as a loss`() async throws {
         let (bench, id) = try await interrupted(stops: true)
         try await bench.start()
         let record = try await bench.until(id, "it runs anew") {
@@ -146,7 +146,7 @@ extension NodeControllerAdoptionTests {
         await bench.stop()
     }
 
-    @Test func aDeadlineIsKeptByWhenTheJobEndedNotByWhenAnAgentLooked() async throws {
+    @Test func `A deadline is judged by the exit time and not by the adoption time`() async throws {
         let bench = try await Bench.started()
         let id = try await bench.running(
             Bench.specification { $0.objective = .cpuTime(amount: .seconds(1), frame: .seconds(30)) }
@@ -186,7 +186,7 @@ extension NodeControllerAdoptionTests {
 
     // MARK: Catalog and store
 
-    @Test func filesThatNobodyKnowsAreKeptAndEntriesWithoutFilesAreDamaged() async throws {
+    @Test func `Unknown checkpoints are kept, and entries without files are marked as damaged`() async throws {
         let (bench, id) = try await left()
         try await recordCheckpoint(bench, id, generation: 1, consumed: .seconds(5))
         try await recordCheckpoint(bench, id, generation: 2, consumed: .seconds(9))

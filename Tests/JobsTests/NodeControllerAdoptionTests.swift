@@ -71,7 +71,7 @@ struct NodeControllerAdoptionTests {
         await bench.stop()
     }
 
-    @Test func aContainerThatStandsStillIsSetGoingWithItsLimits() async throws {
+    @Test func `A frozen container is thawed and gets its limits back`() async throws {
         let (bench, id) = try await left()
         var plan = Self.plan(bench.key(id))
         (plan.cpuLimit, plan.memoryLimit) = (nil, nil)
@@ -84,7 +84,7 @@ struct NodeControllerAdoptionTests {
         await bench.stop()
     }
 
-    @Test func whatChangesBeforeTheControllerRunsIsCarriedOut() async throws {
+    @Test func `Changes between open and run are reconciled`() async throws {
         let (bench, id) = try await left()
         bench.host.plant(Self.plan(bench.key(id)))
         try await bench.start(meanwhile: [
@@ -119,7 +119,7 @@ struct NodeControllerAdoptionTests {
     }
 
     @Test(arguments: [true, false])
-    func `One container that is slow to go holds up no other`(areOwn: Bool) async throws {
+    func `A slow removal does not delay other adoptions`(areOwn: Bool) async throws {
         let bench = Bench()
         for number in 0..<3 {
             let (id, now) = (bench.newID(), bench.time.now)
@@ -151,7 +151,7 @@ struct NodeControllerAdoptionTests {
         await bench.stop()
     }
 
-    @Test func aContainerThatIsGoneGoesOnFromItsCheckpoint() async throws {
+    @Test func `A missing container is restored from its checkpoint`() async throws {
         let (bench, id) = try await left()
         try await recordCheckpoint(bench, id, generation: 1, consumed: .seconds(20))
         try await bench.start()
@@ -252,7 +252,7 @@ struct NodeControllerAdoptionTests {
         func fetchPages(_ request: PagesRequest, from node: NodeID) async throws -> [DumpPiece] { [] }
     }
 
-    @Test func whatAJobCanUseIsKnownBeforeItArrives() async throws {
+    @Test func `The destination knows a job's usable vCPUs before it arrives`() async throws {
         let (bench, id) = try await beforeArrival()
         try await bench.start(link: Source())
         try await bench.until(id, "its move is prepared") { $0.migration?.phase == .prepared }
@@ -269,7 +269,7 @@ struct NodeControllerAdoptionTests {
         await bench.stop()
     }
 
-    @Test func aMoveWhoseRestoreWasCutShortGoesOn() async throws {
+    @Test func `A migration continues after an interrupted restore`() async throws {
         let (bench, id) = try await cutShort(mayHaveRun: false)
         try await bench.start()
         let record = try await bench.job(id)
@@ -279,7 +279,7 @@ struct NodeControllerAdoptionTests {
         await bench.stop()
     }
 
-    @Test func aMoveWhoseContainerMayHaveRunForAMomentDoesNot() async throws {
+    @Test func `A migration does not continue if its container may have run`() async throws {
         let (bench, id) = try await cutShort(mayHaveRun: true)
         try await bench.start()
         // What it did in that moment cannot be taken back.
@@ -287,7 +287,7 @@ struct NodeControllerAdoptionTests {
         await bench.stop()
     }
 
-    @Test func aStartThatWasCutShortIsDoneAgain() async throws {
+    @Test func `An interrupted start is repeated`() async throws {
         let (bench, id) = try await left(isRunning: false)
         try await bench.start()
         let record = try await bench.until(id, "it runs") { $0.state == .running }
@@ -296,7 +296,7 @@ struct NodeControllerAdoptionTests {
         await bench.stop()
     }
 
-    @Test func aStartThatSucceededUnseenIsTakenOver() async throws {
+    @Test func `A container whose start was not reported is adopted`() async throws {
         let (bench, id) = try await left(isRunning: false)
         bench.host.plant(Self.plan(bench.key(id)))
         try await bench.start()
@@ -306,7 +306,7 @@ struct NodeControllerAdoptionTests {
         await bench.stop()
     }
 
-    @Test func whatNobodyAskedForIsEndedAndRemoved() async throws {
+    @Test func `Stray containers are killed and removed`() async throws {
         let (bench, id) = try await left()
         bench.host.plant(Self.plan(bench.key(id)))
         let stranger = bench.key(JobID(rawValue: "strangeraaaa"))
@@ -319,7 +319,7 @@ struct NodeControllerAdoptionTests {
         await bench.stop()
     }
 
-    @Test func aContainerOfAnOlderIncarnationIsNotTheJobs() async throws {
+    @Test func `A container of an older incarnation is not adopted`() async throws {
         let (bench, id) = try await left()
         try await bench.write([
             .job(

@@ -13,7 +13,7 @@ import Testing
 extension NodeControllerCheckpointTests {
     // MARK: Stopping with a checkpoint, and going on
 
-    @Test func aJobStopsWithACheckpointAndGoesOnFromIt() async throws {
+    @Test func `A job stops with a checkpoint and resumes from it`() async throws {
         let bench = try await Bench.started()
         let id = try await bench.running(Self.limited)
         await bench.quiet()
@@ -105,7 +105,7 @@ extension NodeControllerCheckpointTests {
     }
 
     @Test(arguments: JobSpecification.CheckpointRules.Recovery.allCases)
-    func aLostContainerIsTreatedAsTheJobSays(rule: JobSpecification.CheckpointRules.Recovery) async throws {
+    func `A lost container follows the job's recovery rule`(rule: JobSpecification.CheckpointRules.Recovery) async throws {
         let bench = try await Bench.started()
         let id = try await bench.running(Bench.specification { $0.checkpoint.recovery = rule })
         if rule != .restore { try await bench.checkpoint(id) }
@@ -231,7 +231,7 @@ extension NodeControllerCheckpointTests {
         await bench.stop()
     }
 
-    @Test func aNamedCheckpointIsTakenOrNone() async throws {
+    @Test func `A restore of a named checkpoint has no fallback`() async throws {
         let bench = try await Bench.started()
         let id = try await suspended(bench)
         bench.host.failAlways(.restore, "this CPU lacks avx512")
@@ -252,7 +252,7 @@ extension NodeControllerCheckpointTests {
         await bench.stop()
     }
 
-    @Test func noWorkIsThrownAwayForALackThatPasses() async throws {
+    @Test func `A temporary restore failure keeps the checkpoint`() async throws {
         let bench = try await Bench.started()
         let id = try await suspended(bench)
         bench.images.failExtracting(

@@ -83,7 +83,7 @@ struct NodeControllerCheckpointTests {
     }
 
     @Test(arguments: [SimulatedContainerHost.Step.freeze, .dump, .captureLayer])
-    func aStepThatNeverEndsIsGivenUp(step: SimulatedContainerHost.Step) async throws {
+    func `A hanging step times out`(step: SimulatedContainerHost.Step) async throws {
         let bench = try await Bench.started { settings in
             settings.checkpointLimits.freeze = .milliseconds(20)
             settings.checkpointLimits.dump = .milliseconds(20)
@@ -104,7 +104,7 @@ struct NodeControllerCheckpointTests {
         await bench.stop()
     }
 
-    @Test func aThawIsTriedAsOftenAsItTakes() async throws {
+    @Test func `A thaw is retried until it succeeds`() async throws {
         let bench = try await Bench.started()
         let id = try await bench.running(Self.limited)
         await bench.quiet()
@@ -159,7 +159,7 @@ struct NodeControllerCheckpointTests {
         await bench.stop()
     }
 
-    @Test func anAgentThatStopsWaitsForNoCheckpointWithoutEnd() async throws {
+    @Test func `A stopping agent waits for checkpoints only until its timeout`() async throws {
         let bench = try await Bench.started { $0.checkpointTimeout = .milliseconds(50) }
         let id = try await bench.running(Self.limited)
         await bench.quiet()
@@ -233,7 +233,7 @@ struct NodeControllerCheckpointTests {
         await bench.stop()
     }
 
-    @Test func checkpointsOverTheBoundWaitForOthers() async throws {
+    @Test func `Checkpoints over the concurrency limit wait`() async throws {
         let bench = try await Bench.started { $0.checkpointLimit = 1 }
         let first = try await bench.running(Bench.specification("first"))
         let second = try await bench.running(Bench.specification("second"))
@@ -302,7 +302,7 @@ struct NodeControllerCheckpointTests {
         await bench.stop()
     }
 
-    @Test func aClockThatIsSetBackPutsNoCheckpointOff() async throws {
+    @Test func `Setting the clock back delays no checkpoint`() async throws {
         let bench = try await Bench.started()
         let id = try await bench.running(Bench.specification { $0.checkpoint.interval = .seconds(10) })
         await bench.quiet()

@@ -17,7 +17,7 @@ struct NodeControllerClaimTests {
         }
     }
 
-    @Test func aJobWaitsForMemoryAndStartsWhenThereIs() async throws {
+    @Test func `A job waits until memory is free`() async throws {
         let bench = try await Bench.started()
         let first = try await bench.running(Self.asking("first", memory: 3))
         let second = try await bench.submit(Self.asking("second", memory: 2))
@@ -84,7 +84,7 @@ struct NodeControllerClaimTests {
         await bench.stop()
     }
 
-    @Test func aJobWaitsForRoomOnTheDiskAndStartsWhenThereIs() async throws {
+    @Test func `A job waits until disk space is free`() async throws {
         let free = Mutex(ByteCount.mebibytes(1))
         let disk = StateDisk(folder: "/state") { _ in free.withLock { $0 } }
         let bench = try await Bench.started { $0.diskProblem = { disk.problem() } }
@@ -104,7 +104,7 @@ struct NodeControllerClaimTests {
         await bench.stop()
     }
 
-    @Test func aJobThatCannotBeMadeForWantOfRoomIsNotAFailure() async throws {
+    @Test func `A start that fails on a full disk does not fail the job`() async throws {
         // There is room when the job begins, and none any more when its container is made.
         let looks = Mutex(0)
         let isFull = Mutex(true)
@@ -156,7 +156,7 @@ struct NodeControllerClaimTests {
         await bench.stop()
     }
 
-    @Test func jobsThatComeAtOnceDoNotGetTheSameRoom() async throws {
+    @Test func `Concurrent jobs do not claim the same resources`() async throws {
         let bench = try await Bench.started()
         let gate = bench.host.hold(.start)
         let ids = [bench.newID(), bench.newID()]
@@ -234,7 +234,7 @@ struct NodeControllerClaimTests {
         await bench.stop()
     }
 
-    @Test func aSuspendedJobHoldsNoRoom() async throws {
+    @Test func `A suspended job has no claim`() async throws {
         let bench = try await Bench.started()
         let first = try await bench.running(Self.asking("first", memory: 4))
         try await bench.checkpoint(first, stops: true)
@@ -248,7 +248,7 @@ struct NodeControllerClaimTests {
         await bench.stop()
     }
 
-    @Test func theBoundOfContainersIsKept() async throws {
+    @Test func `The container limit is enforced`() async throws {
         let bench = try await Bench.started { $0.containerLimit = 1 }
         _ = try await bench.running(Bench.specification("first"))
         let second = try await bench.submit(Bench.specification("second"))
@@ -266,7 +266,7 @@ struct NodeControllerClaimTests {
         await bench.stop()
     }
 
-    @Test func whatCanNeverRunHereIsSaidBefore() async throws {
+    @Test func `A job that can never run here gets a reason in advance`() async throws {
         let bench = try await Bench.started { $0.devices = [0] }
         let controller = bench.controller
         #expect(await controller.reasonItCannotRun(Self.asking("fits", memory: 4, gpus: 1)) == nil)

@@ -25,7 +25,7 @@ struct NodeControllerPostCopyTests {
         return id
     }
 
-    @Test func noCheckpointIsBegunBeforeAllMemoryIsThere() async throws {
+    @Test func `No checkpoint starts during a post-copy`() async throws {
         let bench = try await Bench.started()
         let id = try await restored(bench)
         await bench.quiet()
@@ -74,7 +74,7 @@ struct NodeControllerPostCopyTests {
         await bench.stop()
     }
 
-    @Test func memoryThatIsDamagedSendsTheJobToTheCheckpointBefore() async throws {
+    @Test func `A damaged page makes the job fall back to the previous checkpoint`() async throws {
         let bench = try await Bench.started()
         let id = try await restored(bench)
         bench.host.endArrival(of: bench.key(id, 2), .failed(.damaged(reason: "region 7 is not what was written")))
@@ -92,7 +92,7 @@ struct NodeControllerPostCopyTests {
         await bench.stop()
     }
 
-    @Test func aContainerThatEndsBeforeIsNotSaidToHaveAll() async throws {
+    @Test func `An exit during post-copy is not reported as a completed transfer`() async throws {
         let bench = try await Bench.started()
         let id = try await restored(bench)
         bench.host.end(bench.key(id, 2), .exited(code: 0))

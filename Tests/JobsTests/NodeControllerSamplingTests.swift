@@ -29,7 +29,7 @@ struct NodeControllerSamplingTests {
         await bench.stop()
     }
 
-    @Test func theMomentInWhichAnObjectiveIsGrantedIsKeptAtOnce() async throws {
+    @Test func `Reaching the CPU time of an objective is recorded at once`() async throws {
         let bench = try await Bench.started { $0.historyPeriod = .seconds(3000) }
         let id = try await bench.running(Bench.deadline("solver", cpuTime: 10, within: 100))
         await bench.quiet()
@@ -86,7 +86,7 @@ struct NodeControllerSamplingTests {
         await bench.stop()
     }
 
-    @Test func whatNoContainerUsesIsTakenByProgramsOutside() async throws {
+    @Test func `CPU usage outside containers counts as external load`() async throws {
         let readings = Mutex(0)
         let bench = try await Bench.started { settings in
             settings.processorTimes = {
@@ -120,7 +120,7 @@ struct NodeControllerSamplingTests {
         #expect(zip(samples, samples.dropFirst()).allSatisfy { $0.time < $1.time && $0.consumed <= $1.consumed })
     }
 
-    @Test func historyIsAsDenseAsItIsSetAndTheLastReadingIsWrittenAtTheEnd() async throws {
+    @Test func `History follows its period, and the last sample is written at the end`() async throws {
         let bench = try await Bench.started { settings in
             settings.period = .seconds(1000)
             settings.recordPeriod = .seconds(5000)
@@ -139,7 +139,7 @@ struct NodeControllerSamplingTests {
         await bench.stop()
     }
 
-    @Test func thePolicyIsAskedAsOftenAsItIsSet() async throws {
+    @Test func `The CPU policy runs once per control period`() async throws {
         func passes(controlPeriod: Duration) async throws -> Int {
             let bench = try await Bench.started { settings in
                 settings.period = .seconds(1000)
@@ -163,7 +163,7 @@ struct NodeControllerSamplingTests {
     }
 
     /// Else one that mostly waits would be called on time for minutes after each start of the agent.
-    @Test func anAgentThatStartsKnowsWhatItsJobsCanUse() async throws {
+    @Test func `A restarted agent remembers how many vCPUs its jobs can use`() async throws {
         let file = "/tmp/godwit-policy-\(getpid())-\(UInt32.random(in: 0..<UInt32.max))"
         defer { for path in [file, file + ".new"] { try? FileSystem.removeAll(path) } }
         let bench = try await Bench.started { $0.policyMemory = PolicyMemory(path: file) }
@@ -187,7 +187,7 @@ struct NodeControllerSamplingTests {
         await bench.stop()
     }
 
-    @Test func `The policy's memory is kept twice a minute, and soon after it has told something`() async throws {
+    @Test func `The policy's state is saved twice a minute, and soon after a decision`() async throws {
         let file = "/tmp/godwit-policy-\(getpid())-\(UInt32.random(in: 0..<UInt32.max))"
         defer { for path in [file, file + ".new"] { try? FileSystem.removeAll(path) } }
         let bench = try await Bench.started { $0.policyMemory = PolicyMemory(path: file) }
@@ -284,7 +284,7 @@ struct NodeControllerSamplingTests {
         await bench.stop()
     }
 
-    @Test func admissionCountsWhatIsPromisedAlready() async throws {
+    @Test func `Admission counts existing guarantees`() async throws {
         let bench = try await Bench.started()
         let candidate = Bench.deadline("candidate", cpuTime: 100, within: 100)
         let alone = await bench.controller.admission(of: candidate, at: bench.time.now)
@@ -300,7 +300,7 @@ struct NodeControllerSamplingTests {
         await bench.stop()
     }
 
-    @Test func whatContainersUseAddsUp() async throws {
+    @Test func `Node usage is the sum over its containers`() async throws {
         let bench = try await Bench.started()
         let first = try await bench.running(Bench.specification("first"))
         _ = try await bench.running(Bench.specification("second"))

@@ -59,7 +59,7 @@ extension NodeControllerTests {
         await bench.stop()
     }
 
-    @Test func aLimitThatCannotBeWrittenIsTold() async throws {
+    @Test func `A limit that cannot be written is reported`() async throws {
         let bench = try await Bench.started()
         let id = try await bench.running()
         await bench.quiet()
@@ -78,7 +78,7 @@ extension NodeControllerTests {
 
     /// A limit that stayed in the books would end the job at its next start.
     @Test(arguments: [ByteCount.gibibytes(1), nil])
-    func aMemoryLimitThatTheJobDoesNotFitIntoIsTakenBack(before: ByteCount?) async throws {
+    func `A memory limit below the job's usage is reverted`(before: ByteCount?) async throws {
         let bench = try await Bench.started()
         let id = try await bench.running(Bench.specification { $0.resources.memory = before })
         await bench.quiet()
@@ -96,7 +96,7 @@ extension NodeControllerTests {
         await bench.stop()
     }
 
-    @Test func aMemoryLimitIsTakenBackAlsoWhereTheCPULimitIsRefused() async throws {
+    @Test func `A memory limit is reverted even if the CPU limit fails too`() async throws {
         let bench = try await Bench.started()
         let id = try await bench.running(Bench.specification { $0.resources.memory = .gibibytes(1) })
         await bench.quiet()

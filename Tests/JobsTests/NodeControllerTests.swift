@@ -37,7 +37,7 @@ struct NodeControllerTests {
         await bench.stop()
     }
 
-    @Test func aJobThatFailsIsTriedAgainAfterItsBackOffAndThenFailsWithASentence() async throws {
+    @Test func `A failing job is retried after its backoff and then fails with a message`() async throws {
         let bench = try await Bench.started()
         let id = try await bench.running(
             Bench.specification { specification in
@@ -77,7 +77,7 @@ struct NodeControllerTests {
         await bench.stop()
     }
 
-    @Test func aJobThatGoesOnWithoutAProcessThatWasKilledForMemoryIsTold() async throws {
+    @Test func `A job that survives an OOM kill is warned`() async throws {
         let bench = try await Bench.started()
         let id = try await bench.running(Bench.specification { $0.resources.memory = .mebibytes(32) })
         bench.host.change(bench.key(id)) { $0.memoryKills = 1 }
@@ -92,7 +92,7 @@ struct NodeControllerTests {
         await bench.stop()
     }
 
-    @Test func aProcessThatWasKilledForMemoryIsToldWhileTheJobRunsOnAndOnce() async throws {
+    @Test func `An OOM kill is reported once while the job runs`() async throws {
         let bench = try await Bench.started()
         let id = try await bench.running(Bench.specification { $0.resources.memory = .mebibytes(32) })
         bench.host.change(bench.key(id)) { $0.memoryKills = 1 }
@@ -107,7 +107,7 @@ struct NodeControllerTests {
         await bench.stop()
     }
 
-    @Test func aProcessThatWasKilledForMemoryHasNothingToDoWithALaterEnd() async throws {
+    @Test func `An old OOM kill is not blamed for a later exit`() async throws {
         let bench = try await Bench.started()
         let id = try await bench.running(Bench.specification { $0.resources.memory = .mebibytes(32) })
         bench.host.change(bench.key(id)) { $0.memoryKills = 1 }
@@ -124,7 +124,7 @@ struct NodeControllerTests {
         await bench.stop()
     }
 
-    @Test func aShellThatWaitedForAProcessThatWasKilledForMemoryEndedForWantOfMemory() async throws {
+    @Test func `A shell whose child was OOM-killed counts as out of memory`() async throws {
         let bench = try await Bench.started()
         let id = try await bench.running(Bench.specification { $0.resources.memory = .mebibytes(32) })
         bench.host.change(bench.key(id)) { $0.memoryKills = 1 }
@@ -380,7 +380,7 @@ struct NodeControllerTests {
 
     // MARK: The disk
 
-    @Test func whatHappenedIsReportedUntilItIsDurable() async throws {
+    @Test func `A report is retried until it is durable`() async throws {
         let bench = try await Bench.started()
         let id = try await bench.running()
         await bench.quiet()
@@ -407,7 +407,7 @@ struct NodeControllerTests {
         #expect(bench.host.container(bench.key(id)) != nil)
     }
 
-    @Test func aDiskThatCannotBeWrittenIsToldAndNothingIsLost() async throws {
+    @Test func `A failing disk is reported and no write is lost`() async throws {
         let bench = try await Bench.started()
         let id = try await bench.running()
         await bench.quiet()

@@ -102,7 +102,7 @@ struct RemoteMemoryTests {
         #expect(memory.sentBytes > .zero && memory.sentBytes < memory.byteCount)
     }
 
-    @Test func aLineThatIsCutIsTriedAgain() async throws {
+    @Test func `A broken connection is retried`() async throws {
         let cut = RPCFailure(.unavailable, "node a cannot be reached")
         let memory = try memory(Source(failing: [cut, cut]))
         try await onThread {
@@ -116,7 +116,7 @@ struct RemoteMemoryTests {
         (RPCFailure(.notFound, "this node has no memory of it"), Duration.seconds(1000), "has no memory"),
         (RPCFailure(.unavailable, "node a cannot be reached"), .zero, "nothing came from the source"),
     ])
-    func whatCannotBeHadIsAnError(_ failure: RPCFailure, timeout: Duration, words: String) async throws {
+    func `Unavailable pages fail the read`(_ failure: RPCFailure, timeout: Duration, words: String) async throws {
         let memory = try memory(Source(failing: Array(repeating: failure, count: 1000)), timeout: timeout)
         let error = try await onThread {
             var output: [UInt8] = []
@@ -130,7 +130,7 @@ struct RemoteMemoryTests {
         #expect(error.contains(words))
     }
 
-    @Test func whatWasClosedOrNeverLackedIsAnError() async throws {
+    @Test func `A read fails after close, and for a page that is not missing`() async throws {
         let memory = try memory(Source())
         for (process, address) in [(UInt64(7), UInt64(0x900000)), (7, 0x10001), (8, 0x10000)] {
             var output: [UInt8] = []

@@ -61,7 +61,7 @@ struct SystemContainerHostTests {
         #expect(exit(.code(0), kills: 1) == .exited(code: 0))
     }
 
-    @Test func onlyFoldersThatTheHostMadeAreItsToRemove() {
+    @Test func `The host removes only folders that it created`() {
         for name in ["j-1-checkpoint", "train-a-7-restore"] {
             #expect(SystemContainerHost.isFolderName(name), "\(name)")
         }
@@ -138,7 +138,7 @@ struct SystemContainerHostTests {
         )
     }
 
-    @Test func aRegistryIsAskedOnceForAllStartsOfAJobAndNeverForAnotherImageThanItsCheckpoints() async throws {
+    @Test func `A job resolves its image once, and a restore uses only the checkpoint's image`() async throws {
         try await withConfiguration { configuration, folder in try await checkRegistryUse(configuration, folder) }
     }
 
