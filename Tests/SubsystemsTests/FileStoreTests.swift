@@ -20,9 +20,9 @@ final class ScratchStore: Sendable {
 
     func add(_ bytes: [UInt8], expecting digest: String? = nil) async throws -> FileStore.Entry {
         let entry = store.entry("new", of: Self.owner)
-        return try await store.holding(entry) {
+        return try await store.withLock(entry) {
             try store.writer(to: entry).append(bytes)
-            return store.entry(try await store.settle(entry, of: Self.owner, expecting: digest), of: Self.owner)
+            return store.entry(try await store.commit(entry, of: Self.owner, expecting: digest), of: Self.owner)
         }
     }
 }

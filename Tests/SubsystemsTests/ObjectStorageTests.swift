@@ -58,7 +58,7 @@ struct ObjectStorageTests {
 
     @Test func `A download follows the region too`() async throws {
         let server = Server(moved)
-        let download = Download(store: scratch.store, http: server, persistence: tries)
+        let download = Download(store: scratch.store, http: server, retries: tries)
         _ = try await download.fetch("k", for: ScratchStore.owner, expecting: nil, Progress()) {
             try storage().request("GET", place)
         }

@@ -26,7 +26,7 @@ struct RealStorageTests {
     }
 
     private func get(_ place: StoragePlace, with storage: ObjectStorage) async throws -> [UInt8] {
-        let download = Download(store: scratch.store, http: http, persistence: TransferRetries(pauses: []))
+        let download = Download(store: scratch.store, http: http, retries: TransferRetries(pauses: []))
         let digest = try await download.fetch("\(place)", for: ScratchStore.owner, expecting: nil, Progress()) {
             storage.request("GET", place)
         }

@@ -3,20 +3,20 @@ package import ClusterModel
 package import ImageStore
 import Transport
 
-/// A checkpoint that is written as a tar, piece by piece.
+/// A checkpoint that is being exported as a tar archive.
 package protocol OutgoingArchive: Sendable {
-    /// Bytes of the tar.
+    /// The size of the archive.
     var byteCount: UInt64 { get }
-    /// The next bytes; none at the end.
+    /// Returns the next chunk, which is empty at the end.
     func next() async throws -> [UInt8]
 }
 
-/// A tar of a checkpoint that comes in; what is let go before `adopt` returned leaves nothing.
+/// A checkpoint archive that is being imported; releasing it before `adopt` has returned deletes its data.
 package protocol IncomingArchive: Sendable {
     func write(_ bytes: [UInt8]) async throws
-    /// Looks whether all of it is there and fits together.
+    /// Checks that the archive is complete and consistent.
     func finish() async throws -> ArchivedImage.Content
-    /// Makes it a checkpoint of a job here, every region looked at.
+    /// Verifies every region, and stores the archive as a checkpoint of a job on this node.
     func adopt(
         as job: JobID,
         _ generation: CheckpointGeneration,
@@ -26,24 +26,24 @@ package protocol IncomingArchive: Sendable {
 
 extension ExportedImage: OutgoingArchive {}
 
-/// What the description in a tar says beside what its index does.
+/// The metadata in a checkpoint archive, apart from its index.
 package struct ArchiveDescription: Codable, Equatable {
-    /// Of the layout of the tar: a reader refuses a newer one.
+    /// The version of the archive's layout; a reader refuses a newer one.
     package var format = Self.newestFormat
     var cluster: String
-    /// The job's id where the checkpoint was taken.
+    /// The job's ID in the cluster that took the checkpoint.
     package var job: String
-    /// The job's name there.
+    /// The job's name in that cluster.
     package var name: String
-    /// The checkpoint's number there.
+    /// The checkpoint's number in that cluster.
     package var generation: UInt32
-    /// When the container stood still.
+    /// When the container was frozen.
     package var takenUnixSeconds: Double
     var cpuSeconds: Double
-    /// Of the job, when the checkpoint was taken.
+    /// The iterations that the job had completed at the checkpoint.
     package var completedIterations: Int
     var imageBytes: Int64
-    /// Of the agent that wrote it.
+    /// The release of the agent that wrote the archive.
     package var godwit: String
 
     package init(
@@ -70,11 +70,11 @@ package struct ArchiveDescription: Codable, Equatable {
         self.godwit = godwit
     }
 
-    /// What this agent writes; a later one is refused.
+    /// The layout that this agent writes, and the newest that it reads.
     package static let newestFormat = 1
 }
 
-/// Tars that come in piece by piece, each from one user.
+/// The checkpoint archives that users are uploading, one chunk per request.
 package actor ArchiveUploads {
     private struct Key: Hashable {
         var user: UserID
@@ -87,22 +87,22 @@ package actor ArchiveUploads {
         var isBusy = false
     }
     private var uploads: [Key: Upload] = [:]
-    /// Uploads that are about to be there.
+    /// The number of uploads whose archive is still being opened.
     private var beginning = 0
     private var sweep: Task<Void, Never>?
     private let timeout: Duration
     private let begin: @Sendable () async throws -> any IncomingArchive
 
-    /// Uploads at once.
+    /// The most concurrent uploads.
     static let limit = 4
 
-    /// One of which nothing comes for so long as `timeout` is given up, with what came of it.
+    /// An upload that is idle for `timeout` is deleted.
     package init(timeout: Duration = .seconds(120), begin: @escaping @Sendable () async throws -> any IncomingArchive) {
         self.timeout = timeout
         self.begin = begin
     }
 
-    /// Gives up what nobody goes on with, as long as there is anything.
+    /// Starts a task that expires idle uploads until none is left.
     private func sweepLater() {
         guard sweep == nil else { return }
         sweep = Task(name: "archive.sweep") { [weak self, timeout] in
@@ -116,9 +116,9 @@ package actor ArchiveUploads {
         return !uploads.isEmpty
     }
 
-    /// Takes the next piece, and gives the bytes that have come; with the last one also the tar.
+    /// Appends a chunk, and returns the number of bytes received; after the last chunk also the archive.
     ///
-    /// - Throws: `RPCFailure`; the upload is given up then.
+    /// - Throws: `RPCFailure`, after which the upload must start again.
     package func take(
         _ bytes: [UInt8],
         at offset: UInt64,

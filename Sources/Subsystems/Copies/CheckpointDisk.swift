@@ -1,46 +1,46 @@
 import LinuxSystem
 import Synchronization
 
-/// Tells the folder of this node's checkpoints from the empty place of a disk that is not mounted.
+/// Distinguishes this node's checkpoint folder from the empty mount point of a disk that is not mounted.
 ///
-/// The folder and a file beside it hold the same random name from the first start on. An agent whose state is new knows
-/// no name yet, and takes what there is. So does one that finds checkpoints there: they were copied from the disk
-/// before.
+/// A marker inside the folder and one beside it hold the same random ID. If they differ, the disk is missing. New
+/// markers are written if the agent has no ID yet, or if the folder contains checkpoints, which were then copied from
+/// the previous disk.
 package final class CheckpointDisk: Sendable {
     let folder: String
-    private let turn = Mutex(())
+    private let lock = Mutex(())
 
-    private var markPath: String { folder + "/.disk" }
-    private var notePath: String { folder + ".disk" }
-    /// By this file somebody says that the folder is right as it is.
-    private var wordPath: String { folder + "/.new" }
+    private var innerMarker: String { folder + "/.disk" }
+    private var outerMarker: String { folder + ".disk" }
+    /// An administrator creates this file to confirm that the folder is meant to be empty.
+    private var confirmationPath: String { folder + "/.new" }
 
-    /// For a folder that exists.
+    /// `folder` must exist.
     init(folder: String) { self.folder = folder }
 
-    /// Why the checkpoints are not there, with the remedy; nil when they are, or when there never were any.
+    /// Explains that the checkpoint disk is missing, with the remedy; nil if it is present.
     ///
-    /// Reads two small files, each time anew: a disk may be mounted while the agent runs.
+    /// It reads both markers at every call, because the disk may be mounted while the agent runs.
     package func absence() -> String? {
-        turn.withLock { _ in
+        lock.withLock { _ in
             do throws(SystemError) {
-                if let known = try name(at: notePath) {
-                    if try name(at: markPath) == known { return nil }
+                if let known = try name(at: outerMarker) {
+                    if try name(at: innerMarker) == known { return nil }
                     guard try FileSystem.list(folder).contains(where: { $0 == ".new" || hasCheckpoints($0) }) else {
                         return "\(folder) does not hold this node's checkpoints: mount the disk that does. "
-                            + "If they are permanently lost, confirm that with `touch \(wordPath)`."
+                            + "If they are permanently lost, confirm that with `touch \(confirmationPath)`."
                     }
                 }
             } catch {
                 return "This node's checkpoints cannot be read: \(error)"
             }
-            // What cannot be written now is written the next time.
-            try? takeOver()
+            // On a full disk this fails, and the next call tries again.
+            try? writeMarkers()
             return nil
         }
     }
 
-    /// Whether a folder is one of a job: its checkpoints are folders with their numbers.
+    /// Whether a subfolder contains checkpoints, which are folders with numeric names.
     private func hasCheckpoints(_ name: String) -> Bool {
         (try? FileSystem.list("\(folder)/\(name)"))?.contains { UInt32($0) != nil } ?? false
     }
@@ -52,10 +52,10 @@ package final class CheckpointDisk: Sendable {
         }
     }
 
-    private func takeOver() throws(SystemError) {
+    private func writeMarkers() throws(SystemError) {
         let name = "\(UInt64.random(in: 0 ... .max))\n"
-        try FileSystem.writeAtomically(name, to: markPath, mode: 0o600)
-        try FileSystem.writeAtomically(name, to: notePath, mode: 0o600)
-        try FileSystem.removeAll(wordPath)
+        try FileSystem.writeAtomically(name, to: innerMarker, mode: 0o600)
+        try FileSystem.writeAtomically(name, to: outerMarker, mode: 0o600)
+        try FileSystem.removeAll(confirmationPath)
     }
 }

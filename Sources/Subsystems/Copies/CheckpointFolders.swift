@@ -1,10 +1,10 @@
-/// Where a checkpoint lies in memory between CRIU and the store.
+/// The paths on tmpfs through which a checkpoint passes between CRIU and the store.
 package struct CheckpointFolders: Sendable, Equatable {
     /// CRIU's images.
     package var images: String
     /// The archive of the writable layer.
     package var layer: String
-    /// Both are below this folder.
+    /// The folder that contains both.
     package var root: String
 
     package init(root: String) {

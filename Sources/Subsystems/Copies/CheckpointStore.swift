@@ -3,10 +3,10 @@ package import ClusterModel
 
 /// Where complete checkpoints are kept: the boundary between the agent and its image store.
 package protocol CheckpointStore: Sendable {
-    /// Compresses images and layer from memory and makes them durable; all or nothing. Cancelling the task forgets what
-    /// it wrote.
+    /// Compresses the images and the writable layer, and stores them atomically and durably.
     ///
-    /// `onGrowing` is called when `growing` begins to give what is written; never for what is not sealed.
+    /// Cancellation deletes what was written. `onGrowing` is called once `growing` can serve the checkpoint, which
+    /// happens only for an encrypted one.
     func store(
         _ request: CheckpointRequest,
         folders: CheckpointFolders,
@@ -14,17 +14,17 @@ package protocol CheckpointStore: Sendable {
         moment: CheckpointMoment,
         onGrowing: @escaping @Sendable () -> Void
     ) async throws -> CheckpointRecord
-    /// Why the checkpoints are not to be had now, with the remedy: their disk is not there; nil when it is.
+    /// Explains that the checkpoint disk is not mounted, with the remedy; nil if it is.
     ///
-    /// Until that is over nothing can be stored, and what is not found is not lost.
+    /// Meanwhile nothing can be stored, and a checkpoint that is not found does not count as lost.
     func absence() async -> String?
     /// Every complete generation, by job.
     func catalog() async throws -> [CheckpointRecord]
-    /// Looks whether index and data are there and fit each other; throws a `RestoreProblem`.
+    /// Checks that index and data exist and match; throws a `RestoreProblem`.
     func check(job: JobID, generation: CheckpointGeneration) async throws
-    /// Brings images and layer back, every byte checked, and says what there is; throws a `RestoreProblem`.
+    /// Extracts and verifies the images and the writable layer; throws a `RestoreProblem`.
     ///
-    /// `lazily`: memory may be left out that can come after the restore.
+    /// With `lazily`, memory pages may be left out and served after the restore.
     func extract(
         job: JobID,
         generation: CheckpointGeneration,
@@ -32,51 +32,51 @@ package protocol CheckpointStore: Sendable {
         lazily: Bool
     ) async throws -> ExtractedImages
     func markDamaged(job: JobID, generation: CheckpointGeneration, reason: String) async throws
-    /// Deletes a generation; one that is not there is no error. Throws an `ImageStoreError`; `busy` while it is being
-    /// read.
+    /// Deletes a generation if it exists.
+    ///
+    /// Throws an `ImageStoreError`, with the code `busy` while it is being read.
     func remove(job: JobID, generation: CheckpointGeneration) async throws
-    /// Whether the files of a generation are here, good or not.
+    /// Whether the files of a generation are on this node, intact or not.
     func contains(job: JobID, generation: CheckpointGeneration) async -> Bool
-    /// Reads every byte, no faster than that; 0 means no bound. Throws a `CopyProblem`.
+    /// Verifies every byte at a limited rate, where 0 means unlimited; throws a `CopyProblem`.
     func verify(job: JobID, generation: CheckpointGeneration, bytesPerSecond: Int64) async throws
-    /// Reads every byte and names all damage, no faster than that; throws a `CopyProblem` when it is not here or cannot
-    /// be read now.
+    /// Reads every byte at a limited rate and lists all damage; throws a `CopyProblem` if it is missing or unreadable.
     func examine(
         job: JobID,
         generation: CheckpointGeneration,
         bytesPerSecond: Int64,
         progress: @escaping @Sendable (ReadingProgress) -> Void
     ) async throws -> ImageExamination
-    /// Opens a sealed generation for another node; throws a `CopyProblem`.
+    /// Opens an encrypted generation for sending to another node; throws a `CopyProblem`.
     ///
-    /// What the other one holds of earlier generations is not sent.
+    /// Data that the receiver has in the generations `held` is left out.
     func outgoing(
         job: JobID,
         generation: CheckpointGeneration,
         held: [CheckpointGeneration]
     ) async throws -> any OutgoingCopy
-    /// What there is of a generation that is being written now; nil when none is.
+    /// Opens a generation that is still being written; nil if there is none.
     func growing(job: JobID, generation: CheckpointGeneration) -> (any CopyData)?
-    /// Begins to take in a copy; it and what it gives throw a `CopyProblem`.
+    /// Starts receiving a copy; this call and its result throw `CopyProblem`.
     ///
-    /// With `sharing`, data of earlier generations that is here need not come.
+    /// With `sharing`, the copy reuses the data of earlier generations on this node.
     func incoming(
         job: JobID,
         generation: CheckpointGeneration,
         sharing: Bool
     ) async throws -> any IncomingCopy
-    /// Opens a generation to be written as a tar; it throws an `ImageStoreError`, and what it gives does.
+    /// Opens a generation for export as a tar archive; this call and its result throw `ImageStoreError`.
     func export(
         job: JobID,
         generation: CheckpointGeneration,
         description: [UInt8],
         document: [UInt8]
     ) async throws -> any OutgoingArchive
-    /// Begins to take in a tar; throws a `CopyProblem` when there is no room, and what it gives an `ImageStoreError`.
+    /// Starts importing an archive; throws a `CopyProblem` if space is short, and its result throws `ImageStoreError`.
     func receiveArchive() async throws -> any IncomingArchive
-    /// What all checkpoints here take and may take; nil when that cannot be told now.
+    /// The disk use of all checkpoints, and its limit; nil if it cannot be measured now.
     func space() async -> (used: ByteCount, bound: ByteCount)?
-    /// Whether there is too little room left to keep copies for other nodes.
+    /// Whether too little space is left to keep copies for other nodes.
     func isNearlyFull() async -> Bool
 }
 
@@ -91,7 +91,7 @@ package struct JobGeneration: Hashable, Sendable {
     }
 }
 
-/// What an extraction brought back.
+/// The result of extracting a checkpoint.
 package struct ExtractedImages: Sendable {
     /// Whether the writable layer was not empty.
     package var hasLayer: Bool
@@ -104,13 +104,13 @@ package struct ExtractedImages: Sendable {
     }
 }
 
-/// When and in what state a checkpoint found the job.
+/// The timings that are stored with a checkpoint.
 package struct CheckpointMoment: Sendable, Equatable {
     var taken: Timestamp
-    /// CPU time of the ledger while the container stood still.
+    /// The job's accounted CPU time at the freeze.
     var ledger: Duration
     var frozen: Duration
-    /// From the request until now.
+    /// The time since the checkpoint was requested.
     var elapsed: Duration
 
     package init(taken: Timestamp, ledger: Duration, frozen: Duration, elapsed: Duration) {

@@ -5,12 +5,12 @@ import SwiftProtobuf
 import Synchronization
 import Transport
 
-/// How far a holder is that reads its copy of a checkpoint, and what it found.
+/// The progress and result of verifying one node's copy of a checkpoint.
 package struct CopyCheck: Sendable, Equatable {
     package var progress: ReadingProgress
-    /// Nil while it reads.
+    /// Nil while the check runs.
     package var result: ImageExamination?
-    /// Whether the copy was given up and is made anew from another holder.
+    /// Whether the copy was deleted, to be fetched again from another holder.
     package var isReplaced: Bool
 
     package init(
@@ -24,16 +24,16 @@ package struct CopyCheck: Sendable, Equatable {
     }
 }
 
-// A holder reads its own copy on demand: for a user, or for another node that got wrong bytes of it.
+// A holder verifies its copy when a user asks, or when another node has received damaged data from it.
 extension CopyKeeper {
-    /// Between two messages about how far a check is.
+    /// The interval between progress messages.
     private static var noticePeriod: Duration { .milliseconds(250) }
 
-    /// Reads a copy, tells `sink` from time to time how far it is, acts on what it finds, and tells that last.
+    /// Verifies a copy and handles any damage; `sink` gets periodic progress and then the result.
     ///
-    /// Whoever asks while the same copy is being read gets the result of that.
+    /// Concurrent requests for the same copy share one check.
     ///
-    /// - Throws: `RPCFailure`; `notFound` when this node has no such checkpoint.
+    /// - Throws: `RPCFailure`; `notFound` if this node has no such checkpoint.
     package nonisolated func check(
         _ job: JobID,
         _ generation: CheckpointGeneration,
@@ -60,12 +60,12 @@ extension CopyKeeper {
         return nil
     }
 
-    /// Reads every byte and sets straight what is damaged; throws `RPCFailure`.
+    /// Reads every byte and handles any damage; throws `RPCFailure`.
     func examine(_ job: JobID, _ generation: CheckpointGeneration, _ progress: CheckProgress) async throws -> CopyCheck
     {
         let result: ImageExamination
         do {
-            // One thread: nobody waits for it so much that jobs should.
+            // Any rate limit makes the store use one thread, so that the check does not slow jobs down.
             result = try await images.examine(job: job, generation: generation, bytesPerSecond: 1 << 40) { read in
                 progress.withLock { if read.checked > $0.checked { $0 = read } }
             }
@@ -83,16 +83,15 @@ extension CopyKeeper {
         return check
     }
 
-    /// Asks a holder to read its own copy, because what it sent is not what the catalog knows; does not wait for what
-    /// it finds.
-    nonisolated func haveChecked(_ holder: NodeID, _ job: JobID, _ generation: CheckpointGeneration) {
+    /// Asks a holder that has sent damaged data to verify its copy, without waiting for the result.
+    nonisolated func requestCheck(_ holder: NodeID, _ job: JobID, _ generation: CheckpointGeneration) {
         Task(name: "copy.blame") { [link] in
             try? await link.checkCopy(job, generation, on: holder) { _ in }
         }
     }
 }
 
-/// Shared by a reader and those who ask how far it is.
+/// The progress that a running check shares with its observers.
 final class CheckProgress: Sendable {
     private let value = Mutex(ReadingProgress(checked: 0, total: 0))
 
@@ -106,7 +105,6 @@ struct RunningCheck: Sendable {
 }
 
 extension CopyCheck {
-    /// The message as it travels.
     var wire: WireCopyCheckReply {
         .with { reply in
             (reply.checkedBytes, reply.totalBytes) = (progress.checked, progress.total)

@@ -5,7 +5,7 @@ import Logging
 import Placement
 import Transport
 
-/// Says which nodes are to keep copies, by `CopyPlan`.
+/// Proposes which nodes keep copies of checkpoints, as `CopyPlan` decides.
 struct CopyController: LeaderController {
     let name = "checkpoint.copy"
     let period = Duration.seconds(1)
@@ -16,13 +16,13 @@ struct CopyController: LeaderController {
     func isConcerned(by jobs: [JobID], in state: ClusterState) -> Bool { state.hasCheckpoints(ofAny: jobs) }
 
     func steps(_ view: LeaderView) -> [LeaderStep] {
-        // A doubt steers copies that have to be made; it is no reason to make one.
+        // Suspected nodes are avoided for new copies, but suspicion alone does not cause a new copy.
         guard view.state.keepsCopies, !plan.commands(view.state, now: view.now).isEmpty else { return [] }
         return plan.commands(view.state, suspects: view.suspects, now: view.now).map { .propose($0) }
     }
 }
 
-/// Makes a key for checkpoints when there is none or the gossip's has changed, and destroys those that nobody needs.
+/// Creates a checkpoint key when there is none or the gossip key has rotated, and destroys unused keys.
 package struct CheckpointKeyController: LeaderController {
     package let name = "checkpoint.key"
     package let period = Duration.seconds(1)
@@ -31,21 +31,20 @@ package struct CheckpointKeyController: LeaderController {
         view.state.keepsCopies ? try Self.steps(view.state, at: view.now, secret: view.secret) : []
     }
 
-    /// The proposals that bring the keys up to date.
+    /// Returns the proposals that bring the keys up to date.
     ///
-    /// An agent that is alone makes them before anything can be asked of it. So the key's entry stands in the log
-    /// before that of any job, and whoever takes a checkpoint has read it.
+    /// A single node proposes them before it serves requests. The key therefore precedes every job in the log, and any
+    /// node that takes a checkpoint has it.
     package static func steps(
         _ state: ClusterState,
         at time: Timestamp,
         secret: (Int) throws -> [UInt8]
     ) throws -> [LeaderStep] {
         let sending = try state.keyring.map { try GossipKeyring.decode($0.secret.bytes.span).sendingNumber }
-        // An agent alone has no gossip yet; the key that it makes is the one of the first gossip key that there will
-        // be.
+        // A single node has no gossip key yet, so its checkpoint key is paired with the first future one.
         let gossipKey = sending ?? GossipKeyring.firstNumber
         var steps: [LeaderStep] = []
-        // Sealed keys are made by the controller that seals them.
+        // Once secrets are encrypted in the state, the controller of `Secrets` creates the keys.
         if !state.sealsSecrets, let number = state.nextCheckpointKey(gossipKey: gossipKey) {
             let secret = SecretBytes(try secret(CheckpointKeys.byteCount))
             let key = CheckpointKey(number: number, secret: secret, gossipKey: gossipKey, time: time)
@@ -64,7 +63,7 @@ package struct CheckpointKeyController: LeaderController {
 }
 
 extension ClusterState {
-    /// Whether there are or were other nodes, and all of them know of copies.
+    /// Whether the cluster has or had several nodes, and its state format supports copies.
     package var keepsCopies: Bool { has(.checkpointCopies) && (!isSingleNode || keyring != nil) }
 
     /// Whether one of these jobs has a checkpoint.

@@ -5,7 +5,10 @@ import Peers
 import Telemetry
 import Transport
 
-/// Carries out the effects of one transfer, in order, and answers its core.
+/// Fetches one copy of a checkpoint by driving the `CopyTransfer` state machine.
+///
+/// It carries out the effects in order, and feeds their results back as events. A copy is stored only if its index
+/// matches the catalog and every region matches that index.
 actor CopyFetch {
     private var core: CopyTransfer
     private let sources: [NodeID]
@@ -13,7 +16,7 @@ actor CopyFetch {
     private let job: JobID
     private let generation: CheckpointGeneration
     private let seal: ImageSeal
-    /// More bytes than an index of such images has.
+    /// An upper bound for the size of a valid index.
     private let indexLimit: UInt64
     private let isUrgent: Bool
     private let images: any CheckpointStore
@@ -21,9 +24,9 @@ actor CopyFetch {
     private let link: any PeerLink
     private let onBlame: @Sendable (NodeID, String) async -> Void
     private let wakes = OperationEvents<Bool>()
-    /// What comes while the checkpoint is being written; nil once it was taken over.
-    private var arrival: Task<EarlyCopy?, Never>?
-    /// Bytes of `incoming` that came so, until it is known whether they are of use.
+    /// The transfer that began while the checkpoint was being written; nil once it is taken over.
+    private var earlyTransfer: Task<EarlyCopy?, Never>?
+    /// The bytes that the early transfer has written, until the index shows whether they are usable.
     private var early: UInt64 = 0
 
     private var incoming: (any IncomingCopy)?
@@ -31,19 +34,18 @@ actor CopyFetch {
     private var indexLength: UInt64 = 0
     private var offset: UInt64 = 0
     private var step: Task<Void, Never>?
-    /// Whether data of earlier generations that is here is taken for good.
+    /// Whether the copy reuses the data of earlier generations on this node.
     private var shares = true
     private var outcome: CopyTransferOutcome?
 
-    /// `raw` is what the catalog knows of the size of the images; `arrival` is what has come of it by now; `onBlame`
-    /// hears of holders that have something else than what it knows.
+    /// `raw` is the uncompressed size in the catalog, and `onBlame` is called for a holder that sends wrong data.
     init(
         job: JobID,
         generation: CheckpointGeneration,
         seal: ImageSeal,
         raw: ByteCount,
         sources: [NodeID],
-        arrival: Task<EarlyCopy?, Never>? = nil,
+        earlyTransfer: Task<EarlyCopy?, Never>? = nil,
         isUrgent: Bool,
         limits: CopyTransferLimits,
         images: any CheckpointStore,
@@ -51,12 +53,12 @@ actor CopyFetch {
         metrics: CopyMetrics? = nil,
         onBlame: @escaping @Sendable (NodeID, String) async -> Void
     ) {
-        // Its file may have the outline too.
+        // The index file may also contain the outline, with which a node without the key verifies it.
         indexLimit = 2 * ImageIndex.encodedByteLimit(raw: raw)
         core = CopyTransfer(sources: sources, limits: limits, now: .now)
         self.sources = sources
         self.limits = limits
-        self.arrival = arrival
+        self.earlyTransfer = earlyTransfer
         self.job = job
         self.generation = generation
         self.seal = seal
@@ -67,8 +69,8 @@ actor CopyFetch {
         self.onBlame = onBlame
     }
 
-    /// Gives it up, unless it is over.
-    func cancel() { tell(.cancelled) }
+    /// Cancels the transfer, unless it has ended.
+    func cancel() { receive(.cancelled) }
 
     /// Runs the transfer to its end.
     func run() async -> CopyTransferOutcome {
@@ -83,19 +85,19 @@ actor CopyFetch {
         return outcome ?? .failed(.cancelled)
     }
 
-    /// Goes on with what came while the checkpoint was being written.
+    /// Stops the early transfer, and continues from the data that it has received.
     private func takeOver() async {
-        guard let arrival else { return }
-        self.arrival = nil
-        arrival.cancel()
-        guard let copy = await arrival.value, !core.isFinished else { return }
+        guard let earlyTransfer else { return }
+        self.earlyTransfer = nil
+        earlyTransfer.cancel()
+        guard let copy = await earlyTransfer.value, !core.isFinished else { return }
         incoming = copy.incoming
         early = copy.byteCount
         core = CopyTransfer(sources: sources, early: (copy.source, copy.byteCount), limits: limits, now: .now)
     }
 
-    /// Tells the core at once, so that no answer is lost, and has its effects carried out in their turn.
-    private func tell(_ event: CopyTransferEvent) {
+    /// Passes an event to the state machine at once, so that none is lost, and wakes the loop that runs the effects.
+    private func receive(_ event: CopyTransferEvent) {
         core.receive(event, now: .now)
         wakes.send(true)
     }
@@ -141,15 +143,15 @@ actor CopyFetch {
             do {
                 request.held = try await opened().held
                 try await link.fetchCopy(request, from: node) { piece in try await self.take(piece, number) }
-                tell(.ended(number: number))
+                receive(.ended(number: number))
             } catch let failure as RPCFailure where failure.code == .notFound {
-                tell(.isWrong(reason: failure.message, number: number))
+                receive(.isWrong(reason: failure.message, number: number))
             } catch CopyProblem.damaged(let reason) {
-                tell(.isWrong(reason: reason, number: number))
+                receive(.isWrong(reason: reason, number: number))
             } catch let problem as CopyProblem {
-                tell(.noRoom(reason: problem.description))
+                receive(.noRoom(reason: problem.description))
             } catch {
-                tell(.failed(reason: "\(error)", number: number))
+                receive(.failed(reason: "\(error)", number: number))
             }
         }
     }
@@ -174,18 +176,18 @@ actor CopyFetch {
                 metrics?.spared.increment(by: Int64(clamping: copy.spared))
                 let dataLength = try await copy.begin(index: index, seal: seal)
                 guard offset == 0 || early == 0 || copy.kept == early else {
-                    tell(.earlyIsOfNoUse(number: number))
+                    receive(.earlyIsOfNoUse(number: number))
                     throw CancellationError()
                 }
                 early = 0
-                tell(.begun(dataLength: dataLength, number: number))
+                receive(.begun(dataLength: dataLength, number: number))
             }
         }
         guard !piece.data.isEmpty else { return }
         guard let incoming else { throw CopyProblem.damaged(reason: "data came before the index") }
         try await incoming.write(piece.data, at: offset)
         offset += UInt64(piece.data.count)
-        tell(.received(byteCount: piece.data.count, number: number))
+        receive(.received(byteCount: piece.data.count, number: number))
     }
 
     private func opened() async throws -> any IncomingCopy {
@@ -200,15 +202,15 @@ actor CopyFetch {
             do {
                 guard let incoming else { throw CopyProblem.unavailable(reason: "nothing came") }
                 _ = try await incoming.finish()
-                tell(.stored)
+                receive(.stored)
             } catch CopyProblem.damaged(let reason) {
                 if shares, incoming?.held.isEmpty == false {
                     shares = false
-                    return tell(.sharedIsWrong)
+                    return receive(.sharedIsWrong)
                 }
-                tell(.rejected(reason: reason))
+                receive(.rejected(reason: reason))
             } catch {
-                tell(.noRoom(reason: "\(error)"))
+                receive(.noRoom(reason: "\(error)"))
             }
         }
     }

@@ -3,36 +3,35 @@ package import ClusterModel
 import ImageStore
 import Secrets
 
-/// Data of a checkpoint that another node reads: of one that is being written here, which gives what there is, or of a
-/// whole one.
+/// The data of a complete or growing checkpoint, opened for another node.
 package protocol CopyData: Sendable {
-    /// Up to `limit` bytes from `offset` on; waits for those that are still to be written, and gives none at the end,
-    /// or when the checkpoint has become whole meanwhile.
+    /// Returns up to `limit` bytes from `offset`, and waits for bytes that are not written yet.
+    ///
+    /// The result is empty at the end, and when a growing checkpoint has been completed.
     func read(from offset: UInt64, limit: Int) async throws -> [UInt8]
 }
 
-/// A checkpoint that another node reads as it lies here; it stays until this is let go.
+/// A stored checkpoint, opened for another node; it cannot be deleted until this is released.
 package protocol OutgoingCopy: CopyData {
-    /// How it is sealed.
+    /// The key number and digest by which the catalog identifies the checkpoint.
     var seal: ImageSeal { get }
     /// The index file.
     var index: [UInt8] { get }
-    /// Bytes of the data file.
+    /// The size of the data file.
     var dataLength: UInt64 { get }
 }
 
-/// A copy that comes here; what is let go before `finish` returned leaves nothing.
+/// A copy that is being received; releasing it before `finish` has returned deletes its data.
 package protocol IncomingCopy: Sendable {
-    /// Earlier generations whose data is here and need not come.
+    /// The earlier generations whose data is on this node and need not be sent.
     var held: [CheckpointGeneration] { get }
-    /// Bytes of them that belong to it, known once it has begun.
+    /// The bytes that are reused from those generations; valid after `begin`.
     var spared: UInt64 { get }
-    /// Bytes that came before the index and need not come again, known once it has begun.
+    /// The bytes that arrived before the index and need not be sent again; valid after `begin`.
     var kept: UInt64 { get }
-    /// Takes the index if it is the one that the catalog knows by this seal, and gives the bytes of data that belong to
-    /// it.
+    /// Checks the index against the catalog's `seal`, and returns the length of the data.
     func begin(index: [UInt8], seal: ImageSeal) async throws -> UInt64
-    /// Takes data; before the index that of a checkpoint that is still being written.
+    /// Writes data; that of a growing checkpoint arrives before the index.
     func write(_ bytes: [UInt8], at offset: UInt64) async throws
     /// Checks every region and makes the copy durable.
     func finish() async throws -> CheckpointRecord
@@ -41,15 +40,15 @@ package protocol IncomingCopy: Sendable {
 extension OutgoingImage: OutgoingCopy {}
 extension GrowingImage: CopyData {}
 
-/// What is wrong with a copy, as far as it decides what comes next.
+/// A failure of a copy, classified by how the caller must react.
 package enum CopyProblem: Error, Equatable, CustomStringConvertible {
-    /// There is no such checkpoint here, or another one.
+    /// This node has no such checkpoint, or a different one with that number.
     case notFound(reason: String)
     /// The bytes are not those that were written.
     case damaged(reason: String)
-    /// It is here already.
+    /// This node already has the copy.
     case isHere
-    /// There is no room, or it cannot be written or read now.
+    /// The disk is full, or cannot be used now.
     case unavailable(reason: String)
 
     package var description: String {
@@ -70,7 +69,7 @@ package enum CopyProblem: Error, Equatable, CustomStringConvertible {
     }
 }
 
-/// Says of each error of an incoming copy what is wrong.
+/// Wraps an incoming image: supplies its key, and converts its errors to ``CopyProblem``.
 struct TranslatedIncomingCopy: IncomingCopy {
     let copy: IncomingImage
     let job: JobID
@@ -93,12 +92,12 @@ struct TranslatedIncomingCopy: IncomingCopy {
     }
 }
 
-/// Runs the body and throws a `CopyProblem` where it throws an error of the image store.
+/// Runs `body`, and converts an `ImageStoreError` to a ``CopyProblem``.
 func translated<Result: Sendable>(_ body: () async throws -> Result) async throws -> Result {
     do { return try await body() } catch let error as ImageStoreError { throw CopyProblem(error) }
 }
 
-/// Of an agent that fetches nothing: what is here is all there is.
+/// A source that fetches nothing, so only local checkpoints can be restored.
 package struct NoCopies: CopySource {
     package init() {}
     package func obtain(_ job: JobID, _ generation: CheckpointGeneration) async throws {}

@@ -8,9 +8,9 @@ import Replication
 import Synchronization
 import Telemetry
 
-// What lies on the disk of this node, and whether it is good.
+// Garbage collection and scrubbing of the checkpoints on this node's disk.
 extension CopyKeeper {
-    /// Apart from the reconcile passes: large files take their time to be deleted.
+    /// Sweeps periodically, separately from reconciliation because deleting large files is slow.
     func sweepUntilCancelled() async {
         while !Task.isCancelled {
             await sweep()
@@ -18,10 +18,9 @@ extension CopyKeeper {
         }
     }
 
-    /// Deletes files that the state has deleted, and tells of those that are gone.
+    /// Deletes checkpoints that the state has deleted, and reports those that are missing from the disk.
     ///
-    /// Either only when it was so at the last pass too: what is under way between disk and catalog is set straight by
-    /// then.
+    /// It acts only on a difference that two consecutive sweeps have found, so operations in progress can finish.
     func sweep() async {
         let stored: [CheckpointRecord]
         do { stored = try await images.catalog() } catch {
@@ -35,12 +34,12 @@ extension CopyKeeper {
         guard state.keepsCopies, await images.absence() == nil else { return }
         let here = Set(stored.map { Key(job: $0.job, generation: $0.generation) })
         scrub.follow(here.map { "\($0.job)/\($0.generation)" }, now: .now)
-        await tellMissing(here, state)
-        await makeRoom(state)
+        await reportMissing(here, state)
+        await freeSpace(state)
     }
 
-    /// Lets the oldest checkpoints go that nobody needs when all of them take more than they should.
-    private func makeRoom(_ state: ClusterState) async {
+    /// Proposes to delete the oldest unneeded checkpoints when the space limit is nearly reached.
+    private func freeSpace(_ state: ClusterState) async {
         guard let space = await images.space() else { return }
         let plan = SpacePlan().commands(state, of: node, used: space.used, bound: space.bound, now: now())
         for command in plan { await propose(command) }
@@ -59,7 +58,7 @@ extension CopyKeeper {
         strays = found
     }
 
-    private func tellMissing(_ here: Set<Key>, _ state: ClusterState) async {
+    private func reportMissing(_ here: Set<Key>, _ state: ClusterState) async {
         var found: Set<Key> = []
         for job in state.jobs(in: .checkpointed) {
             for entry in job.catalog
@@ -77,7 +76,7 @@ extension CopyKeeper {
         missing = found
     }
 
-    // MARK: Reading everything once in a while
+    // MARK: Scrubbing
 
     func scrubUntilCancelled() async {
         guard settings.scrubPeriod != nil else { return }
@@ -88,7 +87,7 @@ extension CopyKeeper {
         }
     }
 
-    /// Reads one checkpoint if one is due; what is damaged is told, and fetched again when the plan says so.
+    /// Verifies one checkpoint if one is due, and reports damage so that the leader has the copy replaced.
     func scrubOnce() async {
         guard let name = scrub.next(now: .now), let slash = name.lastIndex(of: "/"),
             let number = UInt32(name[name.index(after: slash)...])
@@ -105,7 +104,7 @@ extension CopyKeeper {
             metrics?.checked.increment()
         } catch CopyProblem.damaged(let reason) {
             metrics?.checked.increment()
-            await setStraight(key, reason)
+            await handleDamage(key, reason)
         } catch {
             logger.info("checkpoint.scrub.postponed", metadata: ["job": "\(key.job)", "reason": "\(error)"])
         }
@@ -114,7 +113,7 @@ extension CopyKeeper {
 
 // Checks that somebody asked for.
 extension CopyKeeper {
-    /// The check of a copy that is under way, or one that begins.
+    /// Returns the running check of a copy, or starts one.
     func beginCheck(_ job: JobID, _ generation: CheckpointGeneration) -> RunningCheck {
         let key = Key(job: job, generation: generation)
         if let running = checks[key] { return running }
@@ -130,15 +129,15 @@ extension CopyKeeper {
         return running
     }
 
-    /// Tells of damage and gives the files up for good ones of another holder; marks them when there are none.
+    /// Reports a damaged copy, and deletes it if another node has one; otherwise marks it as damaged.
     ///
-    /// - Returns: whether another holder has them.
+    /// - Returns: whether another node has a copy.
     package func actOnDamage(_ job: JobID, _ generation: CheckpointGeneration, reason: String) async -> Bool {
-        await setStraight(Key(job: job, generation: generation), reason)
+        await handleDamage(Key(job: job, generation: generation), reason)
     }
 
     @discardableResult
-    private func setStraight(_ key: Key, _ reason: String) async -> Bool {
+    private func handleDamage(_ key: Key, _ reason: String) async -> Bool {
         logger.error(
             "checkpoint.damaged",
             metadata: ["job": "\(key.job)", "generation": "\(key.generation)", "reason": "\(reason)"]
@@ -155,6 +154,6 @@ extension CopyKeeper {
         return false
     }
 
-    /// The label by which the others know that this node has no room for their copies; none while it has.
+    /// The node label that tells the leader that there is no space for copies; empty while there is.
     package nonisolated var labels: [Label] { isFull ? [CopyPlan.fullLabel] : [] }
 }

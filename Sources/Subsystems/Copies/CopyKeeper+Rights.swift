@@ -10,13 +10,13 @@ extension CopyKeeper {
         if let job = try await replica.job(id) { try await replica.requireResidency(of: job, on: node, for: call) }
     }
 
-    /// Refuses a checkpoint to a node that is neither to keep it nor to run its job.
+    /// Refuses a checkpoint to a node that will neither keep it nor run its job.
     ///
-    /// Sealing is not enough: every node once had the key of checkpoints from before version 8. What is still being
-    /// written is under its job's own key, and goes to nodes that nobody has chosen yet.
+    /// Encryption is not enough: before state format 8, every node had the key. A growing checkpoint is exempt, because
+    /// it is encrypted with its job's own key and is sent before the leader has chosen its holders.
     nonisolated func requireNeed(of caller: NodeID, isOwned: Bool, for request: CopyRequest) async throws {
         guard !request.isGrowing || isOwned else { return }
-        // The caller may have applied the entry that asks it a moment before this node does.
+        // The caller may have applied its assignment a moment before this node does.
         for _ in 0..<100 {
             let state = await replica.state
             let job = state.job(request.job)

@@ -6,7 +6,7 @@ import Replication
 
 // Checkpoints on this node that are in no catalog.
 extension CopyKeeper {
-    /// Those that stay until an administrator adopts or deletes them; nil while that cannot be told.
+    /// The checkpoints that stay until an administrator adopts or deletes them; nil while that cannot be determined.
     package func unknownCheckpoints() async throws -> [CheckpointRecord]? {
         await checkpoints(.unknown, among: try await images.catalog())
     }
@@ -40,7 +40,7 @@ extension CopyKeeper {
         logger.warning("unknown.notes.failed", metadata: ["error": "\(error)"])
     }
 
-    /// Says so if an unknown checkpoint here has the number of one in the catalog, and must not be taken for it.
+    /// Returns a message if an unknown checkpoint on this node has the same number as one in the catalog.
     func conflict(with key: Key) async -> String? {
         guard let entry = await replica.state.job(key.job)?.checkpoint(key.generation), !entry.holders.contains(node),
             await images.contains(job: key.job, generation: key.generation),
@@ -54,7 +54,7 @@ extension CopyKeeper {
 }
 
 extension ClusterState {
-    /// Judges a checkpoint in a node's store.
+    /// Decides whether a checkpoint in a node's store is current, deleted or unknown.
     package func verdict(on record: CheckpointRecord, on node: NodeID, wasKnown: Bool) -> DataVerdict {
         verdict(onCheckpoint: record.generation, of: record.job, taken: record.taken, on: node, wasKnown: wasKnown)
     }

@@ -10,34 +10,34 @@ import ServiceLifecycle
 import Synchronization
 package import Telemetry
 
-/// Brings a checkpoint here from another node that has it.
+/// Fetches checkpoints from the nodes that hold copies.
 package protocol CopySource: Sendable {
-    /// Returns when the files of a generation are here and fit each other; throws a `RestoreProblem`.
+    /// Returns when a generation is on this node; throws a `RestoreProblem`.
     func obtain(_ job: JobID, _ generation: CheckpointGeneration) async throws
-    /// The files here are not what was written: returns whether another node has them.
+    /// Reports that the local copy is damaged, and returns whether another node has one.
     func foundDamage(_ job: JobID, _ generation: CheckpointGeneration, reason: String) async -> Bool
-    /// A checkpoint is being written here: tells the nodes that will be asked to keep it, so that they can begin.
+    /// Announces a checkpoint that is being written to its likely holders, so that they can start copying.
     func offer(_ job: JobID, _ generation: CheckpointGeneration) async
 }
 
-/// What a copy keeper goes by.
+/// The limits, intervals and dependencies of a ``CopyKeeper``.
 package struct CopySettings: Sendable {
-    /// Copies that are fetched at once for no job that waits.
+    /// The most concurrent background fetches; those for a restore do not count.
     var fetchLimit = 2
     var limits = CopyTransferLimits()
-    /// Between two scans of the disk.
+    /// The interval between scans of the disk.
     var sweepPeriod: Duration = .seconds(60)
-    /// In which each checkpoint is read once, whether anyone wants it or not; nil: never.
+    /// The period in which each checkpoint is verified once; nil disables scrubbing.
     package var scrubPeriod: Duration? = .seconds(7 * 86400)
-    /// Bytes a second that are read for that; 0 means no bound.
+    /// The read rate of scrubbing in bytes per second; 0 means unlimited.
     package var scrubRate: Int64 = 32 << 20
-    /// Wait before a copy is tried again that no holder could give.
+    /// The delay before retrying a copy that no holder could send.
     var retry: Duration = .seconds(10)
-    /// How long it is tried before it is declined, so that another node is asked for it.
+    /// How long a copy is retried before it is declined, so that the leader asks another node.
     var retryTimeout: Duration = .seconds(120)
-    /// The longest that a node is told of a checkpoint that is being written.
+    /// The timeout for announcing a growing checkpoint to a node.
     var offerTimeout: Duration = .seconds(5)
-    /// How long what came of such a checkpoint waits to be asked for.
+    /// How long the data of a growing checkpoint is kept if the leader does not request the copy.
     var earlyTimeout: Duration = .seconds(30)
     /// Throws if a job's owner stores too much on this node.
     package var requireSpace: @Sendable (JobID) async throws -> Void = { _ in }
@@ -49,11 +49,11 @@ package struct CopySettings: Sendable {
     package init() {}
 }
 
-/// Holds the copies that this node should have against those that it has, and carries out the difference.
+/// Reconciles the checkpoint copies on this node's disk with those that the replicated state assigns to it.
 ///
-/// What should be here is in the replicated state. It fetches what is wanted of it, deletes what nobody counts to it
-/// any more, reads everything once in a while, and reports what came of it; an agent that was killed in between finds
-/// the same in the state and on the disk.
+/// It fetches missing copies, deletes unassigned ones, verifies all of them periodically, and reports the results. A
+/// copy is reported only when it is durable. All work follows from the state and the disk, so a restarted agent simply
+/// continues.
 package actor CopyKeeper: CopySource, Service {
     typealias Key = JobGeneration
 
@@ -71,18 +71,17 @@ package actor CopyKeeper: CopySource, Service {
         didSet { metrics?.underWay.set(fetches.count) }
     }
     private var retries: CopyRetries
-    /// What is here is damaged and about to be deleted: until then it is not taken for a copy, though one may be wanted
-    /// again already.
+    /// Damaged copies that are about to be deleted; they must not satisfy a new request meanwhile.
     var condemned: Set<Key> = []
     /// Files that the state had deleted at the last pass.
     var strays: Set<Key> = []
     /// Files that were missing at the last pass.
     var missing: Set<Key> = []
     var scrub: ScrubPlan
-    /// Copies that are being read because somebody asked for it.
+    /// The requested verifications that are running.
     var checks: [Key: RunningCheck] = [:]
     nonisolated let full = Mutex(false)
-    /// What comes of checkpoints that are still being written where they are taken.
+    /// The transfers of checkpoints that other nodes are still writing.
     let early: EarlyCopies
     /// The jobs with data on this node that the state has never had.
     package nonisolated let unknownJobs: UnknownJobs
@@ -127,7 +126,7 @@ package actor CopyKeeper: CopySource, Service {
         )
     }
 
-    /// Whether this node has no room for copies of others, as of the last pass.
+    /// Whether the last sweep found too little space for other nodes' copies.
     nonisolated var isFull: Bool { full.withLock { $0 } }
 
     package nonisolated func run() async throws {
@@ -151,9 +150,9 @@ package actor CopyKeeper: CopySource, Service {
         early.end()
     }
 
-    // MARK: What is wanted here
+    // MARK: Reconciliation
 
-    /// Reconciles only when a job changed that has to do with copies here: jobs change all the time.
+    /// Reconciles only if a changed job concerns copies on this node, since most changes do not.
     private func reconcile(after changed: [JobID]) async {
         let state = await replica.state
         let isAsked = changed.contains { id in
@@ -164,7 +163,7 @@ package actor CopyKeeper: CopySource, Service {
         await noteTitles(of: changed, in: state)
     }
 
-    /// Begins to fetch what this node is asked to keep, and gives up what it is not asked for any more.
+    /// Starts fetching the copies assigned to this node, and cancels fetches that are no longer wanted.
     func reconcile() async {
         let state = await replica.state
         var wanted: [(job: JobRecord, entry: CatalogEntry)] = []
@@ -191,33 +190,33 @@ package actor CopyKeeper: CopySource, Service {
         fetches[key] = (fetch, false)
         Task(name: "copy.keep") {
             let outcome: CopyTransferOutcome
-            // It may have come, and the report of that not.
+            // The copy may be here already, if only its report was lost.
             if let conflict = await conflict(with: key) {
                 outcome = await abandon(fetch, because: conflict)
             } else {
-                outcome = await isHereAndGood(key) ? .held(from: []) : await runIfRoom(fetch, for: key.job)
+                outcome = await hasIntactCopy(key) ? .held(from: []) : await runIfSpaceAllows(fetch, for: key.job)
             }
-            // Until that is known to all it is wanted still, and would be begun again.
+            // Keep the entry until the report is applied, or the next pass would start the same fetch.
             await report(outcome, key)
             fetches[key] = nil
             await reconcile()
         }
     }
 
-    private func runIfRoom(_ fetch: CopyFetch, for job: JobID) async -> CopyTransferOutcome {
+    private func runIfSpaceAllows(_ fetch: CopyFetch, for job: JobID) async -> CopyTransferOutcome {
         do { try await settings.requireSpace(job) } catch { return await abandon(fetch, because: "\(error)") }
         return await fetch.run()
     }
 
-    /// Discards what came early.
+    /// Cancels a fetch, and deletes the data that arrived early.
     private func abandon(_ fetch: CopyFetch, because reason: String) async -> CopyTransferOutcome {
         await fetch.cancel()
         _ = await fetch.run()
         return .failed(.declined(reason: reason))
     }
 
-    /// Whether the files are here with every byte as it was written; what is here otherwise is deleted.
-    private func isHereAndGood(_ key: Key) async -> Bool {
+    /// Whether an intact copy is on this node; a damaged one is deleted.
+    private func hasIntactCopy(_ key: Key) async -> Bool {
         guard await images.contains(job: key.job, generation: key.generation) else { return false }
         do {
             try await images.verify(job: key.job, generation: key.generation, bytesPerSecond: 0)
@@ -230,7 +229,7 @@ package actor CopyKeeper: CopySource, Service {
         }
     }
 
-    /// Deletes the files of a generation; waits a while for those who read them.
+    /// Deletes a generation, and retries for five seconds while it is being read.
     func delete(_ key: Key) async {
         for _ in 0..<50 {
             do { return try await images.remove(job: key.job, generation: key.generation) } catch {
@@ -248,7 +247,7 @@ package actor CopyKeeper: CopySource, Service {
             seal: seal,
             raw: entry.raw,
             sources: sources,
-            arrival: early.claim(key),
+            earlyTransfer: early.claim(key),
             isUrgent: isUrgent,
             limits: settings.limits,
             images: images,
@@ -258,9 +257,9 @@ package actor CopyKeeper: CopySource, Service {
         )
     }
 
-    /// What a holder sent is not what the catalog knows.
+    /// Asks a holder that has sent wrong data to verify its copy.
     ///
-    /// Left to it: it reads its disk itself at once, and the line could lie as well as that.
+    /// This node does not report the copy as damaged, because the network may be at fault.
     private func blame(_ holder: NodeID, _ key: Key, _ reason: String) {
         logger.warning(
             "checkpoint.copy.wrong",
@@ -268,7 +267,7 @@ package actor CopyKeeper: CopySource, Service {
                 "job": "\(key.job)", "generation": "\(key.generation)", "on": "\(holder)", "reason": "\(reason)",
             ]
         )
-        haveChecked(holder, key.job, key.generation)
+        requestCheck(holder, key.job, key.generation)
     }
 
     private func report(_ outcome: CopyTransferOutcome, _ key: Key) async {
@@ -282,7 +281,7 @@ package actor CopyKeeper: CopySource, Service {
                     "from": "\(sources.map(\.rawValue).joined(separator: ","))",
                 ]
             )
-            await tellHeld(key)
+            await reportHeld(key)
         case .failed(.declined(let reason)), .failed(.damaged(let reason)): await decline(key, because: reason)
         case .failed(.unreachable(let reason)):
             let state = await replica.state
@@ -299,7 +298,7 @@ package actor CopyKeeper: CopySource, Service {
         }
     }
 
-    /// Gives the place among those that are asked back; the leader asks another node, and this one again later.
+    /// Declines a copy; the leader asks another node, and this one again later.
     private func decline(_ key: Key, because reason: String) async {
         metrics?.declined.increment()
         logger.warning(
@@ -311,8 +310,8 @@ package actor CopyKeeper: CopySource, Service {
         )
     }
 
-    /// Says that the files are here; when nobody wants to know any more, they go.
-    private func tellHeld(_ key: Key) async {
+    /// Reports a complete copy, and deletes it if the checkpoint has been removed meanwhile.
+    private func reportHeld(_ key: Key) async {
         let outcome = await propose(
             .copy(.copyHeld(job: key.job, generation: key.generation, node: node, time: now()))
         )
@@ -323,7 +322,7 @@ package actor CopyKeeper: CopySource, Service {
         try? await images.remove(job: key.job, generation: key.generation)
     }
 
-    /// Proposes until it is known what became of it, or the agent stops.
+    /// Retries a proposal until its outcome is known or the agent stops.
     @discardableResult
     func propose(_ command: Command) async -> Outcome? {
         var backoff = Backoff(first: .milliseconds(200), maximum: .seconds(10))
@@ -350,9 +349,9 @@ package actor CopyKeeper: CopySource, Service {
         }
     }
 
-    /// Another node writes a checkpoint that this one will probably be asked to keep: takes in what there is of it.
+    /// Starts copying a checkpoint that another node is writing, and that this node will probably be asked to keep.
     ///
-    /// Nothing comes of an offer that is out of place, or one too many.
+    /// An offer is ignored if it does not match the state or exceeds the limit.
     func takeOffer(_ job: JobID, _ generation: CheckpointGeneration, from source: NodeID) async {
         let key = Key(job: job, generation: generation)
         guard let record = await replica.state.job(job), record.node == source, !record.state.isFinal,
@@ -365,7 +364,7 @@ package actor CopyKeeper: CopySource, Service {
 
     package func obtain(_ job: JobID, _ generation: CheckpointGeneration) async throws {
         let key = Key(job: job, generation: generation)
-        // What is on its way already is waited for: two could not write the same.
+        // Wait for a running fetch, because two cannot write the same generation.
         while fetches[key] != nil { try await Task.sleep(for: .milliseconds(20)) }
         if let conflict = await conflict(with: key) { throw RestoreProblem.unavailable(reason: conflict) }
         if await images.contains(job: job, generation: generation) { return }
@@ -381,7 +380,7 @@ package actor CopyKeeper: CopySource, Service {
         let outcome = await fetch.run()
         fetches[key] = nil
         switch outcome {
-        case .held: await tellHeld(key)
+        case .held: await reportHeld(key)
         case .failed(.damaged(let reason)): throw RestoreProblem.damaged(reason: reason)
         case .failed(let failure): throw RestoreProblem.unavailable(reason: failure.reason)
         }
@@ -402,8 +401,8 @@ package actor CopyKeeper: CopySource, Service {
             .copy(.copyDamaged(job: job, generation: generation, node: node, reason: reason, time: now()))
         )
         guard outcome?.acceptance != nil else {
-            // Where the leader had just taken it off this node, the others' copies are none the worse; what is seen
-            // here may be a moment old.
+            // The leader may have just removed this node as a holder, which leaves the other copies usable. Wait for
+            // the local state to show that.
             for _ in 0..<50 {
                 guard let now = await replica.state.job(job)?.checkpoint(generation), now.state == .complete else {
                     return false
@@ -422,6 +421,6 @@ package actor CopyKeeper: CopySource, Service {
 }
 
 extension ClusterState {
-    /// Without both no copy is wanted anywhere.
+    /// If this is false, no copy is wanted on any node.
     fileprivate var hasActiveJobsAndCheckpoints: Bool { count(of: .active) > 0 && count(of: .checkpointed) > 0 }
 }

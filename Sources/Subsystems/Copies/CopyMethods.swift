@@ -31,7 +31,7 @@ extension Method<WireCopyOfferRequest, WireCopyOfferReply> {
 }
 
 extension Method<WireCopyCheckRequest, WireCopyCheckReply> {
-    /// Has a node read its own copy of a checkpoint and act on what it finds.
+    /// Asks a node to verify its copy of a checkpoint, and to handle any damage.
     static let copyCheck = Self(
         .copyCheck,
         place: .here,
@@ -58,7 +58,7 @@ extension PeerLink {
         _ = try await call(.copyOffer, request, on: node, timeout: timeout)
     }
 
-    /// Has a node check its copy; `receive` hears from time to time how far it is, and last what it found.
+    /// Asks a node to verify its copy; `receive` gets periodic progress and then the result.
     package func checkCopy(
         _ job: JobID,
         _ generation: CheckpointGeneration,
@@ -71,7 +71,6 @@ extension PeerLink {
 }
 
 extension CopyRequest {
-    /// The request as it travels.
     var wire: WireCopyFetchRequest {
         .with { request in
             request.job = job.rawValue
@@ -84,7 +83,7 @@ extension CopyRequest {
         }
     }
 
-    /// Reads a request; whether it makes sense is seen when what it names is not there.
+    /// Converts a request without validating it; an invalid one names a checkpoint that is not found.
     init(_ wire: WireCopyFetchRequest) {
         self.init(
             job: JobID(rawValue: wire.job),
@@ -99,7 +98,6 @@ extension CopyRequest {
 }
 
 extension CopyPiece {
-    /// The piece as it travels.
     var wire: WireCopyFetchReply {
         .with { piece in
             (piece.indexLength, piece.dataLength) = (indexLength, dataLength)

@@ -1,8 +1,8 @@
-/// When a copy that no holder could give is tried again, and for how long before another node should be asked for it.
+/// Schedules the retries of copies that no holder could send, and decides when to decline them.
 struct CopyRetries {
-    /// Wait before the next try.
+    /// The delay between attempts.
     let pause: Duration
-    /// After which it is given up, from the first try that failed.
+    /// The time from the first failure after which a copy is declined.
     let timeout: Duration
     private var failures: [JobGeneration: (first: ContinuousClock.Instant?, next: ContinuousClock.Instant)] = [:]
 
@@ -15,15 +15,15 @@ struct CopyRetries {
         failures[key].map { $0.next <= now } ?? true
     }
 
-    /// Notes that a try failed; returns whether there is to be another one.
+    /// Records a failed attempt, and returns whether to try again.
     ///
-    /// While no holder is there, no node could be asked instead, so that this one waits.
+    /// The timeout does not run while no holder is live, because no other node could fetch the copy either.
     mutating func failed(_ key: JobGeneration, hasHolder: Bool, now: ContinuousClock.Instant) -> Bool {
         let first = hasHolder ? failures[key]?.first ?? now : nil
         failures[key] = (first, now + pause)
         return first.map { now < $0 + timeout } ?? true
     }
 
-    /// Forgets what is not wanted any more.
+    /// Forgets the copies that are no longer wanted.
     mutating func keep(only wanted: Set<JobGeneration>) { failures = failures.filter { wanted.contains($0.key) } }
 }

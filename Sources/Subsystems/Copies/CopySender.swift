@@ -5,20 +5,19 @@ import Synchronization
 package import Telemetry
 import Transport
 
-/// Which copy another node wants, and from where on.
+/// Another node's request for a copy.
 struct CopyRequest: Sendable, Equatable {
     var job: JobID
     var generation: CheckpointGeneration
-    /// Of the index that the cluster's catalog knows.
+    /// The digest of the index, according to the catalog.
     var digest: String
-    /// Bytes of data that have come already.
+    /// The bytes of data that the receiver already has.
     var offset: UInt64
-    /// Whether a job waits for it.
+    /// Whether a restore waits for the copy.
     var isUrgent: Bool
-    /// Generations of the job whose data is there already.
+    /// The job's generations that the receiver already has.
     var held: [CheckpointGeneration] = []
-    /// Whether it is still being written, and what there is of its data is wanted until it is whole; it has no digest
-    /// yet.
+    /// Whether the checkpoint is still being written, and therefore has no digest yet.
     var isGrowing = false
 }
 
@@ -30,21 +29,21 @@ struct CopyPiece: Sendable, Equatable {
     var data: [UInt8] = []
 }
 
-/// Sends checkpoints of this node to others, so fast as it may.
+/// Sends this node's checkpoints to other nodes within a common rate limit.
 ///
-/// Of several copies of one checkpoint the one that is furthest goes first: it makes the checkpoint outlive this node,
-/// and the others take the bandwidth that it leaves.
+/// Among several transfers of one checkpoint, the most advanced has priority, because the first complete copy is what
+/// protects the job. The others use the bandwidth that it leaves.
 package final class CopySender: Sendable {
-    /// Which copy it is, in the order in which they were asked for.
-    private struct Ticket: Sendable {
+    /// A running transfer, numbered in the order of the requests.
+    private struct Transfer: Sendable {
         var number: UInt64
         var job: JobID
         var generation: CheckpointGeneration
-        /// Bytes of data that are there.
+        /// The bytes of data that the receiver has.
         var offset: UInt64
 
-        /// Whether it has the bandwidth before another copy.
-        func goes(before other: Ticket) -> Bool {
+        /// Whether this transfer has priority over another.
+        func goes(before other: Transfer) -> Bool {
             job == other.job && generation == other.generation
                 && (offset > other.offset || offset == other.offset && number < other.number)
         }
@@ -52,21 +51,21 @@ package final class CopySender: Sendable {
 
     private let images: any CheckpointStore
     private let rate: Mutex<ByteRate>
-    private let open = Mutex<(next: UInt64, tickets: [Ticket])>((0, []))
+    private let open = Mutex<(next: UInt64, transfers: [Transfer])>((0, []))
     private let metrics: CopyMetrics?
     private let now: @Sendable () -> ContinuousClock.Instant
     private let sleep: @Sendable (Duration) async throws -> Void
 
-    /// Copies that are sent at once; whoever comes then tries again.
+    /// The most concurrent transfers; further receivers retry.
     static let limit = 8
-    /// Bytes of a piece: a few of them fill the credit of a stream.
+    /// The size of a message; a few of them fill a stream's flow control window.
     private static let pieceByteCount = 256 << 10
-    /// A copy is not held up by this node when it has left the bandwidth unused for so long.
-    private static let rest: Duration = .milliseconds(10)
-    /// What another copy waits for one piece at most, so that its receiver does not give this node up.
+    /// Bandwidth that has been unused for this long goes to transfers of lower priority.
+    private static let idleTime: Duration = .milliseconds(10)
+    /// The longest that a transfer yields for one message, so that its receiver does not time out.
     private static let timeout: Duration = .seconds(2)
 
-    /// `bytesPerSecond` bounds what is sent for no job that waits, all together; 0 means no bound.
+    /// `bytesPerSecond` limits all background transfers together; 0 means unlimited.
     package init(
         images: any CheckpointStore,
         bytesPerSecond: Int64,
@@ -78,31 +77,31 @@ package final class CopySender: Sendable {
         rate = Mutex(ByteRate(bytesPerSecond: bytesPerSecond))
     }
 
-    /// Sends a copy piece by piece.
+    /// Sends the index and then the data of a checkpoint.
     ///
-    /// - Throws: `RPCFailure`; `notFound` when this node does not have what is meant.
+    /// - Throws: `RPCFailure`; `notFound` if this node does not have the requested checkpoint.
     func send(_ request: CopyRequest, _ sink: (CopyPiece) async throws -> Void) async throws {
-        let ticket = open.withLock { open -> Ticket? in
-            guard open.tickets.count < Self.limit else { return nil }
+        let transfer = open.withLock { open -> Transfer? in
+            guard open.transfers.count < Self.limit else { return nil }
             open.next += 1
-            let ticket = Ticket(
+            let transfer = Transfer(
                 number: open.next,
                 job: request.job,
                 generation: request.generation,
                 offset: request.offset
             )
-            open.tickets.append(ticket)
-            return ticket
+            open.transfers.append(transfer)
+            return transfer
         }
-        guard let ticket else {
+        guard let transfer else {
             throw RPCFailure(
                 .exhausted,
                 "\(Self.limit) checkpoints are being sent already; try again",
                 wasNotBegun: true
             )
         }
-        defer { open.withLock { $0.tickets.removeAll { $0.number == ticket.number } } }
-        if request.isGrowing { return try await sendGrowing(request, ticket, sink) }
+        defer { open.withLock { $0.transfers.removeAll { $0.number == transfer.number } } }
+        if request.isGrowing { return try await sendGrowing(request, transfer, sink) }
         let copy: any OutgoingCopy
         do {
             copy = try await images.outgoing(job: request.job, generation: request.generation, held: request.held)
@@ -130,13 +129,13 @@ package final class CopySender: Sendable {
             piece.index = Array(copy.index[start..<min(start + size, copy.index.count)])
             try await send(piece, request, sink)
         }
-        try await sendData(of: copy, until: copy.dataLength, request, ticket, sink)
+        try await sendData(of: copy, until: copy.dataLength, request, transfer, sink)
     }
 
-    /// Sends what is written of a checkpoint, until it is whole.
+    /// Sends the data of a checkpoint as it is written, until the checkpoint is complete.
     private func sendGrowing(
         _ request: CopyRequest,
-        _ ticket: Ticket,
+        _ transfer: Transfer,
         _ sink: (CopyPiece) async throws -> Void
     ) async throws {
         guard let copy = images.growing(job: request.job, generation: request.generation) else {
@@ -145,14 +144,14 @@ package final class CopySender: Sendable {
                 "no checkpoint \(request.generation) of job \(request.job) is being written here"
             )
         }
-        try await sendData(of: copy, until: .max, request, ticket, sink)
+        try await sendData(of: copy, until: .max, request, transfer, sink)
     }
 
     private func sendData(
         of copy: any CopyData,
         until end: UInt64,
         _ request: CopyRequest,
-        _ ticket: Ticket,
+        _ transfer: Transfer,
         _ sink: (CopyPiece) async throws -> Void
     ) async throws {
         var offset = request.offset
@@ -160,29 +159,29 @@ package final class CopySender: Sendable {
             let bytes = try await copy.read(from: offset, limit: Self.pieceByteCount)
             if bytes.isEmpty { break }
             offset += UInt64(bytes.count)
-            if !request.isUrgent { try await letPass(before: ticket.number) }
+            if !request.isUrgent { try await yieldBandwidth(of: transfer.number) }
             try await send(CopyPiece(data: bytes), request, sink)
-            note(offset, of: ticket.number)
+            note(offset, of: transfer.number)
         }
     }
 
     private func note(_ offset: UInt64, of number: UInt64) {
         open.withLock { open in
-            guard let index = open.tickets.firstIndex(where: { $0.number == number }) else { return }
-            open.tickets[index].offset = offset
+            guard let index = open.transfers.firstIndex(where: { $0.number == number }) else { return }
+            open.transfers[index].offset = offset
         }
     }
 
-    /// Waits while a copy of the same checkpoint that is further uses the bandwidth.
-    private func letPass(before number: UInt64) async throws {
+    /// Waits while a more advanced transfer of the same checkpoint uses the bandwidth.
+    private func yieldBandwidth(of number: UInt64) async throws {
         let end = now() + Self.timeout
         while now() < end {
             let isFirst = open.withLock { open in
-                guard let own = open.tickets.first(where: { $0.number == number }) else { return true }
-                return !open.tickets.contains { $0.goes(before: own) }
+                guard let own = open.transfers.first(where: { $0.number == number }) else { return true }
+                return !open.transfers.contains { $0.goes(before: own) }
             }
             if isFirst { return }
-            let pause = rate.withLock { $0.untilUnused(for: Self.rest, now: now()) }
+            let pause = rate.withLock { $0.untilUnused(for: Self.idleTime, now: now()) }
             if pause == .zero { return }
             try await sleep(pause)
         }

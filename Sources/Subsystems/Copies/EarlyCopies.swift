@@ -5,21 +5,20 @@ import Peers
 import Synchronization
 import Telemetry
 
-/// What came of a checkpoint while it was being written elsewhere.
+/// The part of a checkpoint that was received while another node was writing it.
 struct EarlyCopy: Sendable {
     var incoming: any IncomingCopy
-    /// Where it is written.
+    /// The node that writes the checkpoint.
     var source: NodeID
-    /// Bytes of its own data, from the first on.
+    /// The number of bytes received, from the start of the data.
     var byteCount: UInt64
 }
 
-/// Takes in checkpoints that are still being written elsewhere, until this node is asked to keep them or they are of no
-/// use.
+/// Receives checkpoints that other nodes are still writing, until a ``CopyFetch`` claims them or they expire.
 final class EarlyCopies: Sendable {
-    private struct Arrival {
+    private struct Transfer {
         let task: Task<EarlyCopy?, Never>
-        /// When it goes unless it was claimed.
+        /// When the data is deleted unless it has been claimed.
         var end: ContinuousClock.Instant
     }
 
@@ -31,10 +30,11 @@ final class EarlyCopies: Sendable {
     private let clock: @Sendable () -> ContinuousClock.Instant
     private let metrics: CopyMetrics?
     private let logger: Logger
-    private let arrivals = Mutex<[JobGeneration: Arrival]>([:])
+    private let transfers = Mutex<[JobGeneration: Transfer]>([:])
 
-    /// At most `limit` come or lie here at once, none comes for longer than `longest`, and what has come waits for
-    /// `timeout` to be claimed.
+    /// At most `limit` early copies exist at once.
+    ///
+    /// Each may receive for `longest`, and then waits for `timeout` to be claimed.
     init(
         images: any CheckpointStore,
         link: any PeerLink,
@@ -55,15 +55,15 @@ final class EarlyCopies: Sendable {
         self.logger = logger
     }
 
-    /// Begins to take in what there is of a checkpoint; nothing comes of one that comes already, or is one too many.
+    /// Starts receiving a checkpoint, unless it is being received already or the limit is reached.
     func begin(_ key: JobGeneration, from source: NodeID) {
-        arrivals.withLock { arrivals in
-            guard arrivals[key] == nil, arrivals.count < limit else { return }
-            arrivals[key] = Arrival(
+        transfers.withLock { transfers in
+            guard transfers[key] == nil, transfers.count < limit else { return }
+            transfers[key] = Transfer(
                 task: Task(name: "copy.early") {
                     let copy = await receive(key, from: source)
                     let end = clock() + timeout
-                    self.arrivals.withLock { $0[key]?.end = end }
+                    self.transfers.withLock { $0[key]?.end = end }
                     return copy
                 },
                 end: clock() + longest
@@ -71,29 +71,29 @@ final class EarlyCopies: Sendable {
         }
     }
 
-    /// Gives what comes of a checkpoint to who goes on with it: cancelled, the task ends with what has come by then.
+    /// Hands a transfer to the caller; when its task is cancelled, it returns the data received so far.
     func claim(_ key: JobGeneration) -> Task<EarlyCopy?, Never>? {
-        arrivals.withLock { $0.removeValue(forKey: key)?.task }
+        transfers.withLock { $0.removeValue(forKey: key)?.task }
     }
 
-    /// Lets go of what nobody has asked for in time.
+    /// Deletes the early copies that were not claimed in time.
     func dropUnclaimed(except wanted: Set<JobGeneration>) {
         let now = clock()
-        let late = arrivals.withLock { arrivals in
-            let late = arrivals.filter { !wanted.contains($0.key) && $0.value.end <= now }
-            for key in late.keys { arrivals[key] = nil }
+        let late = transfers.withLock { transfers in
+            let late = transfers.filter { !wanted.contains($0.key) && $0.value.end <= now }
+            for key in late.keys { transfers[key] = nil }
             return late
         }
-        // What still comes is from a node that says nothing any more.
-        for arrival in late.values { arrival.task.cancel() }
+        // A transfer that is still running has a sender that no longer responds.
+        for transfer in late.values { transfer.task.cancel() }
     }
 
-    /// Takes nothing in any more.
+    /// Cancels all transfers.
     func end() {
-        for arrival in arrivals.withLock({ $0.values.map(\.task) }) { arrival.cancel() }
+        for transfer in transfers.withLock({ $0.values.map(\.task) }) { transfer.cancel() }
     }
 
-    /// What came until it was whole, or the line to its node broke; nil when it cannot be taken in.
+    /// Receives until the checkpoint is complete or the connection breaks; nil if nothing could be stored.
     private func receive(_ key: JobGeneration, from source: NodeID) async -> EarlyCopy? {
         let received = Mutex(UInt64(0))
         do {

@@ -7,12 +7,12 @@ import Secrets
 /// Gives the image store the key of a job for as long as one operation takes.
 struct KeyLender: Sendable {
     let keychain: CheckpointKeychain
-    /// The cluster's keys, as the state has them.
+    /// Returns the cluster's keys from the replicated state.
     let known: @Sendable () async -> [CheckpointKey]
-    /// One of them with its secret for a job.
+    /// Returns the decrypted key for a job.
     let open: @Sendable (JobID, KeyUse) async throws -> CheckpointKey?
 
-    /// Takes over the keys that are not sealed, and the numbers of the others.
+    /// Loads the unencrypted keys into the keychain, and only the numbers of the encrypted ones.
     func refresh() async {
         let keys = await known()
         let plain = keys.filter { $0.shares == nil }.map { ($0.number, $0.secret.bytes) }
@@ -20,7 +20,7 @@ struct KeyLender: Sendable {
         keychain.replace(with: Dictionary(plain) { first, _ in first }, withheld: Set(sealed))
     }
 
-    /// Runs the body with the key; one that is not to be had says nothing against the files.
+    /// Runs `body` with a job's key in the keychain; an unavailable key is not reported as damage.
     func with<Result>(_ job: JobID, _ use: KeyUse, _ body: () async throws -> Result) async throws -> Result {
         let key: CheckpointKey?
         do { key = try await open(job, use) } catch {
@@ -33,7 +33,7 @@ struct KeyLender: Sendable {
     }
 }
 
-/// A tar that is sealed with the key of the job that it comes to belong to.
+/// An imported archive, which is encrypted with the key of the job that adopts it.
 struct SealingArchive: IncomingArchive {
     let archive: ArchivedImage
     let keys: KeyLender

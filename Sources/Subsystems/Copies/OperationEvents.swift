@@ -1,11 +1,9 @@
-/// Answers to one operation of a sans-IO core, together with its deadline.
-///
-/// The core says until when it waits; `next(until:)` returns an answer, or nil when that moment has come.
+/// The event loop of one operation of a state machine: merges the results of its effects with its deadline.
 package struct OperationEvents<Event: Sendable>: Sendable {
     private let stream: AsyncStream<Event>
     private let continuation: AsyncStream<Event>.Continuation
 
-    /// An operation gets a handful of answers; a full buffer would mean that nobody reads them.
+    /// The buffer is small, because an operation has only a few pending events.
     package init() { (stream, continuation) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(64)) }
 
     /// Queues an event for the operation; never waits.
@@ -13,12 +11,12 @@ package struct OperationEvents<Event: Sendable>: Sendable {
 
     func finish() { continuation.finish() }
 
-    /// Calls the body with every answer, and with nil at each deadline, until the body says that it is over.
+    /// Calls `body` with each event, and with nil at the start and at each deadline, until it returns true.
     package func drive(
         deadline: @escaping @Sendable () async -> ContinuousClock.Instant?,
         _ body: @escaping @Sendable (Event?) async -> Bool
     ) async {
-        // The timer is a task of its own that sends a wake-up through the same stream order as the answers.
+        // The timer and the events share one stream, so they are handled in order.
         let (merged, merge) = AsyncStream<Event?>.makeStream(bufferingPolicy: .bufferingNewest(128))
         let reader = Task(name: "operation.answers") {
             for await event in stream { merge.yield(event) }

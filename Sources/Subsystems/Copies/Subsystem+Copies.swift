@@ -7,7 +7,7 @@ import TLS
 import Transport
 
 extension Subsystem {
-    /// Keeps sealed copies of checkpoints on other nodes.
+    /// Keeps encrypted copies of checkpoints on other nodes.
     package static func copies(keeper: CopyKeeper, sender: CopySender) -> Subsystem {
         Subsystem(
             "copies",

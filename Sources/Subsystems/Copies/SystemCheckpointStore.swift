@@ -15,7 +15,7 @@ package struct SystemCheckpointStore: CheckpointStore {
     /// Whether every node can read checkpoints that share data with earlier ones.
     private let sharesData: @Sendable () async -> Bool
 
-    /// What copies for other nodes leave of `spaceLimit` to this node's own checkpoints.
+    /// The limit for accepting copies; the rest of `spaceLimit` is reserved for this node's own checkpoints.
     private var copyLimit: ByteCount { ByteCount(rawValue: spaceLimit.rawValue / 5 * 4) }
 
     package init(
@@ -66,7 +66,7 @@ package struct SystemCheckpointStore: CheckpointStore {
 
     package func absence() async -> String? { disk.absence() }
 
-    /// Runs the body with the key; what is not found because its disk is not there is told as that.
+    /// Runs `body` with the job's key, and reports an unmounted disk instead of a missing checkpoint.
     private func reading<Result: Sendable>(
         _ job: JobID,
         _ use: KeyUse,
@@ -90,7 +90,7 @@ package struct SystemCheckpointStore: CheckpointStore {
     }
 
     package func check(job: JobID, generation: CheckpointGeneration) async throws {
-        try await judged(job, generation) { _ = try await store.inspect(job, generation) }
+        try await readingForRestore(job, generation) { _ = try await store.inspect(job, generation) }
     }
 
     package func extract(
@@ -100,7 +100,7 @@ package struct SystemCheckpointStore: CheckpointStore {
         lazily: Bool
     ) async throws -> ExtractedImages {
         var pages: StoredPages?
-        try await judged(job, generation) {
+        try await readingForRestore(job, generation) {
             if lazily {
                 pages = try await store.extractWithoutMemory(
                     job,
@@ -116,7 +116,7 @@ package struct SystemCheckpointStore: CheckpointStore {
         return ExtractedImages(hasLayer: FileSystem.exists(folders.layer), pages: pages.map(StoredPageSource.init))
     }
 
-    /// The least memory for which it is worth to start a program that fetches it.
+    /// The smallest memory size for which starting a page server pays off.
     private static let lazyMinimum = ByteCount.mebibytes(32)
 
     package func markDamaged(job: JobID, generation: CheckpointGeneration, reason: String) async throws {
@@ -225,8 +225,8 @@ package struct SystemCheckpointStore: CheckpointStore {
         return used.rawValue >= copyLimit.rawValue / 10 * 9 || !store.hasRoom
     }
 
-    /// Says of an error whether the images are at fault.
-    private func judged(_ job: JobID, _ generation: CheckpointGeneration, _ body: () async throws -> Void) async throws
+    /// Runs `body` and throws a `RestoreProblem`, which says whether the checkpoint is at fault.
+    private func readingForRestore(_ job: JobID, _ generation: CheckpointGeneration, _ body: () async throws -> Void) async throws
     {
         do {
             try await reading(job, .reading(generation), body)
@@ -236,7 +236,7 @@ package struct SystemCheckpointStore: CheckpointStore {
     }
 }
 
-/// The memory of a stored checkpoint, for a container that runs before it is there.
+/// Serves the memory of a stored checkpoint to a lazily restored container.
 private struct StoredPageSource: PageSource {
     private let pages: StoredPages
 

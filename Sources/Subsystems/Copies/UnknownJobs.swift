@@ -5,12 +5,12 @@ import LinuxSystem
 import Raft
 package import Replication
 
-/// Tells the jobs that the state has never had from those that it has purged, which leave no record either.
+/// Distinguishes jobs that the state has never had from those that it has purged, which have no record either.
 ///
 /// When a node gets another state, it notes the jobs on its disk that this state lacks. Any other job on the disk has
 /// come through this state, so its absence from it means that it was purged.
 package actor UnknownJobs {
-    /// Whose job a checkpoint is, which its files do not say.
+    /// The name and owner of a checkpoint's job, which its files do not contain.
     package struct Title: Sendable, Codable, Equatable {
         /// The job's name.
         package var name: String
@@ -53,7 +53,7 @@ package actor UnknownJobs {
     /// The name and owner of a job that has checkpoints here.
     package func title(of job: JobID) -> Title? { notes.titles[job] }
 
-    /// A member gets a new number with each new database, and an owned node has no database.
+    /// Identifies this node's state: a member gets a new number with each new database, and an owned node has none.
     private var stateName: String {
         get async { await "\(replica.isView ? 0 : replica.member.rawValue)/\(replica.state.lineage)" }
     }
@@ -70,7 +70,7 @@ package actor UnknownJobs {
             let state = await replica.state
             let absent = onDisk.filter { state.job($0) == nil }
             found = Set(try await replica.forgotten(among: absent.sorted()))
-            // A view also lacks live jobs.
+            // The partial state of a user-owned node also lacks live jobs.
             if await replica.isView { found?.formUnion(absent.intersection(checkpointed)) }
         }
         let state = await replica.state

@@ -4,22 +4,25 @@ import LinuxSystem
 import HTTPClient
 package import Synchronization
 
-/// Fetches what a server has into the store.
+/// Downloads a file over HTTP into the ``FileStore``.
+///
+/// An interrupted download resumes with a range request. That request is conditional on the ETag or date of the first
+/// response, so parts of two versions are never joined.
 struct Download: Sendable {
     let store: FileStore
     let http: any HTTPClient
-    let persistence: TransferRetries
+    let retries: TransferRetries
 
-    /// What one answer has come to.
-    private struct Arrival {
+    /// The state of receiving one response body.
+    private struct Reception {
         var writer: PartWriter?
         var total: Int64?
         var failure: (any Error)?
     }
 
-    /// Gives the digest of the content; `name` tells this source, with its login, from all others.
+    /// Downloads a file and returns its SHA-256; `name` identifies the source together with its login.
     ///
-    /// With an `expected` digest no server is asked for what is here; without, it is asked whether that has changed.
+    /// A cached file with the `expected` digest needs no request. Without a digest, the cache is revalidated.
     func fetch(
         _ name: String,
         for owner: UserID,
@@ -28,17 +31,17 @@ struct Download: Sendable {
         request: () async throws -> HTTPRequest
     ) async throws -> String {
         let entry = store.entry("source-" + (try RunningDigest.of(text: name)), of: owner)
-        return try await store.holding(entry) {
+        return try await store.withLock(entry) {
             if let expected, store.entry(expected, of: owner).hasContent { return expected }
             let request = try await request()
-            return try await persistence.run(reached: { entry.partSize }) {
+            return try await retries.run(reached: { entry.partSize }) {
                 let known = (entry[note: "known"] ?? "").split(separator: "\n").map(String.init)
                 let isKnown = expected == nil && known.count == 2 && store.entry(known[0], of: owner).hasContent
                 guard try await ask(request, into: entry, unless: isKnown ? known[1] : nil, progress) else {
                     return known[0]
                 }
                 let digest: String
-                do { digest = try await store.settle(entry, of: owner, expecting: expected) } catch let problem
+                do { digest = try await store.commit(entry, of: owner, expecting: expected) } catch let problem
                     as FileProblem
                 {
                     throw FileProblem("\(problem); correct `sha256`, or the file on the server")
@@ -49,7 +52,7 @@ struct Download: Sendable {
         }
     }
 
-    /// Completes the entry's part; false when the server says that it still has the version `unless`.
+    /// Completes the entry's partial file; returns false if the server still has the version `unless`.
     private func ask(
         _ plain: HTTPRequest,
         into entry: FileStore.Entry,
@@ -68,21 +71,21 @@ struct Download: Sendable {
         } else if let unless {
             request.headers[Self.isTag(unless) ? "If-None-Match" : "If-Modified-Since"] = unless
         }
-        let arrival = Shared(Arrival())
+        let reception = Shared(Reception())
         request.sink = { head, bytes in
-            arrival.value.withLock { arrival in
+            reception.value.withLock { reception in
                 do {
-                    if arrival.writer == nil { arrival = try begin(head, into: entry, at: offset) }
-                    try arrival.writer?.append(bytes)
-                    progress.note(arrival.writer?.size ?? 0, of: arrival.total)
-                } catch { arrival.failure = error }
-                return arrival.failure == nil
+                    if reception.writer == nil { reception = try begin(head, into: entry, at: offset) }
+                    try reception.writer?.append(bytes)
+                    progress.note(reception.writer?.size ?? 0, of: reception.total)
+                } catch { reception.failure = error }
+                return reception.failure == nil
             }
         }
         let answer: HTTPAnswer
         do { answer = try await http.send(request) } catch {
             try Task.checkCancellation()
-            throw arrival.value.withLock(\.failure) ?? FileProblem(error)
+            throw reception.value.withLock(\.failure) ?? FileProblem(error)
         }
         if answer.status == 304, offset == 0, unless != nil { return false }
         if offset > 0, [412, 416].contains(answer.status) {
@@ -93,42 +96,42 @@ struct Download: Sendable {
             return try await ask(again, into: entry, unless: unless, isRedirected: true, progress)
         }
         guard answer.isSuccess else { throw FileProblem(answer) }
-        // An empty file has no piece.
-        if arrival.value.withLock(\.writer) == nil { _ = try begin(answer, into: entry, at: offset) }
+        // The sink is never called for an empty file.
+        if reception.value.withLock(\.writer) == nil { _ = try begin(answer, into: entry, at: offset) }
         return true
     }
 
-    private func begin(_ head: HTTPAnswer, into entry: FileStore.Entry, at offset: Int64) throws -> Arrival {
+    private func begin(_ head: HTTPAnswer, into entry: FileStore.Entry, at offset: Int64) throws -> Reception {
         let length = head.headers["content-length"].flatMap { Int64($0) }.map { min(max(0, $0), 1 << 60) }
         try store.requireSpace(for: length ?? 0, of: entry.owner)
         guard head.status == 206 else {
             let writer = try store.writer(to: entry, anew: true)
             let tag = head.headers["etag"].flatMap { Self.isTag($0) ? $0 : nil }
             try entry.set(note: "version", to: tag ?? head.headers["last-modified"] ?? "")
-            return Arrival(writer: writer, total: length)
+            return Reception(writer: writer, total: length)
         }
         guard offset > 0, head.headers["content-range"]?.hasPrefix("bytes \(offset)-") == true else {
             try FileSystem.removeAll(entry.part)
-            throw FileProblem("the server sent another part than it was asked for", mayPass: true)
+            throw FileProblem("the server sent another part than it was asked for", isTransient: true)
         }
-        return Arrival(writer: try store.writer(to: entry), total: length.map { offset + $0 })
+        return Reception(writer: try store.writer(to: entry), total: length.map { offset + $0 })
     }
 
-    /// Whether a version is a strong ETag, and no date.
+    /// Whether a version is a strong ETag rather than a date.
     private static func isTag(_ version: String) -> Bool { version.hasPrefix("\"") }
 }
 
 /// A value that a thread of libcurl shares with a task.
 package final class Shared<Value: Sendable>: Sendable {
-    /// Behind its lock.
+    /// The value behind its lock.
     package let value: Mutex<Value>
     package init(_ value: Value) { self.value = Mutex(value) }
 }
 
 extension FileProblem {
-    init(_ error: HTTPError) { self.init(error.description, mayPass: error.kind == .uncertain) }
+    init(_ error: HTTPError) { self.init(error.description, isTransient: error.kind == .uncertain) }
 
-    /// Of an answer that is no success.
+    /// Explains an error response, with the remedy.
     init(_ answer: HTTPAnswer) {
         let name = answer.element("Code") ?? ""
         let code = name.isEmpty ? "" : " (\(name.prefix(60)))"
@@ -142,10 +145,10 @@ extension FileProblem {
             case (404, _): "; check its name"
             default: ""
             }
-        let mayPass =
+        let isTransient =
             [408, 429].contains(answer.status) || answer.status >= 500 && answer.status != 501 || answer.isSuccess
             || ObjectStorage.transientCodes.contains(name)
-        self.init("the server answered with status \(answer.status)\(code)\(remedy)", mayPass: mayPass)
+        self.init("the server answered with status \(answer.status)\(code)\(remedy)", isTransient: isTransient)
     }
 }
 

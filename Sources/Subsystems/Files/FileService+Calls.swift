@@ -9,7 +9,7 @@ import Secrets
 import Services
 import Synchronization
 
-// The inputs and results of functions' calls. Their names may be those of patients, so no message has one.
+// The inputs and results of function calls. File names can identify people, so no message contains one.
 extension FileService {
     /// An input that is on this node.
     private struct LocalInput {
@@ -81,7 +81,7 @@ extension FileService {
         return inputs
     }
 
-    /// Not into the node's cache: each object is needed once, and should not outlast its call there.
+    /// Downloads a trigger's object into the call's folder; it is needed once, so it bypasses the node's cache.
     private func download(
         _ name: String,
         from trigger: FunctionTrigger,
@@ -98,12 +98,12 @@ extension FileService {
                 place.appending(name)
             )
         } else {
-            request.login = login.map { String(decoding: $0.prefix { $0 != 10 && $0 != 13 }, as: UTF8.self) }
+            request.login = login.map(Self.credentials)
             fileName += ".zip"
         }
         let scratch = FileStore(folder: folder, limit: .zero)
         scratch[shareOf: job.submitter] = store[shareOf: job.submitter]
-        let download = Download(store: scratch, http: await http(for: job), persistence: persistence)
+        let download = Download(store: scratch, http: await http(for: job), retries: retries)
         let digest = try await download.fetch(name, for: job.submitter, expecting: nil, progress) { request }
         return LocalInput(name: fileName, path: scratch.entry(digest, of: job.submitter).content)
     }
@@ -119,7 +119,7 @@ extension FileService {
         return try await storeResult(folder, of: job, specification)
     }
 
-    /// Stores it once, however often the agent is restarted before the call's end is in the log.
+    /// Stores a result exactly once, even if the agent restarts before the call's end is in the log.
     private func storeResult(
         _ folder: String,
         of job: JobRecord,
@@ -129,14 +129,17 @@ extension FileService {
         let stored = try path(of: .stored, for: job.id)
         guard !FileSystem.exists(stored) else { return [] }
         // On a full disk the result matters more than the markers.
-        try? FileSystem.createFolder(FileSystem.parent(of: storing), mode: 0o700)
-        if !FileSystem.exists(storing) { _ = try? FileSystem.create(storing, mode: 0o600) }
+        bestEffort("mark a result as being stored", of: job.id) {
+            try FileSystem.createFolder(FileSystem.parent(of: storing), mode: 0o700)
+            if !FileSystem.exists(storing) { _ = try FileSystem.create(storing, mode: 0o600) }
+        }
         let warnings = try await deliver(folder, of: job, specification, modified: FileSystem.status(storing)?.modified)
-        try? FileSystem.move(storing, to: stored)
+        bestEffort("mark a result as stored", of: job.id) { try FileSystem.move(storing, to: stored) }
         return warnings
     }
 
-    /// A file that is delivered again has the same time or ETag, so it is no new version for the next function.
+    /// Delivers a result; a repeated delivery has the same time or ETag, so it does not trigger the next function
+    /// again.
     private func deliver(
         _ folder: String,
         of job: JobRecord,
@@ -198,7 +201,7 @@ extension FileService {
         }
     }
 
-    /// Returns the media type of the answer.
+    /// Posts one input, saves the response body at `part`, and returns its media type.
     private func post(
         _ input: LocalInput?,
         to path: String,

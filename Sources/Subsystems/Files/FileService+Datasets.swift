@@ -63,7 +63,7 @@ extension FileService {
         )
     }
 
-    /// A check that throws unless so much more fits into a folder, within the reserve and a user's share.
+    /// Returns a check that additional data fits a folder's disk, within its reserve and the user's share.
     package func spaceCheck(in folder: String, of user: UserID) async -> @Sendable (DiskUse) throws -> Void {
         let isLimited = await replica.state.access.isEnforced(.privacy) && store.sharesDisk(with: folder)
         let share = isLimited ? await share(of: user) : nil

@@ -16,9 +16,9 @@ import SwiftProtobuf
 import TLS
 import Transport
 
-// Images that one node has, or can fetch, and another needs.
+// Transfers of unpacked images between nodes.
 extension FileService {
-    /// Nodes that are asked whether they have an image, and nodes that are then asked for it.
+    /// The most nodes that are asked whether they have an image, in total and at once, and the most sources tried.
     private static let limits = (asked: 1024, atOnce: 64, tries: 4)
 
     func findImage(_ request: WireImageFindRequest, _ call: RPCCall) async throws -> WireImageFindReply {
@@ -55,22 +55,22 @@ extension FileService {
         access.probe = { [probe] in await probe.digest(of: $0, logins: $1) }
     }
 
-    // MARK: Giving
+    // MARK: Sending
 
     func offer(_ request: WireImageOfferRequest, _ call: RPCCall) async throws -> WireImageOfferReply {
         let job = try await suppliedJob(request.job, call)
         let securityContext = await replica.state.securityContext(of: job)
-        let lack = RPCFailure(.notFound, "node \(node) does not have the job's image")
-        guard let nodeFiles else { throw lack }
+        let notFound = RPCFailure(.notFound, "node \(node) does not have the job's image")
+        guard let nodeFiles else { throw notFound }
         guard request.step != .look else {
             if await nodeFiles.cachedImage(of: job) != nil { return WireImageOfferReply() }
             let access = await imageAccess(of: job.id)
-            guard await nodeFiles.hasImageSource(of: job.specification, under: securityContext, access) else { throw lack }
+            guard await nodeFiles.hasImageSource(of: job.specification, under: securityContext, access) else { throw notFound }
             return WireImageOfferReply()
         }
-        return try await failing {
+        return try await mappingErrors {
             let image = try await nodeFiles.imageForPeer(of: job, under: securityContext) { await imageAccess(of: job.id) }
-            guard let image else { throw lack }
+            guard let image else { throw notFound }
             let description = try JSONEncoder().encode(image)
             let digest = request.step == .pack ? try await pack(image, for: job) : ""
             return .with { ($0.description_p, $0.sha256) = (description, digest) }
@@ -83,12 +83,12 @@ extension FileService {
 
     private func pack(_ image: PreparedImage, for job: JobRecord) async throws -> String {
         let entry = try packed(image, for: job)
-        return try await store.holding(entry) {
+        return try await store.withLock(entry) {
             if let digest = entry[note: "known"], store.entry(digest, of: job.submitter).hasContent { return digest }
             await limitStorage(of: job.submitter, isLimited: job.specification.isIsolated)
             try store.requireSpace(for: image.size.rawValue, of: job.submitter)
             try await nodeFiles?.images.pack(image, to: entry.part)
-            let digest = try await store.settle(entry, of: job.submitter, expecting: nil)
+            let digest = try await store.commit(entry, of: job.submitter, expecting: nil)
             try entry.set(note: "known", to: digest)
             return digest
         }
@@ -100,66 +100,66 @@ extension FileService {
         return (try? packed(image, for: job))?[note: "known"] == digest
     }
 
-    // MARK: Taking
+    // MARK: Fetching
 
-    /// The image of a job from another node; throws `lack`, with what was tried, when none gives it.
-    func borrow(for job: JobRecord, pinned: PinnedImage?, _ lack: ContainerError) async throws -> PreparedImage {
-        guard let images = nodeFiles?.images, await replica.state.mayUse(.peerImages) else { throw lack }
-        // A member would unpack as root what an owner has made up.
+    /// Fetches a job's image from another node; if none supplies it, throws `notFound` with what was tried.
+    func fetchImageFromPeer(for job: JobRecord, pinned: PinnedImage?, _ notFound: ContainerError) async throws -> PreparedImage {
+        guard let images = nodeFiles?.images, await replica.state.mayUse(.peerImages) else { throw notFound }
+        // A cluster member unpacks as root, so it never takes an image from a user-owned node.
         let isOwned = await replica.isView
         let all = await neighbours(for: job).filter { isOwned || $0.record.owner == nil }
-        let trusted = all.filter { $0.votes || Self.mayGiveImage($0.record, to: job.specification) }
+        let trusted = all.filter { $0.votes || Self.maySupplyImage($0.record, to: job.specification) }
         @Sendable func ask(_ step: WireImageOfferRequest.Step, of other: NodeID) async throws -> WireImageOfferReply {
             try await link.call(.imageOffer, .with { ($0.job, $0.step) = (job.id.rawValue, step) }, on: other)
         }
-        var givers = [NodeID]()
+        var sources = [NodeID]()
         var rest = trusted.prefix(Self.limits.asked).map(\.name)[...]
-        while givers.isEmpty, !rest.isEmpty {
-            givers = await holders(among: Array(rest.prefix(Self.limits.atOnce))) { _ = try await ask(.look, of: $0) }
+        while sources.isEmpty, !rest.isEmpty {
+            sources = await holders(among: Array(rest.prefix(Self.limits.atOnce))) { _ = try await ask(.look, of: $0) }
             rest = rest.dropFirst(Self.limits.atOnce)
         }
         if case .registry = job.specification.image {
-            // The farthest first: the nodes of one site mostly reach the same.
+            // Other sites come first, because the nodes of this site probably cannot reach the registry either.
             let others = trusted.reversed().filter(\.votes) + trusted.reversed().filter { !$0.votes }
-            givers = givers.prefix(2) + others.map(\.name).filter { !givers.contains($0) }
+            sources = sources.prefix(2) + others.map(\.name).filter { !sources.contains($0) }
         }
         var failure = ""
-        for giver in givers.prefix(Self.limits.tries) {
+        for source in sources.prefix(Self.limits.tries) {
             do {
                 let described = try JSONDecoder().decode(
                     PreparedImage.self,
-                    from: try await ask(.prepare, of: giver).description_p
+                    from: try await ask(.prepare, of: source).description_p
                 )
                 guard described.key.origin == pinned?.key.origin ?? described.key.origin else { continue }
-                let image = try await images.take(described, from: giver) {
-                    let digest = try await ask(.pack, of: giver).sha256
+                let image = try await images.take(described, from: source) {
+                    let digest = try await ask(.pack, of: source).sha256
                     guard JobFiles.isDigest(digest) else { throw FileProblem("it names no digest") }
-                    return try await Progress.telling({
-                        await self.tell(job.id, .fetchingImage(from: giver, progress: $0))
+                    return try await Progress.reporting({
+                        await self.recordEvent(job.id, .fetchingImage(from: source, progress: $0))
                     }) {
-                        try await self.fetch(digest, of: job, $0, tries: self.persistence) { giver }.content
+                        try await self.fetch(digest, of: job, $0, tries: self.retries) { source }.content
                     }
                 }
-                await tell(job.id, .imageFetched(on: node, from: giver))
+                await recordEvent(job.id, .imageFetched(on: node, from: source))
                 return image
             } catch {
                 try Task.checkCancellation()
-                failure = " Node \(giver) said: \("\(error)".prefix(300))"
+                failure = " Node \(source) said: \("\(error)".prefix(300))"
             }
         }
-        var lack = lack
+        var notFound = notFound
         if trusted.count < all.count {
-            lack.remedy +=
+            notFound.remedy +=
                 " Nodes that neither vote nor may run the job were not asked for it, since the job has environment variables, secrets, files or mounts."
         } else if !all.isEmpty {
-            lack.remedy += " No other node could supply it."
+            notFound.remedy += " No other node could supply it."
         }
-        lack.remedy += failure
-        throw lack
+        notFound.remedy += failure
+        throw notFound
     }
 
-    /// Who gives the image chooses the program, and so reaches all that the job is given.
-    private static func mayGiveImage(_ other: NodeRecord, to job: JobSpecification) -> Bool {
+    /// Whether a node is trusted to supply a job's image; by tampering with it, it could read all of the job's data.
+    private static func maySupplyImage(_ other: NodeRecord, to job: JobSpecification) -> Bool {
         let hasNothing =
             job.environment.isEmpty && job.mounts.isEmpty && job.container.furtherCapabilities.isEmpty
             && job.files.inputs == nil && job.files.secrets == nil && !job.files.hasOutput && !job.needsHostAccess

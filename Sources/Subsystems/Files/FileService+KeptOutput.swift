@@ -19,7 +19,7 @@ extension FileService {
     /// Bounds of one reply.
     private static let listLimit = (count: 1000, bytes: 512 << 10)
 
-    // MARK: What users ask
+    // MARK: Requests of users
 
     func listKept(_ request: WireKeptOutputRequest, _ call: RPCCall) async throws -> WireKeptOutputReply {
         let viewer = await replica.visibility
@@ -41,7 +41,7 @@ extension FileService {
         await withTaskGroup(of: WireKeptOutputReply.self) { group in
             for other in others {
                 let isKnownToKeep = other.labels.contains(NodeRecord.keptOutputLabel)
-                // The label follows some seconds after the output, so those without are asked too.
+                // The label is set a few seconds after the output is kept, so unlabelled nodes are asked too.
                 guard isKnownToKeep || other.state == .active else { continue }
                 group.addTask(name: "output.list") {
                     let silence = "Node \(other.node) keeps output and does not answer; see `godwit node list`."
@@ -72,7 +72,7 @@ extension FileService {
         // Two nodes have it while it is moved.
         for kept in outputs where sent.insert(kept.id).inserted {
             guard kept.node != node.rawValue else {
-                try await failing { try await nodeFiles?.keptOutputs.send(.with { $0.id = kept.id }, replies.send) }
+                try await mappingErrors { try await nodeFiles?.keptOutputs.send(.with { $0.id = kept.id }, replies.send) }
                 continue
             }
             try await link.stream(.keptRead, .with { $0.id = kept.id }, from: NodeID(rawValue: kept.node)) {
@@ -100,7 +100,7 @@ extension FileService {
         }
     }
 
-    /// Destination, owner and rights come from the job's record: the node that keeps the output may be any worker.
+    /// Stores kept output again; destination, owner and permissions come from the job's record, never from its holder.
     private func store(_ kept: inout WireKeptOutput, as request: WireKeptOutputRequest) async throws {
         guard let job = try await replica.job(JobID(rawValue: kept.job)), job.submitter.rawValue == kept.user,
             let nodeFiles
@@ -139,8 +139,8 @@ extension FileService {
             }
             let place = bucket.appending(names.joined(separator: "/"))
             let storage = try await ObjectStorage(secret: secrets.secret(name, of: job.submitter), named: name)
-            try await storage.probe(place, through: http(storingFor: job), persistence)
-            // Only the node of a running job is given its secrets, so the output comes to the key.
+            try await storage.probe(place, through: http(storingFor: job), retries)
+            // A worker gets secrets only for running jobs, so the leader fetches the output and uploads it.
             if holder != node {
                 try await nodeFiles.keptOutputs.take(kept, from: holder, through: link, requireSpace: spaceCheck(for: job.id))
             }
@@ -202,7 +202,7 @@ extension FileService {
             busy.formUnion(ids)
         }
         defer { busyOutputs.withLock { $0.subtract(ids) } }
-        // Nothing else of this changes the replicated state, so the audit log would not see it.
+        // The operation itself does not change the replicated state, so it needs its own audit entry.
         if let act = RunningAct.present, let first = reply.outputs.first {
             let subject = AuditSubject.job(
                 id: JobID(rawValue: first.job),
@@ -216,9 +216,9 @@ extension FileService {
         for index in reply.outputs.indices {
             var kept = reply.outputs[index]
             do {
-                let deed = try await failing { try await body(&kept) }
+                let action = try await mappingErrors { try await body(&kept) }
                 logger.info("output.kept.removed", metadata: ["output": "\(kept.id)", "by": "\(user)"])
-                await tell(JobID(rawValue: kept.job), .keptOutputHandled(by: UserID(rawValue: user), deed))
+                await recordEvent(JobID(rawValue: kept.job), .keptOutputHandled(by: UserID(rawValue: user), action))
             } catch let failure as RPCFailure {
                 let before = index > 0 ? " (\(index) before it are done)" : ""
                 throw RPCFailure(
@@ -233,11 +233,11 @@ extension FileService {
 
     private static func bounded(_ reply: WireKeptOutputReply) -> WireKeptOutputReply {
         var result = reply
-        var room = listLimit.bytes
+        var remainingBytes = listLimit.bytes
         result.outputs = reply.outputs.sorted { ($0.keptUnixSeconds, $0.id) < ($1.keptUnixSeconds, $1.id) }
             .prefix(listLimit.count).prefix {
-                room -= ((try? $0.serializedBytes()) ?? [UInt8]()).count
-                return room > 0
+                remainingBytes -= ((try? $0.serializedBytes()) ?? [UInt8]()).count
+                return remainingBytes > 0
             }
         if result.outputs.count < reply.outputs.count {
             result.warnings.append("More output is kept than one command takes; these are the oldest.")
@@ -246,17 +246,17 @@ extension FileService {
         return result
     }
 
-    // MARK: What the leader asks
+    // MARK: Requests of the leader
 
     func answer(_ order: WireKeptOutputOrder, _ call: RPCCall) async throws -> WireKeptOutputReply {
         try await requireVoter(call)
-        return try await failing { try await carryOutHere(order) }
+        return try await mappingErrors { try await carryOutHere(order) }
     }
 
     func readKept(_ order: WireKeptOutputOrder, _ replies: Replies<WireKeptOutputPiece>) async throws {
         try await requireVoter(replies.call)
         if nodeFiles != nil { try await requireResidency(of: description(ofKept: order.id), for: replies.call) }
-        try await failing { try await nodeFiles?.keptOutputs.send(order, replies.send) }
+        try await mappingErrors { try await nodeFiles?.keptOutputs.send(order, replies.send) }
     }
 
     private func requireVoter(_ call: RPCCall) async throws {
@@ -272,7 +272,7 @@ extension FileService {
         return reply
     }
 
-    /// As other nodes may see it; the job's record stands in for a description that was not written.
+    /// Describes kept output for other nodes; the job's record replaces a description that could not be written.
     private func description(ofKept id: String) async throws -> WireKeptOutput {
         var kept = try requireNodeFiles().keptOutputs.description(of: id)
         if kept.user.isEmpty, let job = try await replica.job(JobID(rawValue: kept.job)) {
@@ -313,7 +313,7 @@ extension FileService {
 }
 
 extension WireKeptOutput {
-    /// By its own identifier, or by the name or identifier of its job or of that job's array or schedule.
+    /// Whether `reference` is the output's ID, or the name or ID of its job or of that job's array or schedule.
     fileprivate func isNamed(_ reference: String) -> Bool {
         ["", id, job, name, JobID(rawValue: job).lineage?.0.rawValue].contains(reference)
             || name.hasPrefix(reference + "[")

@@ -43,7 +43,7 @@ extension FileService {
     func takeReplica(_ request: WireFileFetchRequest, _ call: RPCCall) async throws {
         let owner = try await entry(ofUserIn: request, call).owner
         await limitStorage(of: owner, isLimited: request.isLimited)
-        try await failing {
+        try await mappingErrors {
             try store.requireSpace(for: 0, of: owner)
             try await fetch(request.sha256, of: owner, from: call.request.callingNode())
         }
@@ -78,7 +78,7 @@ extension FileService {
         _ = try await fetch(request, of: owner, Progress(), tries: TransferRetries(pauses: [.seconds(1)])) { holder }
     }
 
-    /// None unless this node votes: an owned node keeps its owner's uploads.
+    /// The other voters; empty unless this node votes, since a user-owned node keeps its uploads to itself.
     private func otherVoters() async -> [NodeRecord] {
         let state = await replica.state
         let voters = await replica.voters(among: Array(state.members))

@@ -13,7 +13,7 @@ import Transport
 
 // The results of direct calls. Users ask the leader, which checks them and reads from the node that keeps the result.
 extension FileService {
-    /// A list fits into a frame.
+    /// The size limit of a file list, which must fit into one RPC frame.
     private static let resultListBytes = 900 << 10
 
     func listResult(_ request: WireFunctionResultRequest, _ call: RPCCall) async throws -> WireFunctionResultListReply {
@@ -97,7 +97,7 @@ extension FileService {
             try await emit(piece)
         }
         if let kept = nodeFiles?.keptOutputs, try FileSystem.exists(kept.folder(of: order.id)) {
-            return try await failing { try await kept.send(order, pass) }
+            return try await mappingErrors { try await kept.send(order, pass) }
         }
         var isAway = await job.node.flatMap(replica.state.node)?.state == .lost
         for holder in holders {

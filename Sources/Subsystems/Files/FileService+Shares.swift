@@ -7,7 +7,7 @@ import Replication
 import Synchronization
 import Waiting
 
-// Holds the owners of isolated jobs to their ``StorageShare``.
+// Enforces the ``StorageShare`` of users with isolated jobs.
 extension FileService {
     /// Throws when the job is isolated and its owner has used up their share of this node's disk.
     package func requireSpace(for id: JobID, keeping folder: String?) async throws {
@@ -41,7 +41,7 @@ extension FileService {
         throw ContainerError(.diskFull, "On node \(node), \(refusal).", remedy: "")
     }
 
-    /// Has the store hold a user to their share from now on, or to none.
+    /// Enables or disables the enforcement of a user's share in the store.
     func limitStorage(of user: UserID, isLimited: Bool) async {
         if isLimited { await share(of: user) } else { store[shareOf: user] = nil }
     }

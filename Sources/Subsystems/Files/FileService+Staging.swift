@@ -44,7 +44,7 @@ extension FileService {
         return file
     }
 
-    /// An input for each object of a folder in storage; any other input as it is.
+    /// Expands a prefix in object storage to one input per object; returns any other input unchanged.
     func expanded(_ input: InputFile, of job: JobRecord) async throws -> [InputFile] {
         guard case .storageFolder(let place) = input.source else { return [input] }
         return try await providing(input.target, to: job) { _ in
@@ -145,7 +145,7 @@ extension FileService {
                 // A PUT without a key would create the bucket.
                 guard !place.key.isEmpty else { throw FileProblem("that is a bucket; add the name of the file") }
                 try await ObjectStorage(secret: login ?? [], named: output.login ?? "")
-                    .put(file, at: place, through: http, persistence) { _ in }
+                    .put(file, at: place, through: http, retries) { _ in }
             case .url: try await put(file, of: entry.status.size, at: destination.text, login: login, through: http)
             }
             report.files.append((match.path + entry.path, destination.visibleText, entry.status.size))
@@ -159,11 +159,11 @@ extension FileService {
         login: [UInt8]?,
         through http: any HTTPClient
     ) async throws {
-        try await persistence.run {
+        try await retries.run {
             try await WritePermit.current?.require()
             var request = HTTPRequest("PUT", url)
             request.source = try ObjectStorage.source(file, 0..<size.rawValue)
-            request.login = login.map { String(decoding: $0.prefix { $0 != 10 && $0 != 13 }, as: UTF8.self) }
+            request.login = login.map(Self.credentials)
             let answer: HTTPAnswer
             do throws(HTTPError) { answer = try await http.send(request) } catch {
                 try Task.checkCancellation()
@@ -199,6 +199,6 @@ extension StagedOutput.Destination {
         }
     }
 
-    /// Without the query, which may hold a token.
+    /// The destination without its query, which may hold a token.
     fileprivate var visibleText: String { if case .url(let address, _) = self { address } else { text } }
 }

@@ -26,7 +26,7 @@ extension FileService: JobSupplier {
         await connect(&access, for: job.isolatedAccount)
         if job.specification.isIsolated { access.requireSpace = spaceCheck(of: job.submitter) }
         if let name = files.registryLogin { access.login = (name, { try await self.secret(name, of: job) }) }
-        // A node that only lends the image is not given the login.
+        // A node that only fetches the image for another node is not given the login.
         if access.login != nil, access.pull == .newer, !job.needsSupplies(on: node) { access.pull = .missing }
         if let digest = files.imageDigest {
             access.upload = (
@@ -34,7 +34,7 @@ extension FileService: JobSupplier {
                 { try await self.providing("its image", to: job) { try await self.copy(digest, of: job, $0).content } }
             )
         } else {
-            access.fetchFromPeer = { try await self.borrow(for: job, pinned: $0, $1) }
+            access.fetchFromPeer = { try await self.fetchImageFromPeer(for: job, pinned: $0, $1) }
         }
         return access
     }
@@ -63,7 +63,7 @@ extension FileService: JobSupplier {
             }
             environment.append(.init(name: name, value: text))
         }
-        // Before hours of work, whose result it could not store. A call is too short for two more requests.
+        // Check the bucket now rather than after hours of work. A function call is too short for two more requests.
         if !job.role.returnsResult, let output = job.specification.files.output, case .storage(let bucket) = output.destination
         {
             let name = output.login ?? ""
@@ -86,7 +86,7 @@ extension FileService: JobSupplier {
             try await ObjectStorage(secret: secret, named: name).probe(
                 place,
                 through: http(storingFor: job),
-                persistence
+                retries
             )
         } catch let problem as FileProblem {
             throw ContainerError(.settingInvalid, "Its output cannot be stored in \(place): \(problem).", remedy: "")
@@ -111,14 +111,14 @@ extension FileService: JobSupplier {
 
     /// Repeats a request while no leader answers it: an election is no reason to fail hours of work.
     package func retryingDuringElections<Value>(_ request: () async throws -> Value) async throws -> Value {
-        try await persistence.run {
+        try await retries.run {
             do { return try await request() } catch let failure as RPCFailure {
-                throw FileProblem(failure.message, mayPass: failure.code == .unavailable)
+                throw FileProblem(failure.message, isTransient: failure.code == .unavailable)
             }
         }
     }
 
-    /// Puts the files of a folder into storage, and gives the links among them.
+    /// Uploads the files of a folder, and returns the symbolic links, which object storage cannot hold.
     func upload(
         _ folder: String,
         to place: StoragePlace,
@@ -132,14 +132,14 @@ extension FileService: JobSupplier {
         let total = files.reduce(0) { min($0 + min($1.status.size.rawValue, 1 << 60), 1 << 60) }
         // The place of a call's result has the name of its input.
         let shown = job.role.returnsResult ? "s3://\(place.bucket)" : "\(place)"
-        try await Progress.telling({ await self.tell(id, .storingOutput(in: shown, progress: $0)) }) { progress in
+        try await Progress.reporting({ await self.recordEvent(id, .storingOutput(in: shown, progress: $0)) }) { progress in
             var done: Int64 = 0
             for file in files {
                 try await storage.put(
                     folder + file.path,
                     at: place.appending(String(file.path.unicodeScalars.dropFirst())),
                     through: http,
-                    persistence
+                    retries
                 ) {
                     done += $0
                     progress.note(done, of: total)
@@ -149,7 +149,7 @@ extension FileService: JobSupplier {
         return all.filter { $0.status.kind == .symbolicLink }.map { String($0.path.dropFirst()) }
     }
 
-    /// With their texts and queries; the leader is asked for those only when this node lacks the content.
+    /// Returns a job's inputs, with their encrypted texts and URL queries if this node lacks the content.
     private func inputs(of job: JobRecord, where isWanted: (InputFile) -> Bool) async throws -> [InputFile] {
         let stored = (job.specification.files.inputs ?? []).filter(isWanted)
         let lacksSome = stored.contains { input in
@@ -181,7 +181,7 @@ extension FileService: JobSupplier {
             case .upload: entry = try await copy(input.digest ?? "", of: job, progress)
             case .url, .storage:
                 do { entry = try await download(input, of: job, progress) } catch let problem as FileProblem {
-                    // A link may have expired since the job began, and the node that it comes from still has the file.
+                    // A presigned URL may have expired since the job began, while its previous node still has the file.
                     guard let digest = input.digest,
                         let copy = try? await copy(digest, of: job, progress, tries: TransferRetries(pauses: []))
                     else { throw problem }
@@ -203,7 +203,7 @@ extension FileService: JobSupplier {
     }
 
     private func download(_ input: InputFile, of job: JobRecord, _ progress: Progress) async throws -> FileStore.Entry {
-        let download = Download(store: store, http: await http(for: job), persistence: persistence)
+        let download = Download(store: store, http: await http(for: job), retries: retries)
         let name = "\(input.login ?? "") \(input.source)"
         let digest = try await download.fetch(name, for: job.submitter, expecting: input.digest, progress) {
             let login = if let name = input.login { try await secret(name, of: job) } else { [UInt8]?.none }
@@ -213,13 +213,13 @@ extension FileService: JobSupplier {
             guard case .url(let url) = input.source else { throw FileProblem("no server has it") }
             var request = HTTPRequest("GET", url)
             request.followsRedirects = true
-            request.login = login.map { String(decoding: $0.prefix { $0 != 10 && $0 != 13 }, as: UTF8.self) }
+            request.login = login.map(Self.credentials)
             return request
         }
         return store.entry(digest, of: job.submitter)
     }
 
-    /// Tells a job how far one of its files has come, and names that in what goes wrong.
+    /// Runs the transfer of one input, records its progress in the job's history, and names the input in any error.
     package func providing<Value>(
         _ what: String,
         to job: JobRecord,
@@ -227,8 +227,8 @@ extension FileService: JobSupplier {
     ) async throws -> Value {
         await limitStorage(of: job.submitter, isLimited: job.specification.isIsolated)
         do {
-            return try await Progress.telling(
-                { await self.tell(job.id, .fetching(what, on: self.node, progress: $0)) },
+            return try await Progress.reporting(
+                { await self.recordEvent(job.id, .fetching(what, on: self.node, progress: $0)) },
                 body
             )
         } catch let error where !(error is RPCFailure || error is CancellationError) {

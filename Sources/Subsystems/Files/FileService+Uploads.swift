@@ -13,7 +13,8 @@ import SwiftProtobuf
 import TLS
 import Transport
 
-// Files from the submitting machine: to the leader, and from node to node.
+// Files that users upload with a job. The leader receives them, and other nodes fetch them by their SHA-256. A transfer
+// can resume from any holder, because the receiver verifies the digest before it uses the file.
 extension FileService {
     private static let pieceBytes = 256 << 10
 
@@ -27,14 +28,14 @@ extension FileService {
         }
         let owner = UserID(rawValue: replies.call.peer.commonName)
         let entry = store.entry(request.sha256, of: owner)
-        try await failing {
+        try await mappingErrors {
             if !entry.hasContent {
                 let isLimited = await replica.state.access.isEnforced(.privacy) && replies.call.peer.right != .admin
                 await limitStorage(of: owner, isLimited: isLimited)
-                // Before its folder is made, which takes an inode even if nothing follows.
+                // Check before the entry's folder is made, which takes an inode even if no data follows.
                 try store.requireSpace(for: size - min(size, entry.partSize), of: owner)
             }
-            try await store.holding(entry) {
+            try await store.withLock(entry) {
                 guard !entry.hasContent else { return }
                 let writer = try store.writer(to: entry, anew: entry.partSize > size)
                 try await replies.send(.with { $0.offsetBytes = UInt64(writer.size) })
@@ -44,7 +45,7 @@ extension FileService {
                     }
                     try writer.append(Array(piece.data))
                 }
-                try await store.settle(entry, of: owner, expecting: request.sha256)
+                try await store.commit(entry, of: owner, expecting: request.sha256)
             }
         }
         try await replicate(request.sha256, of: owner)
@@ -54,12 +55,12 @@ extension FileService {
     /// Stores a user's upload as another user's too, and returns its size; nil if this node lacks it.
     package func shareUpload(_ digest: String, of user: UserID, with other: UserID) async throws -> ByteCount? {
         await recover(digest, of: user)
-        let size = try await failing { try await store.share(digest, of: user, with: other) }
+        let size = try await mappingErrors { try await store.share(digest, of: user, with: other) }
         if size != nil, user != other { try await replicate(digest, of: other) }
         return size
     }
 
-    // MARK: Giving
+    // MARK: Sending
 
     func find(_ request: WireFileFetchRequest, _ call: RPCCall) async throws -> WireFileFetchReply {
         if request.replicate { try await takeReplica(request, call) }
@@ -96,38 +97,35 @@ extension FileService {
     func suppliedJob(_ id: String, _ call: RPCCall) async throws -> JobRecord {
         let caller = try call.request.callingNode()
         // The caller may have applied more of the log than this node.
-        for _ in 0..<100 {
-            if let job = await replica.state.job(JobID(rawValue: id)),
-                await replica.votes(caller) || job.needsSupplies(on: caller)
-            {
-                return job
-            }
-            try await Task.sleep(for: .milliseconds(20))
+        let state = try await replica.wait(within: .seconds(2)) { state in
+            guard let job = state.job(JobID(rawValue: id)) else { return false }
+            return await replica.votes(caller) || job.needsSupplies(on: caller)
         }
+        if let job = state?.job(JobID(rawValue: id)) { return job }
         throw RPCFailure(.forbidden, "node \(caller) neither runs this job nor votes, as far as node \(node) knows")
     }
 
-    /// Says what is wrong with a file in the words of a call.
-    func failing<Value>(_ body: () async throws -> Value) async throws -> Value {
+    /// Runs `body`, and converts its errors to `RPCFailure`.
+    func mappingErrors<Value>(_ body: () async throws -> Value) async throws -> Value {
         do { return try await body() } catch let error where !(error is RPCFailure || error is CancellationError) {
             throw RPCFailure(.conflict, (error as? ContainerError)?.reason ?? "node \(node): \(error)")
         }
     }
 
-    // MARK: Taking
+    // MARK: Fetching
 
-    /// A file of a job, from the nearest node that has it.
+    /// Fetches a file of a job from the nearest node that has it.
     func copy(
         _ digest: String,
         of job: JobRecord,
         _ progress: Progress,
         tries: TransferRetries? = nil
     ) async throws -> FileStore.Entry {
-        try await fetch(digest, of: job, progress, tries: tries ?? persistence) {
+        try await fetch(digest, of: job, progress, tries: tries ?? retries) {
             let request = WireFileFetchRequest.with { ($0.job, $0.sha256) = (job.id.rawValue, digest) }
             let (near, site) = await (neighbours(for: job), replica.state.node(node)?.site)
-            // Every voter has it soon, and the nodes of this site save the way to another.
-            // What was uploaded to an owned node is only there at first.
+            // Nodes of this site are cheapest, and every voter gets the file soon. A file that was uploaded to a
+            // user-owned node exists only there at first.
             let asked =
                 near.filter { $0.record.site == site && $0.record.owner == nil }.prefix(16).map(\.name)
                 + near.filter { $0.votes || $0.record.owner != nil }.map(\.name)
@@ -138,12 +136,12 @@ extension FileService {
             }
             throw FileProblem(
                 "no node that answers has what was sent; submit the job again from its machine",
-                mayPass: !asked.isEmpty
+                isTransient: !asked.isEmpty
             )
         }
     }
 
-    /// Fetches a content unless it is here, and goes on after a break with whichever node `holder` finds then.
+    /// Fetches a job's file unless this node has it; each retry resumes from the node that `holder` returns.
     func fetch(
         _ digest: String,
         of job: JobRecord,
@@ -157,7 +155,7 @@ extension FileService {
         return try await fetch(request, of: job.submitter, progress, tries: tries, holder: holder)
     }
 
-    /// The same for the file that a request names.
+    /// Fetches the file that a request names, with the same retries.
     func fetch(
         _ file: WireFileFetchRequest,
         of owner: UserID,
@@ -166,7 +164,7 @@ extension FileService {
         holder: () async throws -> NodeID
     ) async throws -> FileStore.Entry {
         let entry = store.entry(file.sha256, of: owner)
-        try await store.holding(entry) {
+        try await store.withLock(entry) {
             guard !entry.hasContent else { return }
             try await tries.run(reached: { entry.partSize }) {
                 let holder = try await holder()
@@ -180,26 +178,26 @@ extension FileService {
                     }
                 } catch let failure as RPCFailure {
                     try Task.checkCancellation()
-                    throw FileProblem("node \(holder) did not send it: \(failure.message)", mayPass: true)
+                    throw FileProblem("node \(holder) did not send it: \(failure.message)", isTransient: true)
                 }
-                do { try await store.settle(entry, of: owner, expecting: file.sha256) } catch let problem
+                do { try await store.commit(entry, of: owner, expecting: file.sha256) } catch let problem
                     as FileProblem
                 {
-                    throw FileProblem("it came damaged from node \(holder): \(problem)", mayPass: true)
+                    throw FileProblem("it came damaged from node \(holder): \(problem)", isTransient: true)
                 }
             }
         }
         return entry
     }
 
-    /// Another node that is there.
+    /// Another active node.
     struct Neighbour {
         let record: NodeRecord
         let votes: Bool
         var name: NodeID { record.node }
     }
 
-    /// Those that may be asked about a job: those of this site first, and of each kind the voters.
+    /// The nodes that may be asked about a job: this site before others, and voters first within each.
     func neighbours(for job: JobRecord) async -> [Neighbour] {
         let (state, group) = await (replica.state, replica.status.membership)
         let site = state.node(node)?.site
@@ -213,7 +211,7 @@ extension FileService {
         return all.sorted { rank($0) < rank($1) }
     }
 
-    /// Those of some nodes for which a question does not throw, in their order.
+    /// Asks nodes concurrently, and returns those for which `ask` succeeds, in their original order.
     package func holders(
         among nodes: [NodeID],
         _ ask: @escaping @Sendable (NodeID) async throws -> Void

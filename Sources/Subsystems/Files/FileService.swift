@@ -16,7 +16,7 @@ import Synchronization
 import Transport
 import Waiting
 
-/// Brings jobs their files, secrets and images, and takes their output to storage.
+/// Supplies jobs with their files, secrets and images, and stores their output.
 package final class FileService: Service {
     let node: NodeID
     let replica: Replica
@@ -27,16 +27,16 @@ package final class FileService: Service {
     let nodeFiles: NodeFiles?
     let caller: ServiceCaller
     let now: @Sendable () -> Timestamp
-    /// A day is for terabytes; what stalls ends sooner.
+    /// The time limit allows for terabytes; a stalled transfer ends much sooner.
     let unrestrictedHTTP: any HTTPClient = CurlClient(timeLimit: .seconds(86400), answerLimitBytes: 1 << 20)
-    /// With threads of its own, so that slow warm calls hold up no download.
+    /// The client for warm calls, with its own threads so that slow calls delay no download.
     let serviceHTTP: any HTTPClient = CurlClient(
         timeLimit: .seconds(86400),
         answerLimitBytes: 1 << 20,
         threadLimit: 256
     )
     let registries = RegistryProbe()
-    let persistence = TransferRetries()
+    let retries = TransferRetries()
     let logger: Logger
     /// The kept output that a command is storing or discarding.
     let busyOutputs = Mutex<Set<String>>([])
@@ -65,7 +65,7 @@ package final class FileService: Service {
         self.now = now
     }
 
-    /// Has a voter keep all uploads that live jobs need, and every node its store within bounds.
+    /// Collects unneeded files periodically and, on a voter, fetches the uploads of all live jobs.
     package func run() async throws {
         await cancelWhenGracefulShutdown { [self] in
             var nextCollection = ContinuousClock.now + .seconds(60)
@@ -88,7 +88,7 @@ package final class FileService: Service {
     /// Shrinks the store to its limit, or deletes all files of one user that no job has needed lately.
     func collect(in state: ClusterState, of user: UserID? = nil) async {
         await onThread { [store, now] in
-            // Also on a worker: whoever has a file may have the only copy.
+            // Workers keep needed files too, because any node may have the only copy.
             let needed = state.jobs(in: .needingFiles).flatMap { job in
                 job.specification.files.digests.map { store.entry($0, of: job.submitter) }
             }
@@ -126,12 +126,17 @@ package final class FileService: Service {
         return nodeFiles
     }
 
+    /// Returns the first line of a secret, which has the form `USER:PASSWORD`.
+    static func credentials(in secret: [UInt8]) -> String {
+        String(decoding: secret.prefix { $0 != UInt8(ascii: "\n") && $0 != UInt8(ascii: "\r") }, as: UTF8.self)
+    }
+
     /// The client for everything that this node requests on behalf of a job.
     func http(for job: JobRecord) async -> any HTTPClient {
         unrestrictedHTTP.refusing(await replica.state.connectionRefusal(for: job.isolatedAccount, on: node))
     }
 
-    /// A job that this node knows.
+    /// Returns a job's record, or throws `notFound`.
     package func record(_ job: JobID) async throws -> JobRecord {
         guard let record = await replica.state.job(job) else {
             throw RPCFailure(.notFound, "node \(node) knows no job \(job)")
@@ -140,13 +145,13 @@ package final class FileService: Service {
     }
 
     /// Adds an event to a job's history, if a leader takes it.
-    func tell(_ job: JobID, _ event: JobEvent) async {
+    func recordEvent(_ job: JobID, _ event: JobEvent) async {
         _ = try? await replica.propose(.job(.note([event.decision(for: job, at: now())])))
     }
 }
 
 extension Subsystem {
-    /// Takes uploads, and gives them and images to the nodes that need them.
+    /// Receives uploads, and serves files, images, kept output and the results of calls.
     package static func files(_ service: FileService) -> Subsystem {
         Subsystem(
             "files",
@@ -179,7 +184,7 @@ extension Method<WireFileFetchRequest, WireFileFetchReply> {
         isEndless: { $0.replicate },
         timeout: { _ in .seconds(8) }
     )
-    /// Its content.
+    /// Streams the content of a file.
     static let fileFetch = Self(
         .fileFetch,
         place: .here,
@@ -193,7 +198,7 @@ extension Method<WireFileFetchRequest, WireFileFetchReply> {
 }
 
 extension Method<WireImageOfferRequest, WireImageOfferReply> {
-    /// Has a node look for the image of a job, unpack it, or pack it.
+    /// Asks a node to look for a job's image, to unpack it, or to pack it for transfer.
     static let imageOffer = Self(
         .imageOffer,
         place: .here,

@@ -4,25 +4,27 @@ import Digests
 import Glibc
 import LinuxSystem
 import Synchronization
+import Waiting
 
-/// Why a file did not come, or go.
+/// Why a file could not be fetched or stored.
 package struct FileProblem: Error, CustomStringConvertible {
-    /// With the remedy, and without a full stop.
+    /// The message with its remedy, without a full stop.
     package let description: String
-    /// Whether another try may succeed.
-    var mayPass = false
+    /// Whether a retry may succeed.
+    var isTransient = false
 
-    package init(_ description: String, mayPass: Bool = false) {
+    package init(_ description: String, isTransient: Bool = false) {
         self.description = description
-        self.mayPass = mayPass
+        self.isTransient = isTransient
     }
 }
 
-/// The files that this node has for jobs, each under its owner and its SHA-256.
+/// A content-addressed store of the files that this node has for jobs, by owner and SHA-256.
 ///
-/// To know a digest is no right to the content, so users share nothing. What has its name is whole and never changes.
+/// Users share nothing, so knowing a digest grants no access. A file is written as `part`, and renamed to `content`
+/// after it is verified and flushed. `content` is therefore always complete, and never changes.
 package final class FileStore: Sendable {
-    /// A folder of the store.
+    /// The folder of one file.
     struct Entry: Sendable, Hashable {
         fileprivate let path: String
         let owner: UserID
@@ -30,11 +32,11 @@ package final class FileStore: Sendable {
         var content: String { path + "/content" }
         var hasContent: Bool { FileSystem.exists(content) }
         var contentSize: Int64 { FileSystem.status(content)?.size.rawValue ?? 0 }
-        /// What has come so far.
+        /// The path of the partial file during a transfer.
         var part: String { path + "/part" }
         var partSize: Int64 { FileSystem.status(part)?.size.rawValue ?? 0 }
 
-        /// A short text that is kept with it.
+        /// Reads a small metadata file of the entry.
         subscript(note name: String) -> String? { try? FileSystem.readText("\(path)/\(name)") }
 
         func set(note name: String, to text: String) throws {
@@ -42,19 +44,19 @@ package final class FileStore: Sendable {
         }
     }
 
-    /// What was used within this is kept whatever the room: its job may be on its way.
-    private static let spared = Duration.seconds(3600)
+    /// An entry that was used within this time is never evicted, since its job may be about to be submitted.
+    private static let gracePeriod = Duration.seconds(3600)
     private static let retention = Duration.seconds(7 * 86400)
     private static let timeLimit = Duration.seconds(6 * 3600)
-    /// The log and the containers are on the same disk.
+    /// The space that must stay free for the Raft log and the containers, which use the same disk.
     private let reserve: ByteCount
 
     private let folder: String
     private let limit: ByteCount
-    private let busy = Mutex<Set<Entry>>([])
+    private let locks = KeyedLock<Entry>()
     private let shares = Mutex<[UserID: StorageShare]>([:])
 
-    /// Keeps `limit` of what no job needs, and leaves `reserve` of the disk free.
+    /// The store caches up to `limit` of files that no job needs, and leaves `reserve` of the disk free.
     package init(folder: String, limit: ByteCount, reserve: ByteCount = .mebibytes(512)) {
         self.folder = folder
         self.limit = limit
@@ -66,7 +68,7 @@ package final class FileStore: Sendable {
 
     func folder(of owner: UserID) -> String { "\(folder)/\(owner)" }
 
-    /// Of the store's disk; its own folder exists only once it has had a file.
+    /// The space on the store's disk, measured at the parent because the store's folder may not exist yet.
     var space: FileSystem.Space? { try? FileSystem.space(at: FileSystem.parent(of: folder)) }
 
     /// Where the agent keeps data sets.
@@ -77,25 +79,25 @@ package final class FileStore: Sendable {
         FileSystem.status(other + "/.")?.device == FileSystem.status(FileSystem.parent(of: folder) + "/.")?.device
     }
 
-    /// What a user's writes are held to, besides the store's reserve.
+    /// The share that limits a user's writes, in addition to the store's reserve.
     subscript(shareOf user: UserID) -> StorageShare? {
         get { shares.withLock { $0[user] } }
         set { shares.withLock { $0[user] = newValue } }
     }
 
-    /// Works on an entry alone; who comes second finds the work done.
-    func holding<Value>(_ entry: Entry, _ body: () async throws -> Value) async throws -> Value {
-        while !busy.withLock({ $0.insert(entry).inserted }) { try await Task.sleep(for: .milliseconds(20)) }
-        defer { busy.withLock { _ = $0.remove(entry) } }
+    /// Runs `body` while holding an entry's lock; creates the entry's folder, and marks it as used.
+    func withLock<Value>(_ entry: Entry, _ body: () async throws -> Value) async throws -> Value {
+        try await locks.run(entry) {
         try FileSystem.createFolder(entry.path, mode: 0o700)
         defer { touch(entry) }
         return try await body()
+}
     }
 
-    /// Takes note that it is in use.
+    /// Marks an entry as recently used.
     func touch(_ entry: Entry) { _ = unsafe utimes(entry.path, nil) }
 
-    /// Opens an entry's part for more, or anew.
+    /// Opens an entry's partial file for appending; `anew` truncates it.
     func writer(to entry: Entry, anew: Bool = false) throws -> PartWriter {
         let flags = O_WRONLY | O_CREAT | O_APPEND | (anew ? O_TRUNC : 0)
         return PartWriter(
@@ -125,9 +127,9 @@ package final class FileStore: Sendable {
         )
     }
 
-    /// Gives a complete part its name, which is returned; it is deleted when it is not what is expected.
+    /// Stores a finished partial file under its SHA-256, and returns that; a file with a wrong digest is deleted.
     @discardableResult
-    func settle(_ entry: Entry, of owner: UserID, expecting expected: String?) async throws -> String {
+    func commit(_ entry: Entry, of owner: UserID, expecting expected: String?) async throws -> String {
         try await tryOnThread { [self] in
             let digest = try RunningDigest.of(file: entry.part)
             guard digest == expected ?? digest else {
@@ -136,7 +138,7 @@ package final class FileStore: Sendable {
             }
             let named = self.entry(digest, of: owner)
             let file = try OwnedDescriptor(opening: entry.part, O_RDONLY)
-            // Containers see this very file.
+            // Containers get hard links to this file, and so see its mode.
             _ = fchmod(file.rawValue, 0o644)
             try file.synchronize(path: entry.part)
             try FileSystem.createFolder(named.path, mode: 0o700)
@@ -155,16 +157,16 @@ package final class FileStore: Sendable {
         let source = entry(digest, of: user)
         let target = entry(digest, of: other)
         guard let size = FileSystem.status(source.content)?.size else { return nil }
-        try await holding(target) {
+        try await withLock(target) {
             guard !target.hasContent, unsafe link(source.content, target.content) != 0 else { return }
             throw SystemError.last("make a link", target.content)
         }
         return size
     }
 
-    // MARK: Forms of a content
+    // MARK: Derived files
 
-    /// A copy that can be run: links to one file have one mode.
+    /// Returns the path of an executable copy; a hard link would share the original's mode.
     func executable(_ entry: Entry) async throws -> String {
         try await form("executable", of: entry) { path in
             try requireSpace(for: FileSystem.status(entry.content)?.size.rawValue ?? 0, of: entry.owner)
@@ -177,7 +179,7 @@ package final class FileStore: Sendable {
         }
     }
 
-    /// The folder with what an archive holds, readable for all.
+    /// Unpacks an archive once, and returns the world-readable folder.
     func unpacked(_ entry: Entry) async throws -> String {
         try await form("unpacked", of: entry) { path in
             try requireSpace(for: FileSystem.status(entry.content)?.size.rawValue ?? 0, of: entry.owner)
@@ -193,12 +195,12 @@ package final class FileStore: Sendable {
     }
 
     private func form(_ name: String, of entry: Entry, make: (String) async throws -> Void) async throws -> String {
-        try await holding(entry) {
+        try await withLock(entry) {
             let path = "\(entry.path)/\(name)"
             let draft = "\(entry.path)/draft"
             if FileSystem.exists(path) { return path }
             try FileSystem.removeAll(draft)
-            defer { try? FileSystem.removeAll(draft) }
+            defer { bestEffort("delete an incomplete file") { try FileSystem.removeAll(draft) } }
             try await make(draft)
             let sync = try await ProcessRunner.run(.tool("sync", ["--file-system", draft]), timeout: Self.timeLimit)
             guard sync.isSuccess else { throw FileProblem("it cannot be written to \(folder); check that disk") }
@@ -207,9 +209,9 @@ package final class FileStore: Sendable {
         }
     }
 
-    // MARK: Room
+    // MARK: Eviction
 
-    /// Deletes what was not used for a week, and the longest unused beyond the limit; it blocks its thread.
+    /// Deletes entries that were unused for a week, and the least recently used beyond the limit; blocks its thread.
     ///
     /// With a `user`, it looks only at their files, and the limit is zero.
     func collect(keeping needed: Set<Entry>, of user: UserID? = nil, now: Timestamp) {
@@ -218,7 +220,7 @@ package final class FileStore: Sendable {
         for owner in user.map({ [$0.rawValue] }) ?? (try? FileSystem.list(folder)) ?? [] {
             for name in (try? FileSystem.list("\(folder)/\(owner)")) ?? [] {
                 let entry = entry(name, of: UserID(rawValue: owner))
-                // So it stays for a while after its last job, which may be restarted.
+                // This keeps the file for a while after its last job, which may be restarted.
                 if needed.contains(entry) { touch(entry) }
                 guard !needed.contains(entry), let used = FileSystem.status(entry.path)?.modified else { continue }
                 let size = (try? FileSystem.tree(at: entry.path))?.reduce(ByteCount.zero) { $0 + $1.status.size }
@@ -227,21 +229,23 @@ package final class FileStore: Sendable {
         }
         var total = unneeded.reduce(ByteCount.zero) { $0 + $1.size }
         for (entry, used, size) in unneeded.sorted(by: { $0.used < $1.used })
-        where now - used > (total > limit ? Self.spared : Self.retention)
-            && busy.withLock({ $0.insert(entry).inserted })
-        {
-            defer { busy.withLock { _ = $0.remove(entry) } }
-            // Under another name first: half a folder must never be taken for a whole one.
-            let trash = "\(FileSystem.parent(of: entry.path))/removed-\(UInt64.random(in: 0 ... .max))"
-            guard FileSystem.status(entry.path)?.modified == used, (try? FileSystem.move(entry.path, to: trash)) != nil
-            else { continue }
-            try? FileSystem.removeAll(trash)
-            total = total - size
+        where now - used > (total > limit ? Self.gracePeriod : Self.retention) {
+            if locks.runIfFree(entry, { evict(entry, lastUsed: used) }) == true { total = total - size }
         }
+    }
+
+    /// Deletes an entry unless it has been used again, and returns whether it has left the store.
+    private func evict(_ entry: Entry, lastUsed: Timestamp) -> Bool {
+        guard FileSystem.status(entry.path)?.modified == lastUsed else { return false }
+            // Rename first, so that a partly deleted entry is never mistaken for a complete one.
+            let trash = "\(FileSystem.parent(of: entry.path))/removed-\(UInt64.random(in: 0 ... .max))"
+            guard bestEffort("evict a cached file", { try FileSystem.move(entry.path, to: trash) }) != nil else { return false }
+        bestEffort("delete an evicted file") { try FileSystem.removeAll(trash) }
+        return true
     }
 }
 
-/// Adds to the part of an entry while the disk has room.
+/// Appends to a partial file, and fails when the disk or the owner's share is full.
 final class PartWriter: Sendable {
     private let file: OwnedDescriptor
     private let owner: UserID
@@ -255,12 +259,12 @@ final class PartWriter: Sendable {
         written = Atomic(size)
     }
 
-    /// Of the whole part.
+    /// The size of the file, including what earlier transfers have written.
     var size: Int64 { written.load(ordering: .relaxed) }
 
     func append(_ bytes: [UInt8]) throws {
         let (before, after) = written.add(Int64(bytes.count), ordering: .relaxed)
-        // Once for each 4 MiB.
+        // Check the space once every 4 MiB.
         if before >> 22 != after >> 22 { try store.requireSpace(for: 0, of: owner) }
         try file.write(bytes)
     }

@@ -9,7 +9,7 @@ import Synchronization
 
 /// S3-compatible storage, as a user's secret describes it.
 struct ObjectStorage: Sendable {
-    /// A larger file goes in parts of at least this size, and a break costs one of them.
+    /// Larger files use a multipart upload with parts of at least this size; an interruption repeats one part.
     var partBytes: Int64 = 64 << 20
 
     /// The error codes with a status below 500 that AWS's clients retry.
@@ -80,17 +80,17 @@ struct ObjectStorage: Sendable {
         return again
     }
 
-    /// Sends the request that `make` gives, which is called for each try since a body can be read only once.
+    /// Sends a request with retries; `make` is called for each attempt, since a body can be read only once.
     func send(
         through http: any HTTPClient,
-        _ persistence: TransferRetries,
+        _ retries: TransferRetries,
         accepting statuses: [Int] = [],
         _ make: () throws -> HTTPRequest
     ) async throws -> HTTPAnswer {
-        try await persistence.run { try await sendOnce(through: http, accepting: statuses, make) }
+        try await retries.run { try await sendOnce(through: http, accepting: statuses, make) }
     }
 
-    /// One try of that.
+    /// Sends a request without retries, but follows a redirect to another region.
     func sendOnce(
         through http: any HTTPClient,
         accepting statuses: [Int],
@@ -119,10 +119,10 @@ struct ObjectStorage: Sendable {
     /// Throws unless objects can be written below a prefix.
     ///
     /// It begins an upload and aborts it, which leaves no object and needs no right to list or delete.
-    func probe(_ prefix: StoragePlace, through http: any HTTPClient, _ persistence: TransferRetries) async throws {
+    func probe(_ prefix: StoragePlace, through http: any HTTPClient, _ retries: TransferRetries) async throws {
         let place = prefix.appending(JobOutput.streamNames.output)
         // Storage without multipart uploads may still take small files.
-        let answer = try await send(through: http, persistence, accepting: [405, 501]) { post(place, "uploads=", "") }
+        let answer = try await send(through: http, retries, accepting: [405, 501]) { post(place, "uploads=", "") }
         if let id = answer.element("UploadId") {
             await abort("uploadId=" + percentEncoded(id), at: place, through: http)
         }
@@ -135,7 +135,7 @@ struct ObjectStorage: Sendable {
         return request
     }
 
-    /// In a task of its own, so that it is sent after a cancellation too: parts are paid for.
+    /// Aborts a multipart upload even after cancellation, because the storage bills for abandoned parts.
     private func abort(_ upload: String, at place: StoragePlace, through http: any HTTPClient) async {
         let request = request("DELETE", place, query: upload)
         let sending = Task(name: "storage.abort") { _ = try? await http.send(request) }
@@ -152,12 +152,12 @@ struct ObjectStorage: Sendable {
         _ path: String,
         at place: StoragePlace,
         through http: any HTTPClient,
-        _ persistence: TransferRetries,
+        _ retries: TransferRetries,
         sent: (Int64) -> Void
     ) async throws {
         func put(_ part: Range<Int64>, query: String = "") async throws -> HTTPAnswer {
             let checksum = try await tryOnThread { try Self.checksum(path, part) }
-            let answer = try await send(through: http, persistence) {
+            let answer = try await send(through: http, retries) {
                 var request = request("PUT", place, query: query)
                 request.source = try Self.source(path, part)
                 request.headers["Content-MD5"] = checksum
@@ -167,14 +167,14 @@ struct ObjectStorage: Sendable {
             return answer
         }
         func post(_ query: String, _ body: String) async throws -> HTTPAnswer {
-            try await send(through: http, persistence) { self.post(place, query, body) }
+            try await send(through: http, retries) { self.post(place, query, body) }
         }
         let size = FileSystem.status(path)?.size.rawValue ?? 0
         guard size > partBytes else {
             _ = try await put(0..<size)
             return
         }
-        // The bounds of S3.
+        // S3 allows 5 TiB in 10,000 parts.
         guard size <= 5 << 40 else { throw FileProblem("an object has at most 5 TiB; write smaller files") }
         let length = max(partBytes, size / 10_000 + 1)
         let upload = "uploadId=" + percentEncoded(try await post("uploads=", "").element("UploadId") ?? "")
@@ -216,7 +216,7 @@ struct ObjectStorage: Sendable {
     }
 }
 
-/// Reads some bytes of a file, piece by piece.
+/// Reads a byte range of a file in chunks.
 final class PartReader: Sendable {
     private let file: OwnedDescriptor
     private let left: Mutex<Int64>
@@ -229,7 +229,7 @@ final class PartReader: Sendable {
 
     var isAtEnd: Bool { left.withLock { $0 == 0 } }
 
-    /// Empty at the end.
+    /// Returns the next chunk, which is empty at the end of the range.
     func read(upTo count: Int) throws -> [UInt8] {
         try left.withLock { left in
             let bytes = left == 0 ? [] : try file.read(upTo: Int(min(Int64(count), left)))

@@ -15,9 +15,9 @@ struct ResultDelivery {
 
     let files: FileService
     let call: JobRecord
-    /// With the names of the inputs.
+    /// The decrypted specification, which has the names of the inputs.
     let specification: JobSpecification
-    /// What the call has written.
+    /// The local folder with the call's result.
     let folder: String
 
     private var name: String { specification.resultFolder }
@@ -67,7 +67,7 @@ struct ResultDelivery {
         let storage = try ObjectStorage(secret: secret, named: login)
         let http = await files.http(storingFor: call)
         func send(_ method: String, _ path: String, accepting statuses: [Int]) async throws -> Bool {
-            try await storage.send(through: http, files.persistence, accepting: statuses) {
+            try await storage.send(through: http, files.retries, accepting: statuses) {
                 storage.request(method, place.appending(String(path.unicodeScalars.dropFirst())))
             }.isSuccess
         }

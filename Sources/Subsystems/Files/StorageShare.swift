@@ -6,24 +6,24 @@ import LinuxSystem
 /// It is kept as the amount that must stay free. The user's own writes do not change that, so parallel transfers need
 /// no common count, and the user's files are seldom measured.
 struct StorageShare: Sendable {
-    /// What others write or delete moves the share.
+    /// How long a measurement is used; other users' writes and deletions change the share.
     private static let lifetime = Duration.seconds(300)
 
     /// The space and inodes that must stay free.
     let floor: DiskUse
     /// What the user could add when it was measured.
-    private let room: DiskUse
+    private let headroom: DiskUse
     private let measured: ContinuousClock.Instant
 
     init(stored: DiskUse, free: DiskUse, reserve: DiskUse, at time: ContinuousClock.Instant) {
         floor = reserve + (stored + free - reserve) / 4
-        room = free - floor
+        headroom = free - floor
         measured = time
     }
 
-    /// Whether it can be used without measuring again: it is recent, and at most half of its room is gone.
+    /// Whether the measurement is still usable: it is recent, and at most half of the headroom is used up.
     func isCurrent(free: DiskUse, at time: ContinuousClock.Instant) -> Bool {
-        time - measured < Self.lifetime && room.covers(.zero) && (free - floor).covers(room / 2)
+        time - measured < Self.lifetime && headroom.covers(.zero) && (free - floor).covers(headroom / 2)
     }
 
     /// Why the user cannot add so many bytes; nil if they can.

@@ -24,7 +24,7 @@ struct UploadWatch {
         return due.sorted().compactMap { state.job($0) }.filter(\.needsFiles)
     }
 
-    /// Has these jobs checked again within a minute.
+    /// Schedules these jobs for another check within a minute.
     mutating func retry(_ jobs: [JobID], now: ContinuousClock.Instant) {
         guard !jobs.isEmpty else { return }
         failed.formUnion(jobs)

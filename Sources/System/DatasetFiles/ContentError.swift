@@ -2,7 +2,7 @@ internal import LinuxSystem
 
 /// Why the files of a data set could not be read or written.
 package struct ContentError: Error, CustomStringConvertible {
-    /// Has no file name and no full stop.
+    /// The message, without a file name or a full stop.
     package let description: String
     /// The file, relative to the data set; only for users who may read that.
     package let path: String?

@@ -6,7 +6,7 @@ internal import Synchronization
 /// Reads the selected files of a folder as one stream.
 package final class ContentReader: Sendable {
     private struct Position: ~Copyable {
-        /// In the selection.
+        /// The index of the current file in the selection.
         var index = 0
         var offset: Int64
         var file: OwnedDescriptor?

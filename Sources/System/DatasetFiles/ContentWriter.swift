@@ -11,16 +11,16 @@ package final class ContentWriter: Sendable {
     /// The part of a piece that belongs to one file.
     private struct Extent {
         let entry: Manifest.Entry
-        /// In the file.
+        /// The offset in the file.
         let offset: Int64
-        /// In the piece.
+        /// The byte range in the piece.
         let range: Range<Int>
 
         var isLast: Bool { offset + Int64(range.count) == entry.size }
     }
 
     private struct Position: ~Copyable {
-        /// In the selection.
+        /// The index of the current file in the selection.
         var index = 0
         var offset: Int64
         var file: OwnedDescriptor?
@@ -49,7 +49,7 @@ package final class ContentWriter: Sendable {
         try verify(piece)
     }
 
-    /// Only writes it.
+    /// Writes the next piece without verifying it.
     package func write(_ piece: Data) throws {
         try written.withLock { position in
             try advance(&position, over: piece) { extent, position in
@@ -60,7 +60,7 @@ package final class ContentWriter: Sendable {
         count.add(Int64(piece.count), ordering: .relaxed)
     }
 
-    /// Only verifies it; a file with another digest is deleted, at the latest by the next transfer.
+    /// Verifies the next piece; a file with a wrong digest is deleted, at the latest by the next transfer.
     package func verify(_ piece: Data) throws {
         try verified.withLock { position in
             try advance(&position, over: piece) { extent, position in
@@ -106,7 +106,7 @@ package final class ContentWriter: Sendable {
         }
     }
 
-    /// Includes what an earlier transfer has written of the file.
+    /// Starts a file's digest, including the bytes that an earlier transfer has written.
     private func digest(before extent: Extent) throws -> RunningDigest {
         guard extent.offset > 0 else { return try RunningDigest() }
         return try target.open(extent.entry, isNew: false).digest(of: extent.offset)

@@ -8,7 +8,7 @@ internal import LinuxSystem
 package struct Manifest: Sendable {
     /// One file, folder or link.
     package struct Entry: Sendable, Equatable {
-        /// What it is; no other permission bits are kept.
+        /// The type of an entry; the executable bit is the only permission that is kept.
         package enum Kind: String, Sendable { case folder = "d", file = "f", executable = "x", link = "l" }
 
         package var kind: Kind
@@ -29,7 +29,7 @@ package struct Manifest: Sendable {
             self.stamp = stamp
         }
 
-        /// Whether it has bytes.
+        /// Whether the entry is a regular file.
         package var isFile: Bool { kind == .file || kind == .executable }
 
         /// Whether a listing shows the same entry, without reading it.
@@ -51,7 +51,7 @@ package struct Manifest: Sendable {
     package let entries: [Entry]
     /// The encoded form.
     package let bytes: [UInt8]
-    /// The SHA-256 of that.
+    /// The SHA-256 of the encoded form.
     package let digest: String
 
     /// Takes entries in any order; throws unless they form a tree within the limits.
@@ -66,7 +66,7 @@ package struct Manifest: Sendable {
         guard self.entries.count == sorted.count else { throw Self.damage }
     }
 
-    /// Parses and checks what anybody may have sent.
+    /// Parses and validates an untrusted manifest.
     package init(bytes: [UInt8]) throws {
         guard bytes.count <= Self.byteLimit else { throw Self.excess }
         guard bytes.last == 0 else { throw Self.damage }
@@ -101,10 +101,10 @@ package struct Manifest: Sendable {
 
     /// The bytes of all files.
     package var size: Int64 { entries.reduce(0) { $0 + $1.size } }
-    /// Without folders and links.
+    /// The number of regular files.
     package var fileCount: Int { entries.count(where: \.isFile) }
 
-    /// The refusal of too many files.
+    /// The error for a version with too many files.
     package static var excess: ContentError {
         ContentError("a version has at most 1,000,000 files and folders, in a list of 256 MiB; pack or split them")
     }

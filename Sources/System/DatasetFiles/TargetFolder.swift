@@ -15,7 +15,7 @@ package struct TargetFolder: Sendable {
         self.manifest = manifest
     }
 
-    /// Makes all that needs no transfer, and returns the files that do.
+    /// Creates folders, links and empty files, and returns the files that must be transferred.
     ///
     /// A file that one of the complete trees `others` has, under any name, becomes a hard link.
     package func prepare(linkingFrom others: [TargetFolder] = []) throws -> Selection {
@@ -65,7 +65,7 @@ package struct TargetFolder: Sendable {
     /// Whether every file has its digest; `didRead` gets the size of each piece, and can wait or end the check.
     package func isIntact(didRead: (Int64) throws -> Void = { _ in }) throws -> Bool {
         let result = manifest.entries.allSatisfy { $0.size == 0 || hasContent($0, didRead: didRead) }
-        // A check that was ended has found no damage.
+        // Throw if the check was cancelled, so that it does not count as damage.
         try didRead(0)
         return result
     }
@@ -97,7 +97,7 @@ package struct TargetFolder: Sendable {
         return (try? file.digest(of: entry.size, didRead: didRead).text()) == entry.content
     }
 
-    /// What an earlier transfer has left of a file; anything useless is deleted.
+    /// Returns how many bytes of a file from an earlier transfer can be kept, and deletes an unusable file.
     private func keptBytes(of entry: Manifest.Entry, mayBePart: Bool) throws -> Int64 {
         guard let status = FileSystem.status(path(of: entry)) else { return 0 }
         if case let size = status.size.rawValue, status.kind == .file, size > 0 {
@@ -108,7 +108,9 @@ package struct TargetFolder: Sendable {
         return 0
     }
 
-    /// Nothing but a folder is taken for one: on a file system that ignores case, a link could have its name.
+    /// Creates a folder, link or empty file.
+    ///
+    /// An existing entry must really be a folder: on a case-insensitive file system, a link could have its name.
     private func makeWithoutContent(_ entry: Manifest.Entry) throws {
         let path = path(of: entry)
         if entry.kind != .folder { remove(entry) }

@@ -33,7 +33,7 @@ struct CatalogView {
         throw Refusal.noDataset(name, for: viewer.user ?? UserID(rawValue: "the caller"))
     }
 
-    /// A row of the list.
+    /// Describes a data set for one row of `godwit dataset list`.
     func summary(_ dataset: Dataset) -> WireDataset {
         var wire = WireDataset()
         wire.name = dataset.name.rawValue
@@ -61,7 +61,7 @@ struct CatalogView {
         return wire
     }
 
-    /// As many of the first versions as a reply takes.
+    /// Converts as many leading versions as fit into a reply.
     func bounded(_ versions: [DatasetVersion]) -> [WireDatasetVersion] {
         var budget = ReplyBudget(byteCount: 400 << 10)
         return Array(versions.prefix(Self.versionLimit).map(wire).prefix { budget.take($0) })
@@ -146,7 +146,7 @@ extension WireDatasetGrant {
 }
 
 extension DatasetReference {
-    /// What a request names.
+    /// Parses the name in a request, or throws its syntax as an `RPCFailure`.
     init(inRequest text: String) throws {
         guard let reference = Self(text: text) else { throw RPCFailure(.invalid, Self.syntax) }
         self = reference

@@ -20,7 +20,7 @@ struct LineageHandler: Sendable {
         guard ["", "up", "down"].contains(request.direction) else {
             throw RPCFailure(.invalid, "the direction is up or down; leave it out for both")
         }
-        // In this order, so that a job that ends meanwhile is in at least one of them.
+        // Read the state before the archive, so that a job that ends meanwhile is in at least one of them.
         let view = CatalogView(state: await replica.state, viewer: call.peer.viewer, time: now())
         var page = try LineagePage(request, view: view, store: await replica.recordStore())
         let starts: (up: [DatasetVersionID], down: [DatasetVersionID])

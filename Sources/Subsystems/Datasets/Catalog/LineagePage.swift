@@ -6,7 +6,7 @@ import Transport
 
 /// Fills one reply of a lineage: the versions with their producers, then live readers, then ended ones.
 struct LineagePage {
-    /// What earlier pages have had; it travels as the page token.
+    /// Where the previous page ended; it is sent as the page token.
     private struct Position {
         var versions = 0
         /// Live readers are listed by ID, since they come and go between pages.
@@ -32,7 +32,7 @@ struct LineagePage {
     var reply = WireLineageReply()
 
     private var position: Position
-    private var room: Int
+    private var remainingCount: Int
     private var budget = ReplyBudget(byteCount: 700 << 10)
     private var listed: Set<JobID> = []
 
@@ -40,7 +40,7 @@ struct LineagePage {
         self.view = view
         self.store = store
         position = try Position(token: request.pageToken)
-        room = request.pageSize == 0 ? 200 : Int(min(request.pageSize, 1000))
+        remainingCount = request.pageSize == 0 ? 200 : Int(min(request.pageSize, 1000))
     }
 
     func record(of id: JobID) async throws -> ProvenanceRecord? {
@@ -53,10 +53,12 @@ struct LineagePage {
         let wire = view.wire(record)
         reply.jobs.append(wire)
         budget.take(wire)
-        room -= 1
+        remainingCount -= 1
     }
 
-    /// Lists the readers only of the versions `below`: all of them if it is `overseen`, and else the caller's own.
+    /// Fills the page with ancestors (`above`), descendants (`below`) and the jobs that read the descendants.
+    ///
+    /// For a version that is not in `overseen`, only the caller's own jobs are listed.
     mutating func fill(above: [DatasetVersion], below: [DatasetVersion], overseen: Set<DatasetVersionID>) async throws {
         let followed = Set(below.map(\.id))
         let caller = view.viewer.user
@@ -65,14 +67,14 @@ struct LineagePage {
         }
         var seen: Set<DatasetVersionID> = []
         for version in (above + below).filter({ seen.insert($0.id).inserted }).dropFirst(position.versions) {
-            guard hasRoom() else { return }
+            guard hasSpace() else { return }
             try await add(version)
             guard followed.contains(version.id) else { continue }
             let count = try await store.readerCount(of: version.id, user: user(for: version.id))
             reply.readerCounts[version.id.description] = UInt64(count + live[version.id, default: []].count)
         }
         for id in Set(live.values.joined()).sorted() where id.rawValue > position.liveReader {
-            guard hasRoom() else { return }
+            guard hasSpace() else { return }
             if let record = try await record(of: id) { add(record) }
             position.liveReader = id.rawValue
         }
@@ -83,17 +85,17 @@ struct LineagePage {
         let wire = view.wire(version)
         reply.versions.append(wire)
         budget.take(wire)
-        room -= 1
+        remainingCount -= 1
         position.versions += 1
         if let job = version.job, let record = try await record(of: job) { add(record) }
     }
 
     private mutating func addEndedReaders(of versions: [(id: DatasetVersionID, user: UserID?)]) async throws {
         while true {
-            let found = try await store.readers(of: versions, before: position.before, limit: max(0, room) + 1)
+            let found = try await store.readers(of: versions, before: position.before, limit: max(0, remainingCount) + 1)
             guard !found.isEmpty else { return }
             for numbered in found {
-                guard hasRoom() else { return }
+                guard hasSpace() else { return }
                 add(numbered.record)
                 position.before = numbered.number
             }
@@ -111,8 +113,8 @@ struct LineagePage {
     }
 
     /// Sets the token of the next page if this one is full.
-    private mutating func hasRoom() -> Bool {
-        if room > 0, budget.byteCount > 0 { return true }
+    private mutating func hasSpace() -> Bool {
+        if remainingCount > 0, budget.byteCount > 0 { return true }
         reply.nextPageToken = position.token
         return false
     }

@@ -4,7 +4,7 @@ import SwiftProtobuf
 struct ReplyBudget {
     var byteCount: Int
 
-    /// Counts a message, and returns whether there is room left.
+    /// Subtracts the size of a message, and returns whether any of the budget is left.
     @discardableResult
     mutating func take(_ message: some Message) -> Bool {
         let bytes: [UInt8]? = try? message.serializedBytes()

@@ -8,9 +8,9 @@ import Logging
 import Replication
 import Synchronization
 
-// A node checks its copies regularly, and when a receiver has rejected it.
+// A node verifies its copies periodically, and when a receiver has rejected their data.
 extension ContentService {
-    /// So that complaints cannot keep the disk busy.
+    /// The least time between requested checks of one copy, so that requests cannot keep the disk busy.
     private static let verificationPause = Duration.seconds(3600)
     static let damageRemedy = "uploading the same files with `godwit dataset update` repairs it"
 
@@ -54,13 +54,13 @@ extension ContentService {
     private func verify(_ version: DatasetVersion, bytesPerSecond: Int64) async {
         let entry = entry(of: version)
         do {
-            // A slow read holds no lock, so what it finds is confirmed with one.
+            // A rate-limited check holds no lock, so any damage is confirmed under the lock.
             if bytesPerSecond > 0, !entry.isDamaged, try await isIntact(entry, bytesPerSecond: bytesPerSecond) {
                 return
             }
             defer { requestUpkeep() }
-            let isNews = try await store.holding(entry) { try await markIfDamaged(version) }
-            if isNews { try await warnReaders(of: version) }
+            let isNewDamage = try await store.withLock(entry) { try await markIfDamaged(version) }
+            if isNewDamage { try await warnReaders(of: version) }
         } catch {
             if Task.isCancelled { return }
             let reason = (error as? SystemError)?.reason ?? "\(error)"

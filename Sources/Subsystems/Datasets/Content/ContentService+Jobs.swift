@@ -78,7 +78,7 @@ extension ContentService: DatasetSupplier {
         return usable
     }
 
-    /// A restore takes this error for a lack of the node, and does not blame the checkpoint.
+    /// Makes an error that a restore attributes to the node and not to the checkpoint.
     private static func failure(_ reason: String) -> ContainerError {
         ContainerError(.imageMissing, reason.hasSuffix(".") ? reason : reason + ".", remedy: "")
     }

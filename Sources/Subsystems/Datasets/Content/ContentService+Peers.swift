@@ -14,12 +14,12 @@ import SwiftProtobuf
 import Synchronization
 import Transport
 
-// Manifests and files from node to node.
+// Transfers of manifests and files between nodes.
 extension ContentService {
     /// How many nodes are asked whether they have a version in their cache.
     private static let probeLimit = 32
 
-    // MARK: Giving
+    // MARK: Sending
 
     func find(_ request: WireDatasetReadRequest, _ call: RPCCall) async throws -> WireDatasetPiece {
         let caller = try call.request.callingNode()
@@ -33,7 +33,7 @@ extension ContentService {
         let caller = try replies.call.request.callingNode()
         let version = try await checked { try $0.version(for: request, of: caller) }
         try requirePresent(version)
-        try await failing {
+        try await mappingErrors {
             try await stream(version, request, to: replies) { _ = try $0.version(for: request, of: caller) }
         }
     }
@@ -74,12 +74,12 @@ extension ContentService {
         while let piece = try await folder.withRights({ try reader.next() }) { try await send(piece) }
     }
 
-    // MARK: Taking
+    // MARK: Fetching
 
-    /// Gets all that a holder has, unless it is here.
+    /// Fetches a version's manifest and stored files, unless this node has them.
     func fetch(_ version: DatasetVersion, for job: JobID?, _ progress: Progress, tries: TransferRetries) async throws {
-        // Apart from the entry itself, so that of many jobs only one loads the manifest.
-        try await store.holding(store.entry("fetch-" + version.content.manifest, of: version.id.name)) {
+        // A separate lock from that of the entry, so that only one of many jobs loads the manifest.
+        try await store.withLock(store.entry("fetch-" + version.content.manifest, of: version.id.name)) {
             guard !has(version) else { return }
             let manifest = try await manifest(of: version, for: job, tries: tries)
             guard version.isStored else { return }
@@ -131,7 +131,7 @@ extension ContentService {
         return dataset
     }
 
-    /// Tells a node if it could not read its copy, or has sent other bytes.
+    /// Asks a source to verify its copy if it could not read it or has sent wrong bytes.
     private func reportDamage(_ error: any Error, of request: WireDatasetReadRequest, to source: NodeID) async {
         guard (error as? ContentError)?.isMismatch == true || (error as? RPCFailure)?.code == .conflict else { return }
         var complaint = request
@@ -175,7 +175,7 @@ extension ContentService {
                     }
                 }
             }
-            throw FileProblem(reason, mayPass: true)
+            throw FileProblem(reason, isTransient: true)
         }
     }
 }

@@ -21,7 +21,7 @@ import Transport
 /// An open folder, with the Unix user who reads it.
 struct GuardedFolder: Sendable {
     let held: HeldFile
-    /// Nil is the agent's own.
+    /// Nil means the agent's own user.
     let account: UnixUser?
 
     /// Runs blocking work with that user's rights.
@@ -32,7 +32,7 @@ struct GuardedFolder: Sendable {
         }
     }
 
-    /// A container would not see what is mounted below the folder.
+    /// Lists the folder, and refuses mounts below it, which a container would not see.
     func list() async throws -> [Manifest.Entry] {
         try await withRights { try SourceFolder(held).list(refusingMounts: true) }
     }
@@ -265,7 +265,7 @@ extension [Manifest.Entry] {
         return map { entry in earlier[[UInt8](entry.path.utf8)].flatMap { $0.isListed(as: entry) ? $0 : nil } ?? entry }
     }
 
-    /// A server or a sparse file can claim any size.
+    /// The bytes still to hash; each size is capped, because a server or a sparse file can claim any size.
     fileprivate var unhashedSize: Int64 { reduce(0) { $0 + ($1.content.isEmpty ? Swift.min($1.size, 1 << 43) : 0) } }
 }
 

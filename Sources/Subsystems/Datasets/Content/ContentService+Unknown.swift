@@ -13,7 +13,7 @@ import Synchronization
 extension ContentService: UnknownDataStore {
     package var kind: WireUnknownItem.Kind { .dataset }
 
-    /// Writes beside each version what its adoption would need; it blocks its thread.
+    /// Writes beside each version the metadata with which it could be adopted after a loss of the state; blocks.
     func writeNotes(by table: DatasetTable) {
         let before = upkeep.withLock(\.notes)
         var notes: [ContentStore.Entry: DatasetNote] = [:]

@@ -31,11 +31,11 @@ extension ContentService: Service {
     private static let fetchLimit = 4
     /// How long a purge waits for the successor of a withdrawn version to link its files.
     private static let successorWait = Duration.seconds(30)
-    /// What was used within this time is not evicted.
-    private static let spared = Duration.seconds(60)
+    /// A version that was used within this time is not evicted.
+    private static let gracePeriod = Duration.seconds(60)
     private static let draftLifetime = Duration.seconds(86400)
 
-    /// Has a pass run soon, although the catalog has not changed.
+    /// Schedules a pass although the catalog has not changed.
     func requestUpkeep() {
         upkeep.withLock {
             $0.isDue = true
@@ -139,7 +139,7 @@ extension ContentService: Service {
 
     // MARK: Deleting
 
-    /// Purges what must go, and evicts the least recently used of the cache; returns when to look again.
+    /// Purges withdrawn and removed versions, evicts the least recently used, and returns the delay until the next run.
     @discardableResult
     func collect(evictingDownTo limit: ByteCount) async throws -> Duration? {
         guard FileSystem.exists(store.folder) else { return nil }
@@ -157,7 +157,7 @@ extension ContentService: Service {
         }
     }
 
-    /// Without a `limit` it only purges.
+    /// Moves entries to the trash; without a `limit`, it purges but does not evict.
     private func discard(by table: DatasetTable, needed: Set<DatasetVersionID>, limit: ByteCount?) throws -> Duration? {
         let entries = store.entries()
         let moment = now()
@@ -187,10 +187,10 @@ extension ContentService: Service {
         for item in cached.sorted(by: { $0.used > $1.used }) {
             if item.size <= left {
                 left = left - item.size
-            } else if moment - item.used > Self.spared {
+            } else if moment - item.used > Self.gracePeriod {
                 for path in item.paths { try store.discard(path) }
             } else {
-                pause = min(pause, Self.spared)
+                pause = min(pause, Self.gracePeriod)
             }
         }
         let damagedCount = entries.count(where: \.isDamaged)
@@ -200,7 +200,7 @@ extension ContentService: Service {
 
     // MARK: Status
 
-    /// For `godwit status`.
+    /// The problems that `godwit status` shows.
     func problems() async -> [Problem] {
         var problems: [Problem] = []
         if upkeep.withLock(\.hasFailed) {

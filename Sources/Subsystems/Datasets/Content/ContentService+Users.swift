@@ -13,7 +13,7 @@ import Synchronization
 import TLS
 import Transport
 
-// What a node does for users, after the leader has sent them here.
+// The requests that users send to the node that the leader has chosen for their transfer.
 extension ContentService {
     func upload(
         _ request: WireDatasetUploadRequest,
@@ -77,7 +77,7 @@ extension ContentService {
             at: now()
         )
         return try await transferring(for: user, showsNames: true) {
-            // Twice, so that only one manifest is in memory at a time.
+            // Manifests are read in two passes, so that only one is in memory at a time.
             let kept = dataset.versions.filter(\.keepsFiles)
             var search = FileSearch(paths: request.paths)
             for version in kept { search.learn(from: try await searchedManifest(of: version)) }
@@ -129,7 +129,7 @@ extension ContentService {
     ) async throws -> String {
         let manifest = try await tryOnThread { try Manifest(entries: entries) }
         if base.isStored {
-            // Nearly all are hard links by now, but a file can have only so many.
+            // Nearly all files are hard links by now, except those that have reached the link limit.
             try await keep(manifest, of: dataset) { target, missing, _ in
                 try await self.copy(missing, from: self.entry(of: base).tree, into: target)
             }
@@ -153,7 +153,7 @@ extension ContentService {
         let user = UserID(rawValue: order.user)
         if order.version != 0 {
             let reference = DatasetReference(name, Int(order.version))
-            try await failing {
+            try await mappingErrors {
                 let version = try await checked { try $0.readableVersion(reference, for: user, at: now()) }
                 try requirePresent(version)
                 if order.verify { return beginVerification(of: version) }

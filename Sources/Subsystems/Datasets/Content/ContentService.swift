@@ -19,7 +19,7 @@ import Waiting
 
 /// Stores the files of data sets, moves them between nodes, and gives them to jobs and users.
 package final class ContentService: Sendable {
-    /// The leader's word that a user's download was audited, and does not leave the version's sites.
+    /// The leader's authorisation of a download, which it has audited and checked against the version's sites.
     struct Ticket {
         let version: DatasetVersionID
         /// The key of the version's bucket, if it has one.
@@ -37,7 +37,7 @@ package final class ContentService: Sendable {
 
     /// The most transfers of one user at a time; each has a manifest in memory.
     private static let transferLimit = 8
-    /// The most tickets and drafts of one user; the oldest gives way.
+    /// The most tickets and drafts of one user; the oldest is dropped.
     static let recordLimit = 64
 
     let node: NodeID
@@ -85,7 +85,7 @@ package final class ContentService: Sendable {
         store.entry(version.content.manifest, of: version.id.name)
     }
 
-    /// Whether this node has all that a holder needs.
+    /// Whether this node has a version's manifest and, if the cluster stores them, its files.
     func has(_ version: DatasetVersion) -> Bool {
         entry(of: version).hasManifest && (!version.isStored || entry(of: version).hasTree)
     }
@@ -97,10 +97,7 @@ package final class ContentService: Sendable {
 
     /// Repeats a check for up to two seconds: the caller may have seen more of the log than this node.
     func checked<Value>(_ check: (ClusterState) throws -> Value) async throws -> Value {
-        for _ in 0..<100 {
-            if let value = try? check(await replica.state) { return value }
-            try await Task.sleep(for: .milliseconds(20))
-        }
+        if let state = try await replica.wait(within: .seconds(2), until: { (try? check($0)) != nil }) { return try check(state) }
         return try check(await replica.state)
     }
 
@@ -126,11 +123,11 @@ package final class ContentService: Sendable {
         guard count <= Self.transferLimit else {
             throw RPCFailure(.exhausted, "\(user) has \(Self.transferLimit) transfers on node \(node); wait for one")
         }
-        return try await failing(showsNames: showsNames, body)
+        return try await mappingErrors(showsNames: showsNames, body)
     }
 
     /// Turns a problem with files into the failure of a call.
-    func failing<Value>(showsNames: Bool = false, _ body: () async throws -> Value) async throws -> Value {
+    func mappingErrors<Value>(showsNames: Bool = false, _ body: () async throws -> Value) async throws -> Value {
         do { return try await body() } catch let error where !(error is CancellationError) {
             let detail = showsNames ? (error as? ContentError)?.detail : nil
             throw RPCFailure(refusing: error) ?? RPCFailure(.conflict, "node \(node): \(detail ?? "\(error)")")
@@ -154,7 +151,7 @@ package final class ContentService: Sendable {
     ) async throws {
         let entry = store.entry(manifest.digest, of: dataset.name)
         defer { requestUpkeep() }
-        try await store.holding(entry) {
+        try await store.withLock(entry) {
             if fill != nil, entry.isDamaged { try entry.beginRepair() }
             let inodes = Int64(fill == nil || entry.hasTree ? 0 : manifest.entries.count)
             _ = try await freeSpace(for: DiskUse(bytes: Int64(manifest.bytes.count), files: inodes), of: dataset)
@@ -180,7 +177,7 @@ package final class ContentService: Sendable {
         try writer.finish()
     }
 
-    /// Throws unless so much more fits the disk and the share of the data set's owner.
+    /// Throws unless the additional use fits the disk and the share of the data set's owner.
     typealias SpaceCheck = @Sendable (DiskUse) throws -> Void
 
     /// Evicts cached versions if that is needed to fit more.
@@ -203,7 +200,7 @@ extension DatasetContent {
 }
 
 extension Subsystem {
-    /// Takes, keeps, repairs and hands out the files of data sets.
+    /// Stores, replicates, repairs and serves the files of data sets.
     package static func datasetContent(_ service: ContentService) -> Subsystem {
         let leader = TransferHandler(service: service)
         let routes: [Route] = [
@@ -234,7 +231,7 @@ extension Method<WireDatasetReadRequest, WireDatasetPiece> {
         lineage: .field(\.lineage),
         timeout: { _ in .seconds(4) }
     )
-    /// Its manifest or files.
+    /// Streams a version's manifest or files.
     static let datasetFetch = Self(
         .datasetFetch,
         place: .here,
@@ -245,7 +242,7 @@ extension Method<WireDatasetReadRequest, WireDatasetPiece> {
         lineage: .field(\.lineage),
         isEndless: { _ in true }
     )
-    /// The key of the bucket that it refers to.
+    /// Returns the key of the bucket that a version refers to.
     static let datasetLogin = Self(
         .datasetLogin,
         place: .here,
@@ -257,7 +254,7 @@ extension Method<WireDatasetReadRequest, WireDatasetPiece> {
 }
 
 extension Method<WireDatasetOrder, WireDatasetTransferReply> {
-    /// Has a node admit a download, or describe a draft.
+    /// Asks a node to admit a download, or to describe a draft.
     static let datasetOrder = Self(
         .datasetOrder,
         place: .here,
@@ -269,7 +266,7 @@ extension Method<WireDatasetOrder, WireDatasetTransferReply> {
 }
 
 extension Method<WireDatasetOrder, WireDatasetScanReply> {
-    /// Has a node read a source.
+    /// Asks a node to scan a bucket or shared folder.
     static let datasetScanOrder = Self(
         .datasetScanOrder,
         place: .here,

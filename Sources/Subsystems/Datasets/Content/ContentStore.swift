@@ -3,9 +3,7 @@ import ClusterState
 import DatasetFiles
 import FoundationEssentials
 import Glibc
-import Jobs
 import LinuxSystem
-import Synchronization
 import Waiting
 
 /// The manifests and files that this node has, each version in a folder `NAME/DIGEST` that only the agent can enter.
@@ -35,7 +33,7 @@ package final class ContentStore: Sendable {
         var isDamaged: Bool { hasTree && FileSystem.exists(damageMark) }
         /// Whether it holds nothing that the cluster has acknowledged.
         var isDraft: Bool { FileSystem.exists(draftMark) || !hasTree && note?.version.isStored != false }
-        /// The version that it was last seen to be; agents before 0.6.0 wrote none.
+        /// The metadata of the version that the entry last belonged to; agents before 0.6.0 wrote none.
         var note: DatasetNote? {
             try? JSONDecoder().decode(DatasetNote.self, from: Data(FileSystem.read(path + "/version.json")))
         }
@@ -45,7 +43,7 @@ package final class ContentStore: Sendable {
             try FileSystem.writeAtomically([UInt8](JSONEncoder().encode(note)), to: path + "/version.json", mode: 0o600)
         }
 
-        /// Makes a damaged tree the part, from which the next transfer resumes.
+        /// Renames a damaged `tree` to `part`, from which the next transfer resumes.
         func beginRepair() throws {
             try FileSystem.move(tree, to: part)
             try FileSystem.removeAll(damageMark)
@@ -61,7 +59,7 @@ package final class ContentStore: Sendable {
             }
         }
 
-        /// Makes the folder if need be.
+        /// Writes the manifest durably, and creates the entry's folder if necessary.
         func save(_ manifest: Manifest, purgeCount: Int) async throws {
             try await tryOnThread {
                 try FileSystem.createFolder(path, mode: 0o700)
@@ -72,7 +70,7 @@ package final class ContentStore: Sendable {
             }
         }
 
-        /// Fails if the entry was purged meanwhile.
+        /// Creates `part` for a transfer; fails if the entry was purged meanwhile.
         func target(for manifest: Manifest) throws -> TargetFolder {
             guard unsafe mkdir(part, 0o755) == 0 || errno == EEXIST, unsafe chmod(part, 0o755) == 0 else {
                 throw SystemError.last("create folder", part)
@@ -80,7 +78,7 @@ package final class ContentStore: Sendable {
             return TargetFolder(root: part, manifest: manifest)
         }
 
-        /// Makes the part the tree.
+        /// Flushes `part`, and renames it to `tree`.
         func complete() async throws {
             try await tryOnThread {
                 try FileSystem.removeAll(damageMark)
@@ -94,13 +92,13 @@ package final class ContentStore: Sendable {
     private static let siblingLimit = 3
 
     let folder: String
-    /// For versions that this node neither holds nor needs for a job.
+    /// The size limit for versions that this node neither holds nor needs for a job.
     let cacheLimit: ByteCount
-    private let busy = Mutex<[Entry: (lock: AsyncMutex, users: Int)]>([:])
+    private let locks = KeyedLock<Entry>(limit: 10_000)
 
-    /// In which each version is read once; nil is never.
+    /// The period in which each version is verified once; nil disables scrubbing.
     let scrubPeriod: Duration?
-    /// Bytes a second that are read for that; 0 means no bound.
+    /// The read rate of scrubbing in bytes per second; 0 means unlimited.
     let scrubRate: Int64
 
     package init(folder: String, cacheLimit: ByteCount, scrubPeriod: Duration? = nil, scrubRate: Int64 = 0) {
@@ -124,24 +122,15 @@ package final class ContentStore: Sendable {
         }
     }
 
-    /// Writes an entry alone; whoever comes second finds the work done.
-    func holding<Value>(_ entry: Entry, _ body: () async throws -> Value) async throws -> Value {
-        let lock = busy.withLock { busy in
-            let known = busy[entry] ?? (lock: AsyncMutex(limit: 10_000), users: 0)
-            busy[entry] = (known.lock, known.users + 1)
-            return known.lock
+    /// Runs `body` while holding an entry's lock, and marks the entry as used.
+    func withLock<Value>(_ entry: Entry, _ body: () async throws -> Value) async throws -> Value {
+        try await locks.run(entry) {
+            defer { entry.touch() }
+            return try await body()
         }
-        defer {
-            entry.touch()
-            busy.withLock { busy in
-                busy[entry]?.users -= 1
-                if busy[entry]?.users == 0 { busy[entry] = nil }
-            }
-        }
-        return try await lock.run(body)
     }
 
-    func isBusy(_ entry: Entry) -> Bool { busy.withLock { $0[entry] != nil } }
+    func isBusy(_ entry: Entry) -> Bool { locks.isLocked(entry) }
 
     /// Fills a target with what the first few complete `siblings` have, and returns what is missing.
     func prepare(_ target: TargetFolder, siblings: [Entry]) async throws -> Selection {
@@ -153,7 +142,7 @@ package final class ContentStore: Sendable {
         return try await tryOnThread { [others] in try target.prepare(linkingFrom: others) }
     }
 
-    /// Takes a folder out of the store at once, so that half of it is never taken for the whole.
+    /// Renames a folder into the trash, so that a partly deleted one is never mistaken for a complete one.
     func discard(_ path: String) throws {
         guard FileSystem.exists(path) else { return }
         try FileSystem.createFolder(trash, mode: 0o700)

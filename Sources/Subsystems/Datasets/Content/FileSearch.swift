@@ -13,9 +13,9 @@ struct FileSearch {
     private var found: Set<String> = []
     /// The digests of the named files.
     private var digests: Set<String> = []
-    /// Those of the files that are large enough for a fingerprint.
+    /// The digests of the named files that are large enough for a fingerprint.
     private var large: Set<String> = []
-    /// Those that another file of the same version has too.
+    /// The digests that an unnamed file of the same version has too.
     private var common: Set<String> = []
 
     /// `paths` are files or folders.
@@ -26,7 +26,7 @@ struct FileSearch {
     /// The paths that no manifest had.
     var unmatched: [String] { paths.subtracting(found).sorted() }
 
-    /// Must have seen every manifest before ``matches(_:)`` is asked.
+    /// Collects the digests of the named files; call it for every manifest before ``matches(_:)``.
     mutating func learn(from manifest: Manifest) {
         var named = Set<String>()
         var others = Set<String>()
@@ -51,10 +51,10 @@ struct FileSearch {
     /// Whether it has the content of a named file.
     func isCopy(_ entry: Manifest.Entry) -> Bool { entry.isFile && digests.contains(entry.content) }
 
-    /// The number that the first digits of a digest stand for.
+    /// The first 64 bits of a digest.
     static func fingerprint(_ digest: String) -> UInt64? { UInt64(digest.prefix(16), radix: 16) }
 
-    /// Of the files that it matches by content, in any version; one beyond the limit shows that there are more.
+    /// The fingerprints of the files that match by content; one beyond the limit shows that there are more.
     var fingerprints: [String] {
         large.subtracting(common).prefix(WithdrawnFiles.limits.withdrawal + 1).map { String($0.prefix(16)) }
     }

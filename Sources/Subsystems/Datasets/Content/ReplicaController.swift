@@ -3,7 +3,10 @@ import JobModel
 import Logging
 import SubsystemCore
 
-/// Chooses the holders of each version, and replaces those that are lost or about to go.
+/// Chooses the holders of each version, and replaces those that are lost or draining.
+///
+/// For a version with too few replicas, it asks the best candidates to fetch a copy. A holder that is still a member is
+/// dropped only when enough others have reported theirs, so a replacement never loses the last copy.
 struct ReplicaController: LeaderController {
     private struct Attempt {
         var count: Int
@@ -59,7 +62,7 @@ struct ReplicaController: LeaderController {
         return commands
     }
 
-    /// First those that have not failed, then by the cost of the transfer; the hash spreads data sets over the nodes.
+    /// Ranks nodes by their earlier failures, then by the cost of the transfer; a hash spreads data sets over the rest.
     private func candidates(
         for version: DatasetVersion,
         among available: [NodeRecord],
@@ -85,7 +88,7 @@ struct ReplicaController: LeaderController {
     /// A node that gives up is asked again after 15 s, and after twice as long each time, up to an hour.
     private mutating func noteAttempt(of node: NodeID, for id: DatasetVersionID, now: Timestamp) {
         let count = attempts[id]?[node]?.count ?? 0
-        let pause = Duration.seconds(min(3600, 15 << min(count, 8)))
+        let pause = Backoff(first: .seconds(15), maximum: .seconds(3600)).delay(attempt: count + 1)
         attempts[id, default: [:]][node] = Attempt(count: count + 1, next: now + pause)
     }
 }

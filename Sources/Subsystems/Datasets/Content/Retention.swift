@@ -9,7 +9,7 @@ enum Retention: Equatable {
     case cache(size: ByteCount, keepsManifest: Bool)
     /// No version has it: an upload is not committed yet, or the state is behind or was restored.
     case unknown
-    /// It must go at once.
+    /// It was withdrawn or removed, and must be deleted at once.
     case purge
 
     /// `purgeCount` is that of the entry, and `needed` are the versions of this node's jobs.
@@ -27,7 +27,7 @@ enum Retention: Equatable {
 }
 
 extension ContentStore.Entry {
-    /// The same as ``Retention`` says, except that no other version's removal purges one that the state has missed.
+    /// Decides the entry's retention; a version that the state does not know is never purged along with another.
     func retention(in table: DatasetTable, on node: NodeID, needed: Set<DatasetVersionID> = []) -> Retention {
         let retention = Retention(of: digest, purgeCount: purgeCount, in: table[name], on: node, needed: needed)
         guard retention == .purge || retention == .unknown, !isDraft, let note else { return retention }

@@ -84,7 +84,7 @@ struct TransferHandler: Sendable {
         try await propose(.createDataset(new, first: nil))
     }
 
-    /// Those of some nodes that can serve, the asked agent and its site first.
+    /// Returns the nodes that can serve a transfer, preferring the agent that the user has contacted and its site.
     ///
     /// Throws if that agent is outside the sites, because the transfer passes through it.
     private func ranked(_ nodes: [NodeID], within sites: [SiteID]?, in state: ClusterState) throws -> [NodeID] {
@@ -230,11 +230,11 @@ struct TransferHandler: Sendable {
         order.source = origin.wire ?? WireDatasetSource()
         order.base = UInt32(base ?? 0)
         let node = try await member(request.node)
-        let told = try await send(order, to: node)
+        let reply = try await send(order, to: node)
         let content = DatasetContent(
             manifest: request.manifest,
-            size: .bytes(Int64(clamping: told.sizeBytes)),
-            fileCount: Int(clamping: told.fileCount),
+            size: .bytes(Int64(clamping: reply.sizeBytes)),
+            fileCount: Int(clamping: reply.fileCount),
             origin: origin
         )
         return NewDatasetVersion(content, holder: node, base: base)

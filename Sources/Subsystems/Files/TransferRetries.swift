@@ -1,0 +1,26 @@
+/// Retries a resumable transfer after transient failures.
+///
+/// Only attempts without progress count towards the limit, so a long transfer survives many interruptions.
+package struct TransferRetries: Sendable {
+    /// The delays between attempts; the sequence restarts after an attempt that made progress.
+    var pauses: [Duration]
+
+    package init(pauses: [Duration] = [1, 2, 4, 8, 15].map { .seconds($0) }) { self.pauses = pauses }
+
+    /// Runs `body` until it succeeds or the attempts are used up; `reached` returns the bytes transferred so far.
+    package func run<Value>(reached: () -> Int64 = { 0 }, _ body: () async throws -> Value) async throws -> Value {
+        var left = pauses[...]
+        var furthest = reached()
+        for _ in 0..<1000 {
+            do { return try await body() } catch let problem as FileProblem where problem.isTransient {
+                if reached() > furthest {
+                    left = pauses[...]
+                    furthest = reached()
+                }
+                guard let pause = left.popFirst() else { throw FileProblem("\(problem) (\(pauses.count + 1) tries)") }
+                try await Task.sleep(for: pause)
+            }
+        }
+        throw FileProblem("the connection broke off a thousand times")
+    }
+}
