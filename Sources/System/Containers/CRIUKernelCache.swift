@@ -26,7 +26,7 @@ package enum CRIUKernelCache {
             try FileSystem.writeAtomically(try await answers(candidates), to: path, mode: 0o600)
             return nil
         } catch {
-            try? FileSystem.removeAll(path)
+            bestEffort("remove CRIU's stale kernel cache") { try FileSystem.removeAll(path) }
             return "\(error)"
         }
     }

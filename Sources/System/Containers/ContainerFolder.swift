@@ -141,7 +141,7 @@ struct ContainerFolder: Sendable, Equatable {
         // The overlay keeps its own references to the ID-mapped mounts.
         defer {
             for place in map == nil ? [] : [shifted.layers.path + "/layer", shifted.image] {
-                try? Mounts.unmount(place, isLazy: true)
+                bestEffort("unmount an ID-mapped layer") { try Mounts.unmount(place, isLazy: true) }
             }
         }
         if let map {

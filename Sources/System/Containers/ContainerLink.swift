@@ -77,6 +77,7 @@ struct ContainerLink: Sendable {
     /// Sets `lo` up, and lets every user run ping(8) and listen on any port, as in Docker.
     static func startLoopback(_ kernel: SystemNetwork) throws(SystemError) {
         try kernel.startLink("lo")
+        // Both settings are conveniences, which a restricted kernel may reject.
         try? kernel.set("ipv4/ping_group_range", to: "0 2147483647")
         try? kernel.set("ipv4/ip_unprivileged_port_start", to: "0")
     }

@@ -19,7 +19,10 @@ extension ContainerRuntime {
         for name in names {
             if name.hasPrefix(".") {
                 let leftover = "\(configuration.containersFolder)/\(name)"
-                if (try? Mounts.unmountAll(within: leftover)) != nil { try? FileSystem.removeAll(leftover) }
+                bestEffort("finish removing a container", of: name) {
+                    try Mounts.unmountAll(within: leftover)
+                    try FileSystem.removeAll(leftover)
+                }
                 continue
             }
             adopted.append(try await adopt(ContainerID(rawValue: name), holding: held, dumpsEnd: dumpsEnd))
@@ -56,7 +59,7 @@ extension ContainerRuntime {
             while folder.readProcess() == nil, shim.isAlive, MonotonicClock.nanoseconds() < end {
                 // Fail the hooks now; runc and CRIU would otherwise wait 30 s for the previous agent.
                 NetworkHook.abandon(in: folder)
-                try? FileSystem.writePlain([], to: folder.inspection + ".no")
+                bestEffort("abort an inspection", of: id) { try FileSystem.writePlain([], to: folder.inspection + ".no") }
                 try await Task.sleep(for: .milliseconds(10))
             }
         }
@@ -73,14 +76,14 @@ extension ContainerRuntime {
                 found.state = .exited(exit)
             } else if process.identity.isAlive {
                 // On failure the container keeps running in its current cgroup.
-                try? await repairPlace(of: id, process.identity)
-                if record.devices != nil { try? placeDeviceFiles(in: folder) }
+                await bestEffort("repair a cgroup", of: id) { try await repairPlace(of: id, process.identity) }
+                if record.devices != nil { bestEffort("create device files", of: id) { try placeDeviceFiles(in: folder) } }
                 setKillOrder(.withDeadline, of: id)
                 if !held.contains(id) {
                     found.wasThawed = FileSystem.exists(folder.freezeMark)
                     try await thaw(id)
                     // A changed bridge leaves the container disconnected, but it is still adopted.
-                    try? await adoptNetwork(of: id)
+                    await bestEffort("reconnect a network", of: id) { try await adoptNetwork(of: id) }
                 }
                 watchDisk(of: id, record.isolation)
                 watch(id, folder)

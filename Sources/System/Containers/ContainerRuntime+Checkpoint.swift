@@ -96,7 +96,7 @@ extension ContainerRuntime {
         } onCancel: {
             patience.end()
             // CRIU may wait for a process that the freezer holds, and could not even be killed.
-            if !specification.isPortable, (group as? Cgroup)?.freezerHoldsTracers == true { try? unfreeze(id) }
+            if !specification.isPortable, (group as? Cgroup)?.freezerHoldsTracers == true { bestEffort("thaw after a cancellation", of: id) { try unfreeze(id) } }
         }
     }
 
@@ -107,7 +107,7 @@ extension ContainerRuntime {
         let group = try group(of: id)
         for pid in (try? group.processes()) ?? [] { TCPRepair.end(in: pid) }
         // A separate task runs even if the caller is cancelled; the container would otherwise stay disconnected.
-        try? await Task(name: "thaw.rules") { try await removeLazyDumpRules(of: id) }.value
+        await bestEffort("remove CRIU's firewall rules", of: id) { try await Task(name: "thaw.rules") { try await removeLazyDumpRules(of: id) }.value }
         do {
             if let quota = Double(mark) { try group.setCPULimit(VCPUCount(quota)) }
             if group is Cgroup, isPortable(id) { try group.signalAll(SIGCONT) }
@@ -115,7 +115,7 @@ extension ContainerRuntime {
         } catch let error as SystemError {
             if !error.isAbsent { throw ContainerError(error, while: "letting \(id) run on") }
         }
-        try? FileSystem.removeAll(folder.freezeMark)
+        bestEffort("remove the freeze marker", of: id) { try FileSystem.removeAll(folder.freezeMark) }
     }
 
     /// Returns CRIU's options for ``MaskedFolders``; empty if the process has exited, which the dump then reports.
@@ -231,10 +231,10 @@ extension ContainerRuntime {
             )
         } catch {
             await options.frozenMemory?.take()?.abort()
-            try? await thaw(id)
-            _ = try? await unlockNetwork(of: id)
+            await bestEffort("thaw after a failed dump", of: id) { try await thaw(id) }
+            await bestEffort("unlock the network", of: id) { try await unlockNetwork(of: id) }
             for name in ["images", "layer.tar", "container.json"] {
-                try? FileSystem.removeAll("\(options.folder)/\(name)")
+                bestEffort("remove a failed dump", of: id) { try FileSystem.removeAll("\(options.folder)/\(name)") }
             }
             if let error = error as? SystemError { throw ContainerError(error, while: "checkpointing \(id)") }
             throw error

@@ -46,7 +46,7 @@ package struct ContainerCommand: Sendable {
         for pid in (try? group.processes()) ?? [] where getsid(pid) == session {
             try? ProcessControl.signal(SIGKILL, to: pid)
         }
-        try? FileSystem.removeAll(folder)
+        bestEffort("remove a command's folder") { try FileSystem.removeAll(folder) }
     }
 
     /// Reads the command's session ID, which is its PID because runc makes it a session leader.

@@ -21,7 +21,7 @@ extension ContainerRuntime {
         }
         try explaining("holding what arrives for \(id)") { () throws(SystemError) in try hold.begin() }
         do { try await link.divert(network) } catch {
-            try? await link.attach(network)
+            await bestEffort("reconnect a network", of: id) { try await link.attach(network) }
             _ = await hold.end()
             throw error
         }
@@ -214,7 +214,7 @@ extension ContainerRuntime {
         let prefix = networkPrefix
         for name in (try? FileSystem.list(NetworkNamespace.folder)) ?? [] where name.hasPrefix(prefix) {
             let id = ContainerID(rawValue: String(name.dropFirst(prefix.count)))
-            if !names.contains(id.rawValue) { try? await removeNetwork(of: id) }
+            if !names.contains(id.rawValue) { await bestEffort("remove a stray network", of: id) { try await removeNetwork(of: id) } }
         }
     }
 

@@ -71,8 +71,8 @@ extension ContainerRuntime {
         let limit = try? cgroup?.memoryLimit()
         if let limit { try cgroup?.setMemoryLimit(limit + limit + .mebibytes(256)) }
         defer {
-            try? FileSystem.removeAll(written)
-            if let limit { try? cgroup?.setMemoryLimit(limit) }
+            bestEffort("remove temporary images", of: id) { try FileSystem.removeAll(written) }
+            if let limit { bestEffort("restore the memory limit", of: id) { try cgroup?.setMemoryLimit(limit) } }
         }
         try cgroup?.signalAll(SIGSTOP)
         if cgroup != nil { try unfreeze(id) }
@@ -130,7 +130,7 @@ extension ContainerRuntime {
         // The processes come back stopped, as they were dumped.
         try await group.freeze()
         if let spent = try? group.makeReader()().cpuTime {
-            try? FileSystem.writePlain(Array("\(spent.nanoseconds)\n".utf8), to: folder.restoreTime)
+            bestEffort("record the restore time", of: id) { try FileSystem.writePlain(Array("\(spent.nanoseconds)\n".utf8), to: folder.restoreTime) }
         }
         try FileSystem.writePlain(Array("none\n".utf8), to: folder.freezeMark)
         try FileSystem.removeAll(folder.restoreMark)

@@ -47,7 +47,7 @@ extension ContainerRuntime {
         }
         try await group.freeze()
         // Without the marker, a restarted agent only lets the container run briefly.
-        try? FileSystem.writePlain([], to: mark)
+        bestEffort("write the pause marker", of: id) { try FileSystem.writePlain([], to: mark) }
     }
 
     /// Whether a container is frozen for a user.

@@ -191,7 +191,7 @@ package final class ContainerRuntime: Sendable {
             if let cgroup = group as? Cgroup { try requirePlace(of: running, in: cgroup) }
             if isHeld { try await startInspected(running, as: inspected, specification.process.user) }
             // runc converts v1's shares to v2's weight by another rule than ours.
-            if (group as? Cgroup)?.hierarchy.mode == .v2 { try? group.setCPUWeight(request.cpuAllocation) }
+            if (group as? Cgroup)?.hierarchy.mode == .v2 { bestEffort("set the CPU weight", of: request.id) { try group.setCPUWeight(request.cpuAllocation) } }
             if let checkpoint = request.checkpoint {
                 try await resumePortable(running, from: checkpoint)
                 try group.setLimits(weight: request.cpuAllocation, cpu: request.cpuLimit, memory: request.memoryLimit)
@@ -215,16 +215,17 @@ package final class ContainerRuntime: Sendable {
             let folder = try folder(of: id)
             arrivals.withLock { $0[id] = nil }
             // Disconnect first, so that peers do not see resets for connections that continue on another node.
+            // This fails if the network was never created.
             try? await cutNetwork(of: id)
-            _ = try? await group(of: id).kill(timeout: .seconds(2))
+            await bestEffort("kill a failed container", of: id) { try await group(of: id).kill(timeout: .seconds(2)) }
             // If the container failed after its launch, wait for its shim, which still writes to the folder.
             if (try? group(of: id).processes())?.isEmpty == true { _ = await watches.withLock { $0[id] }?.value }
-            _ = try? await deleteRuntimeState(id)
+            await bestEffort("delete runc's state", of: id) { try await deleteRuntimeState(id) }
             // A runc that was killed before it wrote its state knows nothing of the cgroup that it made.
-            _ = try? await cgroup(of: id).remove()
-            _ = try? await removeNetwork(of: id)
+            await bestEffort("remove a cgroup", of: id) { try await cgroup(of: id).remove() }
+            await bestEffort("remove a network", of: id) { try await removeNetwork(of: id) }
             rootStage(of: id).clear()
-            _ = try? folder.remove()
+            bestEffort("remove a container's folder", of: id) { try folder.remove() }
             watches.withLock { $0[id] = nil }
             if let error = error as? SystemError { throw ContainerError(error, while: "starting the container") }
             throw error
@@ -247,7 +248,7 @@ package final class ContainerRuntime: Sendable {
         let folder = try existingFolder(of: id)
         if let exit = folder.readExit() { return exit }
         try await thaw(id)
-        if isNetworkLocked(of: id) { _ = try? await unlockNetwork(of: id) }
+        if isNetworkLocked(of: id) { await bestEffort("unlock the network", of: id) { try await unlockNetwork(of: id) } }
         if let process = folder.readProcess(), let pidfd = try? Pidfd(of: process.identity) {
             // ESRCH means that the process has just exited.
             try? pidfd.signal(folder.readRecord()?.stopSignal ?? SIGTERM)
@@ -262,7 +263,7 @@ package final class ContainerRuntime: Sendable {
             let first = await group.next() ?? nil
             if first == nil {
                 // Kill inside the task group, which cannot return until the container has exited.
-                try? await self.kill(id)
+                await bestEffort("kill a container", of: id) { try await self.kill(id) }
                 return await group.next() ?? nil
             }
             group.cancelAll()
@@ -278,7 +279,7 @@ package final class ContainerRuntime: Sendable {
             if !error.isAbsent { throw ContainerError(error, while: "killing \(id)") }
         }
         // Rename the marker instead of deleting it: the shim checks it to decide whether the last log line is partial.
-        try? FileSystem.move(folder.freezeMark, to: folder.freezeMark + ".killed", durably: false)
+        bestEffort("rename the freeze marker", of: id) { try FileSystem.move(folder.freezeMark, to: folder.freezeMark + ".killed", durably: false) }
     }
 
     /// Removes a container, killing it first if necessary; does nothing if it does not exist.
@@ -286,7 +287,7 @@ package final class ContainerRuntime: Sendable {
         let folder = try folder(of: id)
         let group = try group(of: id)
         if FileSystem.exists(folder.path), folder.readExit() == nil {
-            try? FileSystem.removeAll(folder.freezeMark)
+            bestEffort("remove the freeze marker", of: id) { try FileSystem.removeAll(folder.freezeMark) }
             try await group.kill()
             if let shim = folder.readShim(), shim.isAlive { _ = await watch(id, folder).value }
         }
@@ -313,7 +314,7 @@ package final class ContainerRuntime: Sendable {
             disk.watch.remove(id)
             disk.inodes.remove(id)
         }
-        try? FileSystem.removeAll(leaseMark(of: id))
+        bestEffort("remove the lease marker", of: id) { try FileSystem.removeAll(leaseMark(of: id)) }
         forgetRun(of: id)
         watches.withLock { $0[id] = nil }
     }
@@ -321,7 +322,7 @@ package final class ContainerRuntime: Sendable {
     /// Deletes runc's state directly if it is only `state.json`, which saves a short job one run of runc.
     private func forgetRuntimeState(_ id: ContainerID) {
         let known = "\(configuration.runcRoot)/\(id)"
-        if (try? FileSystem.list(known)) == ["state.json"] { try? FileSystem.removeAll(known) }
+        if (try? FileSystem.list(known)) == ["state.json"] { bestEffort("delete runc's state", of: id) { try FileSystem.removeAll(known) } }
     }
 
     func deleteRuntimeState(_ id: ContainerID) async throws {
@@ -336,7 +337,7 @@ package final class ContainerRuntime: Sendable {
             timeout: configuration.startTimeout
         )
         // A runc that was killed at the wrong moment leaves a folder without state, which it then refuses to delete.
-        if !result.isSuccess { try? FileSystem.removeAll(known) }
+        if !result.isSuccess { bestEffort("delete runc's state", of: id) { try FileSystem.removeAll(known) } }
     }
 
     // MARK: Watching
@@ -430,7 +431,7 @@ package final class ContainerRuntime: Sendable {
         for process in (try? group(of: id).processes()) ?? [] {
             let file = "/proc/\(process)/oom_score_adj"
             guard let own = (try? FileSystem.readLine(file)).flatMap({ Int($0) }), own < score else { continue }
-            try? FileSystem.writeValue("\(score)", to: file)
+            bestEffort("set the OOM score", of: id) { try FileSystem.writeValue("\(score)", to: file) }
         }
     }
 

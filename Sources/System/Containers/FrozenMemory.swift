@@ -123,7 +123,7 @@ package final class FrozenMemory: PageSource {
             return (try? StreamSocket.read(4, from: socket, within: timeout)) ?? nil
         }
         // CRIU waits for the processes to die, which frozen ones cannot do on cgroup v1.
-        try? await cgroup.kill()
+        await bestEffort("kill a migrated container", of: cgroup.name) { try await cgroup.kill() }
         await endOfDump()
         guard answer == [0, 0, 0, 0] else { throw Self.gone }
     }
@@ -134,7 +134,7 @@ package final class FrozenMemory: PageSource {
         await dumpGuard.dismiss()
         await onThread {
             // Closing the socket alone would make CRIU kill the container, as after a complete transfer.
-            _ = try? StreamSocket.write(DumpGuard.nonsense, to: socket, within: .seconds(5))
+            bestEffort("abort a lazy dump") { try StreamSocket.write(DumpGuard.nonsense, to: socket, within: .seconds(5)) }
             Glibc.close(socket)
         }
         // CRIU refreezes the cgroup just before it exits, so a thaw must wait for that.

@@ -135,7 +135,7 @@ extension ImageCache {
             for: path
         )
         // Free the space for the unpacked image.
-        try? FileSystem.removeAll(archive)
+        bestEffort("remove a converted archive") { try FileSystem.removeAll(archive) }
         return try OCILayout(folder: layout, name: path)
     }
 }

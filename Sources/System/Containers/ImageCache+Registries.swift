@@ -36,7 +36,7 @@ extension ImageCache {
                 try await runSkopeo(arguments + [source, "oci:\(temporary):image"], for: reference, access)
                 let image = try await unpack(OCILayout(folder: temporary, name: reference), reference: nil)
                 let note = note(of: reference, access)
-                try? FileSystem.writeAtomically("\(note.head)\(image.key)\n\(digest ?? "")", to: note.path)
+                bestEffort("record a pulled image") { try FileSystem.writeAtomically("\(note.head)\(image.key)\n\(digest ?? "")", to: note.path) }
                 return noting(digest, of: image)
             } catch let error as ContainerError {
                 if let rejection = access.rule?.rejection(of: reference, in: error) { throw rejection }
@@ -136,7 +136,7 @@ extension ImageCache {
         var image = image
         image.registryDigest = digest
         if let document = try? JSONEncoder().encode(image) {
-            try? FileSystem.writeAtomically(Array(document), to: "\(folder)/\(image.key)/image.json")
+            bestEffort("record an image's digest") { try FileSystem.writeAtomically(Array(document), to: "\(folder)/\(image.key)/image.json") }
         }
         return image
     }

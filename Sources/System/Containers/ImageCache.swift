@@ -176,7 +176,7 @@ package actor ImageCache {
 
     func stored(_ key: ImageKey) -> PreparedImage? {
         guard let image = read(key) else { return nil }
-        try? FileSystem.writePlain([], to: "\(folder)/\(key)/used")
+        bestEffort("record an image's use") { try FileSystem.writePlain([], to: "\(folder)/\(key)/used") }
         return image
     }
 
@@ -216,7 +216,7 @@ package actor ImageCache {
             _ = try await Tool("sync", package: "coreutils").run(["--file-system", temporary], timeout: timeout)
             return try await keep(image, document, from: temporary, as: key)
         } catch {
-            try? FileSystem.removeAll(temporary)
+            bestEffort("remove a temporary image folder") { try FileSystem.removeAll(temporary) }
             throw error
         }
     }
@@ -229,7 +229,7 @@ package actor ImageCache {
     ) throws -> PreparedImage {
         // Keep an image that another task has stored meanwhile, because containers may be using it.
         if let other = stored(key) {
-            try? FileSystem.removeAll(temporary)
+            bestEffort("remove a temporary image folder") { try FileSystem.removeAll(temporary) }
             return other
         }
         try explaining("keeping the image") { () throws(SystemError) in
@@ -362,7 +362,7 @@ package actor ImageCache {
 
     nonisolated func inTemporaryFolder<Value: Sendable>(_ body: (String) async throws -> Value) async throws -> Value {
         let temporary = await temporaryFolder()
-        defer { try? FileSystem.removeAll(temporary) }
+        defer { bestEffort("remove a temporary image folder") { try FileSystem.removeAll(temporary) } }
         return try await body(temporary)
     }
 

@@ -90,7 +90,7 @@ final class NetworkHold: Sendable {
 
     /// Stops the reader and returns the remaining frames; call this after redirecting the bridge.
     func end() async -> HeldFrames {
-        try? stop.write([1, 0, 0, 0, 0, 0, 0, 0])
+        bestEffort("stop a frame reader") { try stop.write([1, 0, 0, 0, 0, 0, 0, 0]) }
         await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
             let hasEnded = reader.withLock { reader in
                 if !reader.hasEnded { reader.waiting.append(continuation) }

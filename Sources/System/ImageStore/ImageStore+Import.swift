@@ -53,7 +53,7 @@ package final class ArchivedImage: Sendable {
         state = Mutex(State(digest: try RunningDigest()))
     }
 
-    deinit { try? FileSystem.removeAll(spool) }
+    deinit { bestEffort("remove a spooled archive") { try FileSystem.removeAll(spool) } }
 
     private static func refuse(_ what: String) -> ImageStoreError {
         ImageStoreError(.damaged, "This is not a checkpoint that can be imported: \(what).")
@@ -239,7 +239,7 @@ package final class ArchivedImage: Sendable {
                     try store.publish(place)
                     return record
                 } catch {
-                    try? FileSystem.removeAll(place.path)
+                    bestEffort("remove a failed import", of: job) { try FileSystem.removeAll(place.path) }
                     store.giveUp(place)
                     guard let error = error as? SystemError else { throw error }
                     throw ImageStoreError.system(error, doing: "The checkpoint was not imported")

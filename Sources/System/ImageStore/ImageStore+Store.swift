@@ -68,7 +68,7 @@ extension ImageStore {
         } catch {
             endGrowing(place, isWhole: false)
             // A cleanup error must not hide the original one.
-            try? FileSystem.removeAll(place.path)
+            bestEffort("remove a failed checkpoint", of: place.job) { try FileSystem.removeAll(place.path) }
             giveUp(place)
             guard let error = error as? SystemError else { throw error }
             throw ImageStoreError.system(

@@ -200,7 +200,7 @@ extension ImageStore {
     ///
     /// What cannot be deleted now is cleared at the next opening.
     func giveUp(_ place: CheckpointPlace) {
-        try? FileSystem.removeAll(place.partialPath)
+        bestEffort("remove a partial checkpoint", of: place.job) { try FileSystem.removeAll(place.partialPath) }
         dropFolder(of: place)
     }
 

@@ -38,7 +38,7 @@ package final class FileGate: Sendable {
     /// Replaces the file's content with `text` if possible, and releases the lease.
     package func open(showing text: String) {
         _ = ftruncate(file.rawValue, 0)
-        try? file.write(Array(text.utf8), path: "")
+        bestEffort("rewrite a leased file") { try file.write(Array(text.utf8), path: "") }
         open()
     }
 }

@@ -135,7 +135,7 @@ package final class FolderWatch: Sendable {
     }
 
     /// Makes ``next()`` return nil.
-    package func stop() { try? end.write([1, 0, 0, 0, 0, 0, 0, 0]) }
+    package func stop() { bestEffort("stop a folder watch") { try end.write([1, 0, 0, 0, 0, 0, 0, 0]) } }
 
     /// Blocks its thread until something has happened.
     package func next() -> [Event]? {

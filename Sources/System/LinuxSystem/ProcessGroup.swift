@@ -73,7 +73,7 @@ extension ProcessGroup {
                 if rounds.isMultiple(of: 64) { try beginFreeze() }
             }
         } catch {
-            try? thaw()
+            bestEffort("thaw after a failed freeze") { try thaw() }
             throw error
         }
     }

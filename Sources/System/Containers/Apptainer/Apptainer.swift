@@ -13,7 +13,7 @@ package struct Apptainer: Sendable {
     /// Starts a container with nothing but godwit-init in it; returns why that failed, or nil.
     package static func problem(of program: String, _ configuration: ContainersConfiguration) async -> String? {
         let root = "\(configuration.stateFolder)/apptainer-trial-\(ProcessControl.id)"
-        defer { try? FileSystem.removeAll(root) }
+        defer { bestEffort("remove Apptainer's trial root") { try FileSystem.removeAll(root) } }
         do {
             for name in ["proc", "sys", "dev", "etc", "mnt"] {
                 try FileSystem.createFolder("\(root)/\(name)", mode: 0o700)

@@ -69,7 +69,7 @@ struct FolderDelivery {
             try permit?.requireBlocking()
             try unixUser.withRights { try FileSystem.swap(draft, with: target) }
         } catch {
-            try? removeDraft()
+            bestEffort("remove a partial output folder") { try removeDraft() }
             throw error
         }
         try removeDraft()

@@ -106,8 +106,8 @@ extension ContainerRuntime {
         let numbers = [excess.used.rawValue, excess.limit?.rawValue, excess.fileCount]
         let note = numbers.map { $0.map(String.init) ?? "none" }.joined(separator: " ")
         // Store the reason as a symbolic link, which needs no free block.
-        try? FileSystem.link(folder(of: id).diskMark, to: note)
-        try? await kill(id)
+        bestEffort("record a disk excess", of: id) { try FileSystem.link(folder(of: id).diskMark, to: note) }
+        await bestEffort("enforce a disk limit", of: id) { try await kill(id) }
     }
 }
 

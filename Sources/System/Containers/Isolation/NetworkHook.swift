@@ -45,7 +45,7 @@ final class NetworkHook: Sendable {
         let serving = Task(name: "container.network") { () -> Bool in
             guard let pid = await onThread({ self.readProcess() }) else { return false }
             do { try await setUp(pid) } catch {
-                try? answer.write(Array("no\n".utf8))
+                bestEffort("fail the network hook") { try answer.write(Array("no\n".utf8)) }
                 throw error
             }
             try answer.write(Array("yes\n".utf8))
@@ -54,7 +54,7 @@ final class NetworkHook: Sendable {
         let result: Result<RunningContainer, any Error>
         do { result = .success(try await launch()) } catch { result = .failure(error) }
         // Wakes the reader if the hook never ran.
-        try? question.write([UInt8(ascii: "\n")])
+        bestEffort("wake the network hook's reader") { try question.write([UInt8(ascii: "\n")]) }
         let wasAsked = try await serving.value
         let running = try result.get()
         guard wasAsked else {

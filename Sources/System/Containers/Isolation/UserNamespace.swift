@@ -49,7 +49,7 @@ package enum UserNamespace {
         let lines = "0 \(firstID) \(idCount)\n\(idCount) 0 1\n"
         let map = try IDMap(users: lines, groups: lines)
         let trial = ContainerFolder(path: "\(folder)/.trial-\(UInt64.random(in: 0 ... .max))")
-        defer { try? trial.remove() }
+        defer { bestEffort("remove a trial overlay") { try trial.remove() } }
         try FileSystem.createFolder(trial.path, mode: 0o700)
         for part in [trial.rootMount, trial.upper, trial.work, trial.skeleton, trial.path + "/image"] {
             try FileSystem.createFolder(part)

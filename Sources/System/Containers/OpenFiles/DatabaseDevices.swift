@@ -38,7 +38,7 @@ extension ContainerRuntime {
             let devices = try? JSONDecoder().decode([String: UInt64].self, from: Data(bytes)),
             let files = try? processFiles(of: id)
         else { return [:] }
-        try? FileSystem.removeAll(path)
+        bestEffort("remove the list of databases", of: id) { try FileSystem.removeAll(path) }
         return await onThread {
             let paths = Set(files.map(\.path))
             var moved: [String: Bool] = [:]

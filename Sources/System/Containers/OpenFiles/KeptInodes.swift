@@ -144,7 +144,7 @@ struct KeptInodes: Sendable, Codable {
         guard Privileges.current.isRoot, index < 16 else { throw SystemError("mount", target, code: EPERM) }
         let path = target + ".img"
         try FileSystem.createFolder(target)
-        defer { try? FileSystem.removeAll(path) }
+        defer { bestEffort("remove an EROFS image") { try FileSystem.removeAll(path) } }
         let image = try OwnedDescriptor(opening: path, O_WRONLY | O_CREAT | O_TRUNC, mode: 0o600)
         for extent in InodeImage(files: files, blockBytes: Machine.pageBytes).extents {
             try image.seek(to: extent.offset)
