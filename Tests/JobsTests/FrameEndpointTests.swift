@@ -79,7 +79,8 @@ struct FrameEndpointTests {
     }
 
     @Test func `The network is left once, whether the destination asks or not`() async throws {
-        let (endpoint, calls) = (FrameEndpoint(), Receiver())
+        let endpoint = FrameEndpoint()
+        let calls = Receiver()
         endpoint.offer(Self.key, to: Self.here) {
             await calls.take(HeldFrames())
             return Self.held

@@ -12,7 +12,8 @@ import Testing
         job.checkpoint.interval = .seconds(60)
         let user = UserID(rawValue: "ada")
         var record = JobRecord(Submission(id: JobID(rawValue: "a"), specification: job, submitter: user, time: .epoch))
-        (record.state, record.incarnationStarted) = (.running, .epoch)
+        record.state = .running
+        record.incarnationStarted = .epoch
         record.incarnation = Incarnation(rawValue: .init(incarnation))
         let due: Timestamp = .epoch + .seconds(seconds)
         #expect(record.nextGPUCheckpointDue(now: .epoch) == due)

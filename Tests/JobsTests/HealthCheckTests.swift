@@ -43,7 +43,8 @@ struct HealthCheckTests {
     @Test func `A probe tells a good status from a bad one and from silence`() async throws {
         let server = try await ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
             .childChannelInitializer { $0.pipeline.addHandler(PathEcho()) }.bind(host: "127.0.0.1", port: 0).get()
-        let (address, port) = (try #require(IPv4Address("127.0.0.1")), try #require(server.localAddress?.port))
+        let address = try #require(IPv4Address("127.0.0.1"))
+        let port = try #require(server.localAddress?.port)
         func probe(_ path: String?, timeout: Duration = .seconds(120)) -> String? {
             PortProbe(address: address, port: port, path: path, timeout: timeout).run()
         }

@@ -46,7 +46,8 @@ struct JobHookTests {
     }
 
     @Test func `Hooks complete the plan, report before the exit, and clean up in reverse`() async throws {
-        let (bench, journal) = (Bench(), Journal())
+        let bench = Bench()
+        let journal = Journal()
         try await bench.start(hooks: [Hook(name: "a", journal: journal), Hook(name: "b", journal: journal)])
         let id = try await bench.running()
         #expect(bench.host.container(bench.key(id))?.plan.specification.arguments == ["a", "b"])
@@ -62,7 +63,9 @@ struct JobHookTests {
     }
 
     @Test func `A program that ends before its start is reported has a start time`() async throws {
-        let (bench, journal, gate) = (Bench(), Journal(), Gate())
+        let bench = Bench()
+        let journal = Journal()
+        let gate = Gate()
         try await bench.start(hooks: [Hook(name: "a", journal: journal, gate: gate)])
         let id = try await bench.submit()
         try await Bench.wait { await journal.lines.contains("running a") }
@@ -75,7 +78,8 @@ struct JobHookTests {
     }
 
     @Test func `A prestart hook that fails ends the start, and every hook cleans up`() async throws {
-        let (bench, journal) = (Bench(), Journal())
+        let bench = Bench()
+        let journal = Journal()
         try await bench.start(hooks: [
             Hook(name: "a", journal: journal, fails: true), Hook(name: "b", journal: journal),
         ])

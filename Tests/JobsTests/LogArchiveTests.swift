@@ -93,7 +93,8 @@ struct LogArchiveTests {
     @Test func aContainerThatMovesIntoTheArchiveWhileItIsReadLosesNothing() async throws {
         defer { clean() }
         let logs = try makeLogs(1, ["one", "two"])
-        let (archive, key) = (archive, key(1))
+        let archive = archive
+        let key = key(1)
         let lines = Mutex<[String]>([])
         let looks = Mutex(0)
         var query = LogQuery(job: job)

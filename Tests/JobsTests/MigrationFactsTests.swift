@@ -16,10 +16,12 @@ struct MigrationFactsTests {
     @Test(arguments: [true, false])
     func `Post-copy is offered only to a destination that supports it`(takesLazily: Bool) async throws {
         let endpoint = MigrationEndpoint(bytesPerSecond: 0) { _ in MigrationFacts(memory: .gibibytes(1), isLazy: true) }
-        let (job, b) = (JobID(rawValue: "job1aaaaaaaa"), NodeID(rawValue: "b"))
+        let job = JobID(rawValue: "job1aaaaaaaa")
+        let b = NodeID(rawValue: "b")
         endpoint.learn(.sample(1, of: job, to: b), of: job)
         var request = MigrationRequest(job: job, number: 1)
-        (request.isInquiry, request.takesLazily) = (true, takesLazily)
+        request.isInquiry = true
+        request.takesLazily = takesLazily
         var told: [Bool] = []
         try await endpoint.send(request, to: b) { part in told.append(try MigrationPart(part.wire).facts.isLazy) }
         #expect(told == [takesLazily])
@@ -28,7 +30,8 @@ struct MigrationFactsTests {
     @Test(arguments: [VCPUCount(0.25), nil])
     func `The destination learns how many vCPUs the job can use`(width: VCPUCount?) async throws {
         let endpoint = MigrationEndpoint(bytesPerSecond: 0) { _ in MigrationFacts() }
-        let (job, b) = (JobID(rawValue: "job1aaaaaaaa"), NodeID(rawValue: "b"))
+        let job = JobID(rawValue: "job1aaaaaaaa")
+        let b = NodeID(rawValue: "b")
         endpoint.learn(.sample(1, of: job, to: b), of: job, width: width)
         var told: [VCPUCount?] = []
         try await endpoint.send(MigrationRequest(job: job, number: 1, isInquiry: true), to: b) { part in

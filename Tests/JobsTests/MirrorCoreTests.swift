@@ -13,7 +13,8 @@ private struct MirrorSimulation {
     /// Submissions that have not reached the queue yet.
     var inFlight: [Timestamp] = []
     var traces = MirrorCore.Traces()
-    var (runs, made) = (0, 0)
+    var runs = 0
+    var made = 0
     var stored = MirrorCore.Journal()
     var core: MirrorCore
     /// The longest that a submission is under way.
@@ -21,7 +22,9 @@ private struct MirrorSimulation {
     let code: Int32
 
     init(seed: UInt64, delay: Int) {
-        (random, self.delay, code) = (SeededGenerator(seed: seed), delay, Int32(seed % 3))
+        random = SeededGenerator(seed: seed)
+        self.delay = delay
+        code = Int32(seed % 3)
         core = MirrorCore(stored, now: now)
     }
 
@@ -41,11 +44,14 @@ private struct MirrorSimulation {
         for index in jobs.indices.reversed() where happens(0.3) {
             switch jobs[index].state {
             case .pending where traces.claim == nil:
-                (jobs[index].state, jobs[index].cpus, traces.claim) = (.running, 4, (jobs[index].id, 4, now))
+                jobs[index].state = .running
+                jobs[index].cpus = 4
+                traces.claim = (jobs[index].id, 4, now)
                 runs += 1
             case .pending: (jobs[index].state, jobs[index].exitCode) = (.failed, 75)
             case .running:
-                (jobs[index].state, jobs[index].exitCode) = (code == 0 ? .completed : .failed, Int(code))
+                jobs[index].state = code == 0 ? .completed : .failed
+                jobs[index].exitCode = Int(code)
                 traces.exit = (code, now)
             default: jobs.remove(at: index)
             }
@@ -87,7 +93,8 @@ private struct MirrorSimulation {
                 if let end = stored.end { return end }
             } else {
                 for _ in 0..<Int.random(in: 0...20, using: &random) { advanceBatchSystem() }
-                (core, lastIntent) = (MirrorCore(stored, now: now), nil)
+                core = MirrorCore(stored, now: now)
+                lastIntent = nil
             }
             advanceBatchSystem()
         }
@@ -149,7 +156,8 @@ struct MirrorCoreTests {
     }
 
     @Test func aTimeoutIsNoSuccessWhateverTheScriptReturned() {
-        var (core, job) = (submitted(), BatchJob(id: "7", token: "t", state: .timeout))
+        var core = submitted()
+        var job = BatchJob(id: "7", token: "t", state: .timeout)
         job.exitCode = 0
         let traces = MirrorCore.Traces(claim: ("7", 1, Self.start), exit: (0, Self.start))
         _ = core.receive([job], listed: Self.start + .seconds(90), traces, .run)
@@ -164,7 +172,8 @@ struct MirrorCoreTests {
     }
 
     @Test func aRequeuedJobThatCannotStartAgainFailsWhateverItsFirstRunReturned() {
-        var (core, job) = (submitted(), BatchJob(id: "7", token: "t", state: .failed))
+        var core = submitted()
+        var job = BatchJob(id: "7", token: "t", state: .failed)
         job.exitCode = 1
         let traces = MirrorCore.Traces(claim: ("7", 1, Self.start), exit: (0, Self.start))
         _ = core.receive([job], listed: Self.start + .seconds(90), traces, .run)

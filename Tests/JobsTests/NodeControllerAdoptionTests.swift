@@ -74,7 +74,8 @@ struct NodeControllerAdoptionTests {
     @Test func `A frozen container is thawed and gets its limits back`() async throws {
         let (bench, id) = try await left()
         var plan = Self.plan(bench.key(id))
-        (plan.cpuLimit, plan.memoryLimit) = (nil, nil)
+        plan.cpuLimit = nil
+        plan.memoryLimit = nil
         bench.host.plant(plan, isFrozen: true)
         try await bench.start()
         let container = try #require(bench.host.container(bench.key(id)))
@@ -122,7 +123,8 @@ struct NodeControllerAdoptionTests {
     func `A slow removal does not delay other adoptions`(areOwn: Bool) async throws {
         let bench = Bench()
         for number in 0..<3 {
-            let (id, now) = (bench.newID(), bench.time.now)
+            let id = bench.newID()
+            let now = bench.time.now
             bench.host.plant(Self.plan(bench.key(id)), exit: .exited(code: 0))
             guard areOwn else { continue }
             try await bench.write([
@@ -186,7 +188,9 @@ struct NodeControllerAdoptionTests {
     /// A bench whose agent is to take a job that runs on another node.
     private func beforeArrival() async throws -> (Bench, JobID) {
         let bench = Bench()
-        let (id, far, now) = (bench.newID(), NodeID(rawValue: "far"), bench.time.now)
+        let id = bench.newID()
+        let far = NodeID(rawValue: "far")
+        let now = bench.time.now
         func registered(_ node: NodeID, _ member: UInt64) -> Command {
             .node(
                 .registerNode(

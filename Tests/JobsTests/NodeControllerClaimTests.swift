@@ -136,7 +136,8 @@ struct NodeControllerClaimTests {
 
     @Test func `A job that is assigned to the leader's node begins in the same write`() async throws {
         let bench = try await Bench.started()
-        let (fits, waits) = (bench.newID(), bench.newID())
+        let fits = bench.newID()
+        let waits = bench.newID()
         let commands = zip([fits, waits], ["a", "b"]).flatMap { id, name in
             [
                 bench.submission(id, Self.asking(name, memory: 3)),

@@ -258,7 +258,8 @@ struct NodeControllerSamplingTests {
         await bench.advance(2)
         // Writes the pending history now, so that only the exit can reach the gate.
         _ = try await bench.decisions(of: id)
-        let (gate, end) = (bench.disk.hold(), bench.time.now)
+        let gate = bench.disk.hold()
+        let end = bench.time.now
         bench.host.end(bench.key(id), .exited(code: 0))
         await gate.reached()
         // A pass while the end is being written.

@@ -156,7 +156,9 @@ struct NodeControllerTests {
         let bench = try await Bench.started()
         let id = try await bench.running(Bench.specification { $0.resources.memory = nil })
         bench.host.change(bench.key(id)) {
-            ($0.memory, $0.memoryKills, $0.isMachineOutOfMemory) = (.gibibytes(3), 1, true)
+            $0.memory = .gibibytes(3)
+            $0.memoryKills = 1
+            $0.isMachineOutOfMemory = true
         }
         bench.host.end(bench.key(id), .signalled(number: 9, isOutOfMemory: false))
         let record = try await bench.until(id, "it failed") { $0.state == .failed }

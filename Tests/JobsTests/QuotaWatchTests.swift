@@ -11,8 +11,10 @@ struct QuotaWatchTests {
 
     /// With a quota of 100 MiB.
     private func volume(holding mebibytes: Int64) throws -> Volume {
-        var (table, storage) = (VolumeTable(), VolumeStorage(name: "s", path: "/s"))
-        (storage.nodes.sites, storage.homeQuota) = ([SiteID(rawValue: "north")], .mebibytes(100))
+        var table = VolumeTable()
+        var storage = VolumeStorage(name: "s", path: "/s")
+        storage.nodes.sites = [SiteID(rawValue: "north")]
+        storage.homeQuota = .mebibytes(100)
         try table.set(storage)
         var volume = try #require(table.volume("home", of: UserID(rawValue: "ada")))
         volume.measurement = Volume.Measurement(

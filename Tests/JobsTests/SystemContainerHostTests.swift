@@ -221,7 +221,8 @@ struct SystemContainerHostTests {
 
     @Test func theImageOfAJobIsKnownAfterARestartUntilTheJobIsForgotten() throws {
         try withFolder { folder in
-            let (job, other) = (JobID(rawValue: "j1"), JobID(rawValue: "j2"))
+            let job = JobID(rawValue: "j1")
+            let other = JobID(rawValue: "j2")
             let image = PinnedImage(ImageKey(rawValue: "sha256-ab"), registryDigest: "sha256:cd")
             let first = try JobImages(folder: folder + "/images")
             try first.note(image, of: job, isStored: true)

@@ -39,12 +39,15 @@ struct TaskBlockTests {
         seed: UInt64
     ) async throws {
         var chance = SeededGenerator(seed: seed)
-        let (bench, atOnce) = (try await Bench.started { $0.capacity = 8 }, Int(seed % 3) + 1)
+        let bench = try await Bench.started { $0.capacity = 8 }
+        let atOnce = Int(seed % 3) + 1
         let array = try await submit(to: bench, count: 120) {
             $0.array?.atOnce = atOnce
-            ($0.retries.limit, $0.retries.backoff) = (100, .zero)
+            $0.retries.limit = 100
+            $0.retries.backoff = .zero
         }
-        var (failures, ranAhead) = (0, 0)
+        var failures = 0
+        var ranAhead = 0
         while let key = try await running(bench, of: array).randomElement(using: &chance) {
             #expect(bench.host.running.count <= atOnce)
             if try await bench.job(key.job).lease != nil { ranAhead += 1 }
@@ -60,7 +63,8 @@ struct TaskBlockTests {
                 }
             case 4:
                 // What is not reported by now is left to the next agent.
-                let (controller, replica) = (bench.controller, bench.replica)
+                let controller = bench.controller
+                let replica = bench.replica
                 await bench.stop()
                 try await Bench.wait { await controller.isQuiet }
                 await controller.detach()
@@ -83,7 +87,8 @@ struct TaskBlockTests {
     func `Tasks hand their GPU on, and run ahead of the log only if they may run twice`(mayRepeat: Bool) async throws {
         let bench = try await Bench.started { $0.devices = [0] }
         let array = try await submit(to: bench, count: 40) {
-            ($0.resources.gpus, $0.checkpoint.recovery) = (1, mayRepeat ? .restart : .fail)
+            $0.resources.gpus = 1
+            $0.checkpoint.recovery = mayRepeat ? .restart : .fail
         }
         var hasBlocks = false
         while let key = try await running(bench, of: array).first {

@@ -5,7 +5,6 @@ import Logging
 import Metrics
 import Telemetry
 import Transport
-import Waiting
 
 /// How a container ended, as its driver reports it.
 struct ContainerEnd: Sendable {
@@ -41,8 +40,8 @@ extension ContainerBasedDriver {
     ) async -> Bool {
         let key = plan.key
         // A separate task, so that a stop can cancel a start that waits for its image.
-        let starting = Task(name: "container.start") { [plan] in
-            var plan = plan
+        let starting = Task(name: "container.start") { [initialPlan = plan] in
+            var plan = initialPlan
             if plan.network != nil, host.network == nil { throw MissingAbility.network }
             if let denied = settings.hostAccess.denial(of: plan.specification) {
                 throw RPCFailure(.forbidden, "node \(node) does not allow \(denied)")

@@ -2,6 +2,7 @@ import ClusterState
 import JobModel
 import LinuxSystem
 import Logging
+import Waiting
 
 /// Runs a job in its own container, and writes its start and its exit to the log as they happen.
 @NodeActor struct ContainerDriver: ContainerBasedDriver {
