@@ -50,7 +50,7 @@ struct HostTests {
             let (own, old) = (try node.runtime.cgroup(of: running.id), try node.slice.create("a-1"))
             let processes = try own.processes()
             try old.takeProcesses(of: own)
-            #expect(own.otherPlace(of: running.process) == old.path)
+            #expect(own.otherCgroupPath(of: running.process) == old.path)
             _ = try await node.runtime.adopt()
             #expect(try own.processes() == processes && !old.exists)
         }

@@ -222,9 +222,9 @@ import Testing
             ("a:5000/b:1", "a:5000/b"), ("a:5000/b", "a:5000/b"), ("a:5000/b:1@sha256:00", "a:5000/b"), ("b:1", "b"),
         ] {
             let source = JobSpecification.ImageSource.registry(reference: "docker://\(name)")
-            #expect(ImageCache.exactReference(source, digest) == "docker://\(exact)@\(digest)")
+            #expect(ImageCache.referenceByDigest(source, digest) == "docker://\(exact)@\(digest)")
         }
-        #expect(ImageCache.exactReference(.registry(reference: "oci:/a:b"), digest) == nil)
+        #expect(ImageCache.referenceByDigest(.registry(reference: "oci:/a:b"), digest) == nil)
     }
 
     /// A registry of folders as skopeo's `dir:` has them: `registry/HEX` for a digest, and links to those for tags.

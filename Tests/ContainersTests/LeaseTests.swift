@@ -14,7 +14,7 @@ struct LeaseTests {
         var now = start
         for _ in 0..<100 {
             if lease.isOver(at: now, file: { file(now) }) { return now }
-            now = lease.nextLook
+            now = lease.nextCheck
         }
         return nil
     }
@@ -29,11 +29,11 @@ struct LeaseTests {
     @Test func `A change is seen within five seconds, and the end at once`() {
         var lease = Lease(boot: Self.boot)
         #expect(!lease.isOver(at: 0) { self.lease(until: 3600 * Self.second) })
-        #expect(lease.nextLook == 5 * Self.second)
-        #expect(!lease.isOver(at: lease.nextLook) { self.lease(until: 7 * Self.second) })
-        #expect(lease.nextLook == 7 * Self.second)
+        #expect(lease.nextCheck == 5 * Self.second)
+        #expect(!lease.isOver(at: lease.nextCheck) { self.lease(until: 7 * Self.second) })
+        #expect(lease.nextCheck == 7 * Self.second)
         // An agent that extends it in the last moment is in time.
-        #expect(!lease.isOver(at: lease.nextLook) { self.lease(until: 8 * Self.second) })
+        #expect(!lease.isOver(at: lease.nextCheck) { self.lease(until: 8 * Self.second) })
         #expect(lease.isOver(at: 8 * Self.second) { nil })
     }
 
@@ -41,7 +41,7 @@ struct LeaseTests {
         var lease = Lease(boot: Self.boot)
         #expect(!lease.isOver(at: 0) { self.lease(until: 60 * Self.second) })
         var hasRead = false
-        let isOver = lease.isOver(at: lease.nextLook - 1) {
+        let isOver = lease.isOver(at: lease.nextCheck - 1) {
             hasRead = true
             return self.lease(until: 0)
         }
@@ -58,7 +58,7 @@ struct LeaseTests {
     func `A lease file that is gone or damaged leaves the lease as it was`(text: String?) {
         var lease = Lease(boot: Self.boot)
         #expect(!lease.isOver(at: 0) { self.lease(until: 12 * Self.second) })
-        #expect(end(of: &lease, from: lease.nextLook) { _ in text.map { Array($0.utf8) } } == 12 * Self.second)
+        #expect(end(of: &lease, from: lease.nextCheck) { _ in text.map { Array($0.utf8) } } == 12 * Self.second)
     }
 
     @Test func `A lease of another boot is over, and where none was ever written there is none`() {

@@ -50,7 +50,7 @@ struct ArchiveTests {
     }
 
     func isEmpty(_ store: ImageStore) async throws -> Bool {
-        let spooled = (try? FileManager.default.contentsOfDirectory(atPath: store.arrivals)) ?? []
+        let spooled = (try? FileManager.default.contentsOfDirectory(atPath: store.importSpool)) ?? []
         return try await store.jobs().isEmpty && spooled.isEmpty
     }
 

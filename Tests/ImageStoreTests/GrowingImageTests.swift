@@ -110,13 +110,13 @@ struct GrowingImageTests {
         let seal = try #require(try await home.store(source(3, images: scratch("images"))).seal)
         let outgoing = try await home.outgoing(job, generation(3))
         let limit = ByteCount.bytes(Int64(outgoing.dataLength) + 1000)
-        let first = try await away.incoming(job, generation(1), room: limit)
+        let first = try await away.incoming(job, generation(1), spaceLimit: limit)
         try await first.write([UInt8](repeating: 1, count: 800), at: 0)
-        var second: IncomingImage? = try await away.incoming(job, generation(2), room: limit)
+        var second: IncomingImage? = try await away.incoming(job, generation(2), spaceLimit: limit)
         try await second?.write([UInt8](repeating: 2, count: 200), at: 0)
         do {
             // One whose index is here is not bounded so, and counts in full.
-            let whole = try await away.incoming(job, generation(3), room: .zero)
+            let whole = try await away.incoming(job, generation(3), spaceLimit: .zero)
             #expect(try await whole.begin(index: outgoing.index, seal: seal) == outgoing.dataLength)
             for incoming in [first, second] {
                 let error = await storeError { try await incoming?.write([1], at: incoming === first ? 800 : 200) }

@@ -61,7 +61,7 @@ struct Alarm {
     mutating func clear() { end = 0 }
 
     /// Returns the signal that is due now, each only once.
-    mutating func ring() -> Int32? {
+    mutating func takeDueSignal() -> Int32? {
         guard end > 0 else { return nil }
         let now = wallClockNanoseconds()
         if now >= end {

@@ -31,19 +31,20 @@ final class Fence: Sendable {
     /// Becomes readable when ``isClosed`` has become true, and stays so.
     let event: Int32
     /// The write end of the pipe behind ``event``.
-    private let bell: Int32
+    private let wakePipe: Int32
 
     /// Starts enforcing the lease; nil if the container has none.
     ///
     /// An already expired lease closes the fence immediately.
-    init?(_ specification: ShimSpecification, governor: Governor?) {
+    init?(_ specification: ShimSpecification, emulator: CgroupEmulator?) {
         guard let lease = specification.lease else { return nil }
         path = lease
         processes = specification.processes
-        freezer = Freezer(specification, governor: governor)
+        freezer = Freezer(specification, emulator: emulator)
         var ends: (Int32, Int32) = (-1, -1)
         guard unsafe godwit_pipe(&ends.0, &ends.1) == 0 else { fail("cannot make a pipe: error \(errno)") }
-        (event, bell) = ends
+        event = ends.0
+wakePipe = ends.1
         var first = Lease(boot: bootID())
         if first.isOver(at: bootNanoseconds(), file: read) {
             close()
@@ -66,7 +67,7 @@ final class Fence: Sendable {
 
     private func close() {
         phase.store(.closed, ordering: .releasing)
-        writeAll([1], to: bell)
+        writeAll([1], to: wakePipe)
     }
 
     // MARK: The thread
@@ -78,7 +79,7 @@ final class Fence: Sendable {
         repeat {
             while !lease.isOver(at: bootNanoseconds(), file: read) {
                 var wait = pollfd(fd: timer, events: Int16(POLLIN), revents: 0)
-                if timer >= 0 { godwit_set_boot_timer(timer, lease.nextLook) }
+                if timer >= 0 { godwit_set_boot_timer(timer, lease.nextCheck) }
                 // Without a timer (out of descriptors), poll every 500 ms.
                 _ = unsafe poll(&wait, 1, timer >= 0 ? -1 : 500)
             }
@@ -109,19 +110,19 @@ final class Fence: Sendable {
 private struct Freezer {
     let file: String?
     /// Freezes a container that has no cgroup.
-    let governor: Governor?
+    let emulator: CgroupEmulator?
     let markFile: String
 
-    init?(_ specification: ShimSpecification, governor: Governor?) {
+    init?(_ specification: ShimSpecification, emulator: CgroupEmulator?) {
         guard let mark = specification.leaseMark else { return nil }
         file = specification.freezer
-        self.governor = governor
+        self.emulator = emulator
         markFile = mark
     }
 
     func freeze() -> Bool {
-        governor?.freeze()
-        guard let file else { return governor != nil }
+        emulator?.freeze()
+        guard let file else { return emulator != nil }
         let descriptor = unsafe godwit_open(file, O_WRONLY | O_CLOEXEC, 0)
         guard descriptor >= 0 else { return false }
         defer { close(descriptor) }

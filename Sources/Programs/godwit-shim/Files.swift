@@ -25,13 +25,13 @@ func readFile(_ path: String, limit: Int) -> [UInt8]? {
 /// The buffer is not zeroed, so its pages stay unallocated for a container that prints little.
 func readPipe(_ descriptor: Int32) -> [UInt8]? {
     let limit = 64 << 10
-    var isEarly = false
-    let bytes = unsafe [UInt8](unsafeUninitializedCapacity: limit) { room, count in
-        let result = unsafe read(descriptor, room.baseAddress, limit)
-        isEarly = result < 0 && (errno == EAGAIN || errno == EINTR)
+    var shouldRetry = false
+    let bytes = unsafe [UInt8](unsafeUninitializedCapacity: limit) { buffer, count in
+        let result = unsafe read(descriptor, buffer.baseAddress, limit)
+        shouldRetry = result < 0 && (errno == EAGAIN || errno == EINTR)
         count = max(0, result)
     }
-    return isEarly ? nil : bytes
+    return shouldRetry ? nil : bytes
 }
 
 /// Writes all bytes; false when some could not be written.

@@ -7,15 +7,15 @@ struct Lease {
     let boot: String
     private var end = Int64.max
     /// When to check next: at the next read of the file or at the expiry, whichever comes first.
-    private(set) var nextLook: Int64 = 0
+    private(set) var nextCheck: Int64 = 0
 
     init(boot: String) { self.boot = boot }
 
     /// Whether the lease has expired; `file` is called only when a read is due, and returns nil on failure.
     mutating func isOver(at now: Int64, file: () -> [UInt8]?) -> Bool {
-        if now < nextLook { return false }
+        if now < nextCheck { return false }
         if let text = file() { take(text) }
-        nextLook = min(end, now + Self.interval)
+        nextCheck = min(end, now + Self.interval)
         return now >= end
     }
 

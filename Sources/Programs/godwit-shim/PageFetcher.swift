@@ -16,7 +16,7 @@ struct PageFetcher {
     private static let mark = "pages"
 
     private let process: pid_t
-    /// Becomes readable when ``look()`` should be called.
+    /// Becomes readable when ``handleEvents()`` should be called.
     let events: Int32
     private var isHeld = false
     private var hasEnded = false
@@ -63,7 +63,7 @@ struct PageFetcher {
                 pollfd(fd: events, events: Int16(POLLIN), revents: 0),
             ]
             _ = unsafe poll(&waits, 2, Int32(left))
-            look()
+            handleEvents()
             guard waits[0].revents != 0 else { continue }
             var byte: UInt8 = 1
             return unsafe read(pipe, &byte, 1) == 1
@@ -72,7 +72,7 @@ struct PageFetcher {
     }
 
     /// Handles the daemon's pending ptrace stops and its exit.
-    mutating func look() {
+    mutating func handleEvents() {
         godwit_clear_child_events(events)
         var status: Int32 = 0
         while !hasEnded, !isHeld {
@@ -88,9 +88,9 @@ struct PageFetcher {
                     isHeld = true
                     hasFailed = true
                 }
-            } else if status & 0xFF == 0x7F {
+            } else if isStopStatus(status) {
                 // Forward a signal, but not a group stop, which has an event number in the third byte.
-                godwit_trace_continue(process, status >> 16 == 0 ? (status >> 8) & 0xFF : 0)
+                godwit_trace_continue(process, status >> 16 == 0 ? stopSignal(status) : 0)
             } else {
                 hasEnded = true
                 if status != 0 { hasFailed = true }
@@ -108,7 +108,7 @@ struct PageFetcher {
             let found = unsafe waitpid(process, &status, 0)
             if found < 0 && errno == EINTR { continue }
             if found < 0 { break }
-            if status & 0xFF == 0x7F { godwit_trace_continue(process, 0) } else { hasEnded = true }
+            if isStopStatus(status) { godwit_trace_continue(process, 0) } else { hasEnded = true }
         }
     }
 }

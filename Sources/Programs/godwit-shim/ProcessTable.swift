@@ -8,7 +8,12 @@ struct ProcessTable {
         let threads: [pid_t]
     }
 
-    private var entries: [Entry] = []
+    // Indexes into `statusFields`, which starts at field 3 of /proc/PID/stat.
+private static var threadCountField: Int { 17 }
+private static var cpuTimeFields: ClosedRange<Int> { 11...14 }
+private static var childTimeFields: ClosedRange<Int> { 13...14 }
+
+private var entries: [Entry] = []
     /// The CPU time of the processes and their reaped children, in microseconds.
     private(set) var cpuTime: Int64 = 0
 
@@ -20,15 +25,15 @@ struct ProcessTable {
         var waiting = children(of: getpid(), threads: [getpid()])
         while let pid = waiting.popLast() {
             guard let status = Self.status("/proc/\(pid)/stat") else { continue }
-            let threads = Self.number(status[17]) == 1 ? [pid] : numberedEntries(in: "/proc/\(pid)/task")
+            let threads = Self.number(status[Self.threadCountField]) == 1 ? [pid] : numberedEntries(in: "/proc/\(pid)/task")
             entries.append(Entry(pid: pid, threads: threads))
-            cpuTime += Self.microseconds(status[11...14])
+            cpuTime += Self.microseconds(status[Self.cpuTimeFields])
             waiting += children(of: pid, threads: threads)
         }
     }
 
     /// The CPU time of the children that the shim has reaped, in microseconds.
-    static var reapedTime: Int64 { status("/proc/self/stat").map { microseconds($0[13...14]) } ?? 0 }
+    static var reapedTime: Int64 { status("/proc/self/stat").map { microseconds($0[childTimeFields]) } ?? 0 }
 
     var threadCount: Int64 { Int64(entries.reduce(0) { $0 + $1.threads.count }) }
 
@@ -59,16 +64,16 @@ struct ProcessTable {
     private func kibibytes(in file: String, _ keys: [String]) -> Int64 {
         var total: Int64 = 0
         for entry in entries where entry.pid != runtime {
-            for line in (readFile("/proc/\(entry.pid)/\(file)", limit: 8192) ?? []).split(separator: 10)
+            for line in (readFile("/proc/\(entry.pid)/\(file)", limit: 8192) ?? []).split(separator: UInt8(ascii: "\n"))
             where keys.contains(where: { line.starts(with: $0.utf8) }) {
-                total += Self.number(line.filter { (48...57).contains($0) }[...]) << 10
+                total += Self.number(line.filter { (UInt8(ascii: "0")...UInt8(ascii: "9")).contains($0) }[...]) << 10
             }
         }
         return total
     }
 
     private static func status(_ path: String) -> [ArraySlice<UInt8>]? {
-        statusFields(path).flatMap { $0.count > 17 ? $0 : nil }
+        statusFields(path).flatMap { $0.count > threadCountField ? $0 : nil }
     }
 
     private static func microseconds(_ ticks: ArraySlice<ArraySlice<UInt8>>) -> Int64 {

@@ -18,7 +18,7 @@ struct Shim {
     /// Enforces the node's lease; nil if the container has none.
     private let fence: Fence?
     /// nil when the container has a cgroup.
-    private let governor: Governor?
+    private let emulator: CgroupEmulator?
     /// The page daemon of a post-copy restore, if any.
     private var fetcher: PageFetcher?
     /// nil unless the container is reused.
@@ -28,8 +28,8 @@ struct Shim {
 
     init(_ specification: ShimSpecification) {
         self.specification = specification
-        governor = Governor()
-        fence = Fence(specification, governor: governor)
+        emulator = CgroupEmulator()
+        fence = Fence(specification, emulator: emulator)
         log = LogWriter(
             folder: "logs",
             fileBytes: specification.logFileBytes,
@@ -51,9 +51,9 @@ struct Shim {
         let first: pid_t
         var runtime: pid_t?
         if let processFile = specification.processFile {
-            let pacemaker = Pacemaker(before: specification.processes)
+            let lockWarmer = CgroupLockWarmer(before: specification.processes)
             let start = wait(for: startRuntime())
-            pacemaker.end()
+            lockWarmer.end()
             if start.isFenced || start.status != 0 && fence?.isClosed == true { return finishFencedStart() }
             guard start.status == 0, fetcher?.hasFailed != true else { return finishFailedStart(start.status ?? -1) }
             guard let text = readFile(processFile, limit: 64),
@@ -64,12 +64,12 @@ struct Shim {
             first = startRuntime()
             runtime = first
         }
-        governor?.start(runtime: runtime)
+        emulator?.start(runtime: runtime)
         fence?.containerRuns()
         announce(first)
         let end = wait(for: first)
         let moment = wallClockNanoseconds()
-        governor?.finish()
+        emulator?.finish()
         // The exit of the init process has ended its whole PID namespace.
         fetcher?.end()
         drain()
@@ -162,7 +162,7 @@ struct Shim {
         while true {
             let ended = unsafe waitpid(-1, &status, WNOHANG)
             // This is the page daemon, held at its exit; the container's processes were killed above.
-            if ended > 0, status & 0xFF == 0x7F { godwit_trace_continue(ended, 0) }
+            if ended > 0, isStopStatus(status) { godwit_trace_continue(ended, 0) }
             if ended > 0 || (ended < 0 && errno == EINTR) { continue }
             if ended < 0 { break }
             for child in children(of: getpid(), threads: [getpid()]) { kill(child, SIGKILL) }
@@ -197,7 +197,7 @@ struct Shim {
         while true {
             let isClosing = !isKilled && fence?.isClosed == true
             isKilled = isKilled || isClosing
-            fetcher?.look()
+            fetcher?.handleEvents()
             let isLost = fetcher?.hasFailed == true
             if isClosing || isLost {
                 // Kill the init first, so that it cannot see the others die and exit normally. Then kill the others
@@ -206,7 +206,7 @@ struct Shim {
                 _ = killContainer()
             }
             // The child is not reaped yet, so its PID cannot have been reused.
-            if let signal = alarm.ring() { kill(child, signal) }
+            if let signal = alarm.takeDueSignal() { kill(child, signal) }
             // Without a pidfd (out of descriptors), poll for the exit.
             let hasEnded = copyOutput(
                 orUntil: watch,
@@ -221,7 +221,7 @@ struct Shim {
             if reaped == child {
                 status = Self.programStatus(status, name: name ?? [])
                 // A container that exited by itself at the last moment does not count as fenced.
-                let wasKilled = status & 0x7f == SIGKILL
+                let wasKilled = terminatingSignal(status) == SIGKILL
                 let isByFence = isFenced && wasKilled || fence?.hasKilled == true
                 return End(status: status, isFenced: isByFence, isLost: isLost && wasKilled)
             }
@@ -236,8 +236,8 @@ struct Shim {
     ///
     /// PID 1 cannot kill itself with a signal, so it exits with 128 + N after renaming itself to `signal N`.
     private static func programStatus(_ status: Int32, name: [UInt8]) -> Int32 {
-        let signal = ((status >> 8) & 0xff) - 128
-        return status & 0x7f == 0 && signal > 0 && name == Array("signal \(signal)\n".utf8) ? signal : status
+        let signal = exitCode(status) - 128
+        return terminatingSignal(status) == 0 && signal > 0 && name == Array("signal \(signal)\n".utf8) ? signal : status
     }
 
     /// Waits for output, for `watch` or for the end of the lease; true when `watch` is ready.
@@ -313,8 +313,8 @@ struct Shim {
         let ending =
             switch end.status {
             case nil: "unknown"
-            case .some(let status) where status & 0x7f == 0: "code \((status >> 8) & 0xff)"
-            case .some(let status): "signal \(status & 0x7f)"
+            case .some(let status) where terminatingSignal(status) == 0: "code \(exitCode(status))"
+            case .some(let status): "signal \(terminatingSignal(status))"
             }
         let record = """
             ended \(ending)
@@ -331,7 +331,7 @@ struct Shim {
     }
 
     private func memoryKills() -> Int {
-        if let governor { return Int(governor[GODWIT_MEMORY_KILLS]) }
+        if let emulator { return Int(emulator[GODWIT_MEMORY_KILLS]) }
         guard let path = specification.memoryEvents, let text = readFile(path, limit: 4096) else { return 0 }
         for line in text.split(separator: UInt8(ascii: "\n")) {
             let words = line.split(separator: UInt8(ascii: " "))

@@ -17,8 +17,10 @@ struct TaskRelay {
     init() {
         var ends: (Int32, Int32) = (-1, -1)
         _ = unsafe godwit_packet_pair(&ends.0, &ends.1)
-        (socket, input) = ends
-        (requests, results) = (Self.makePipe("task-requests"), Self.makePipe("task-results"))
+        socket = ends.0
+input = ends.1
+        requests = Self.makePipe("task-requests")
+        results = Self.makePipe("task-results")
         journal = unsafe godwit_open("task-journal", O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o600)
         if min(socket, requests, results, journal) < 0 { fail("cannot prepare for tasks: error \(errno)") }
         _ = godwit_set_blocking(socket, 0)

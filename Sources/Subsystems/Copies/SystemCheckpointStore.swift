@@ -206,7 +206,7 @@ package struct SystemCheckpointStore: CheckpointStore {
         }
         return TranslatedIncomingCopy(
             copy: try await translated {
-                try await store.incoming(job, generation, sharing: sharing, room: copyLimit - used)
+                try await store.incoming(job, generation, sharing: sharing, spaceLimit: copyLimit - used)
             },
             job: job,
             generation: generation,
@@ -222,7 +222,7 @@ package struct SystemCheckpointStore: CheckpointStore {
     package func isNearlyFull() async -> Bool {
         if disk.absence() != nil { return true }
         guard let used = try? await store.totalStoredBytes() else { return true }
-        return used.rawValue >= copyLimit.rawValue / 10 * 9 || !store.hasRoom
+        return used.rawValue >= copyLimit.rawValue / 10 * 9 || !store.hasFreeSpace
     }
 
     /// Runs `body` and throws a `RestoreProblem`, which says whether the checkpoint is at fault.

@@ -31,7 +31,7 @@ extension ContainerCommand {
                 return false
             }
             tasks.addTask(name: "command.rest") {
-                try await endWhatOutlivesIt()
+                try await killLeftoverProcesses()
                 return false
             }
             tasks.addTask(name: "command.output") {

@@ -87,7 +87,7 @@ package struct ContainerError: Error, Equatable, Sendable, CustomStringConvertib
 }
 
 /// Runs `body`, and wraps a failed system call in an error that names `activity`.
-func explaining<Result: ~Copyable>(
+func withErrorContext<Result: ~Copyable>(
     _ activity: @autoclosure () -> String,
     _ body: () throws(SystemError) -> Result
 ) throws(ContainerError)

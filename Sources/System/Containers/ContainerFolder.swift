@@ -87,7 +87,7 @@ struct ContainerFolder: Sendable, Equatable {
                 remedy: "Remove it first, or start the job's next incarnation."
             )
         }
-        try explaining("making the container's folder") { () throws(SystemError) in
+        try withErrorContext("making the container's folder") { () throws(SystemError) in
             for folder in [bundle, rootMount, work, logs, criuWork, "\(path)/etc"] {
                 try FileSystem.createFolder(folder, mode: 0o755)
             }
@@ -126,7 +126,7 @@ struct ContainerFolder: Sendable, Equatable {
     ///
     /// `volatile`: the layer lives no longer than the container, so its writes need not be forced to disk.
     func mountRoot(image: PreparedImage, mappedBy map: IDMap? = nil) throws {
-        try explaining("mounting the container's root file system") { () throws(SystemError) in
+        try withErrorContext("mounting the container's root file system") { () throws(SystemError) in
             try mountLayers(over: image.rootFolder, mappedBy: map, mayLackMap: image.key.isOfFolder)
         }
     }
@@ -179,7 +179,7 @@ struct ContainerFolder: Sendable, Equatable {
         let encoder = JSONEncoder()
         let recordBytes = try encoder.encode(record)
         let specificationBytes = try encoder.encode(specification)
-        try explaining("writing the container's configuration") { () throws(SystemError) in
+        try withErrorContext("writing the container's configuration") { () throws(SystemError) in
             try FileSystem.writePlain(Array(specificationBytes), to: configuration)
             try FileSystem.writePlain(Array(options.utf8), to: criuOptions)
             // The record is written last, because its presence marks the folder as complete.

@@ -10,7 +10,7 @@ extension ContainerRuntime {
     /// processes have exited. Containers in `held` stay frozen, because the caller must first decide whether they may
     /// run. Only the leftovers of interrupted removals are deleted.
     package func adopt(holding held: Set<ContainerID> = []) async throws -> [AdoptedContainer] {
-        let names = try explaining("looking for containers") { () throws(SystemError) in
+        let names = try withErrorContext("looking for containers") { () throws(SystemError) in
             try FileSystem.list(configuration.containersFolder)
         }
         var adopted: [AdoptedContainer] = []
@@ -76,7 +76,7 @@ extension ContainerRuntime {
                 found.state = .exited(exit)
             } else if process.identity.isAlive {
                 // On failure the container keeps running in its current cgroup.
-                await bestEffort("repair a cgroup", of: id) { try await repairPlace(of: id, process.identity) }
+                await bestEffort("repair a cgroup", of: id) { try await repairCgroup(of: id, process.identity) }
                 if record.devices != nil { bestEffort("create device files", of: id) { try placeDeviceFiles(in: folder) } }
                 setKillOrder(.withDeadline, of: id)
                 if !held.contains(id) {

@@ -5,8 +5,8 @@ internal import LinuxSystem
 // Limits, accounting, freezing and killing all go through a container's cgroup, so its processes must be in it.
 extension ContainerRuntime {
     /// Kills a container whose first process is not in its cgroup, and throws.
-    func requirePlace(of running: RunningContainer, in cgroup: Cgroup) throws(ContainerError) {
-        guard let other = cgroup.otherPlace(of: running.process) else { return }
+    func requireCgroup(of running: RunningContainer, in cgroup: Cgroup) throws(ContainerError) {
+        guard let other = cgroup.otherCgroupPath(of: running.process) else { return }
         // Killing the init process ends its whole PID namespace.
         if let process = try? Pidfd(of: running.process) { try? process.signal(SIGKILL) }
         throw ContainerError(
@@ -19,9 +19,9 @@ extension ContainerRuntime {
     /// Moves a container into its own cgroup, if it runs in another one of the slice.
     ///
     /// On cgroup v2, releases before 0.5.0 restored a container into the cgroup that it was dumped from.
-    func repairPlace(of id: ContainerID, _ process: ProcessIdentity) async throws {
+    func repairCgroup(of id: ContainerID, _ process: ProcessIdentity) async throws {
         guard let slice, let own = try group(of: id) as? Cgroup else { return }
-        guard let path = own.otherPlace(of: process), FileSystem.parent(of: path) == slice.path else { return }
+        guard let path = own.otherCgroupPath(of: process), FileSystem.parent(of: path) == slice.path else { return }
         let other = try slice.cgroup(FileSystem.name(of: path))
         try own.takeProcesses(of: other)
         try await other.remove()

@@ -16,17 +16,17 @@ package struct ContainerCommand: Sendable {
     /// Waits for the exit code; an interactive container exits with its main program's code.
     package func status() async -> Int32 {
         let status = await program.status()
-        attended?.tellInit(InitProcess.endedSignal, status)
+        attended?.signalInit(InitProcess.endedSignal, status)
         return status
     }
 
     /// Waits for an interactive job's main program, then kills the processes that would keep its output open.
     ///
     /// Returns immediately for `job exec`.
-    package func endWhatOutlivesIt() async throws {
+    package func killLeftoverProcesses() async throws {
         guard let first = attended?.readProcess()?.identity.pid else { return }
         try await waitUntil(every: .milliseconds(100)) { Self.session(folder).map { Glibc.kill($0, 0) != 0 } ?? false }
-        if attended?.isOfApptainer == true {
+        if attended?.usesApptainer == true {
             // Under Apptainer the program ran outside the container, so its orphans are found by process group.
             if let session = Self.session(folder) { _ = Glibc.kill(-session, SIGKILL) }
             return
@@ -63,15 +63,15 @@ extension RuntimeSpecification {
 }
 
 extension ContainerFolder {
-    fileprivate func tellInit(_ signal: Int32, _ value: Int32 = 0) {
+    fileprivate func signalInit(_ signal: Int32, _ value: Int32 = 0) {
         guard let process = readProcess()?.identity, process.isAlive else { return }
         // Signal godwit-init directly, because Apptainer would forward the signal without its value.
-        guard let first = isOfApptainer ? ProcessTree.children(of: process.pid).first : process.pid else { return }
+        guard let first = usesApptainer ? ProcessTree.children(of: process.pid).first : process.pid else { return }
         _ = unsafe sigqueue(first, signal, sigval(sival_int: value))
     }
 
     /// Makes an interactive container exit as if by SIGHUP, unless it already has an exit code.
-    fileprivate func hangUp() { tellInit(InitProcess.endedSignal, 128 + SIGHUP) }
+    fileprivate func hangUp() { signalInit(InitProcess.endedSignal, 128 + SIGHUP) }
 
     /// Waits up to `limit` while any command that is younger than `limit` meets the condition.
     fileprivate func waitForCommands(within limit: Duration, where isAwaited: (String) -> Bool) async throws {
@@ -121,7 +121,7 @@ extension ContainerRuntime {
         let document = try JSONEncoder().encode(process)
         let words = ["exec", "--process", folder + "/process.json", "--pid-file", folder + "/pid", id.rawValue]
         var command = ProgramCommand.tool(runc.path, ["--root", configuration.runcRoot] + words).withOpenUmask
-        let program = try explaining("starting a program in the container") { () throws(SystemError) in
+        let program = try withErrorContext("starting a program in the container") { () throws(SystemError) in
             try FileSystem.createFolder(folder, mode: 0o700)
             try FileSystem.writePlain(Array(document), to: folder + "/process.json")
             if let apptainer, let layout = ApptainerRoot.layout(of: container) {
@@ -133,10 +133,10 @@ extension ContainerRuntime {
                     pidFile: folder + "/pid"
                 )
             }
-            return try AttachedProgram(command, terminal: terminal, isRaw: !container.isOfApptainer)
+            return try AttachedProgram(command, terminal: terminal, isRaw: !container.usesApptainer)
         }
         let attended = arguments.isEmpty ? container : nil
-        attended?.tellInit(InitProcess.attachedSignal)
+        attended?.signalInit(InitProcess.attachedSignal)
         return ContainerCommand(program: program, group: try group(of: id), folder: folder, attended: attended)
     }
 

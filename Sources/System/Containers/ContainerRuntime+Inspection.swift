@@ -26,7 +26,7 @@ extension ContainerRuntime {
         guard result.isSuccess else {
             throw ContainerError(
                 .runtimeFailed,
-                "The container could not be started: \(lastSentence(of: result.complaint))",
+                "The container could not be started: \(lastErrorLine(of: result.complaint))",
                 remedy: "Start the job again."
             )
         }
@@ -49,7 +49,7 @@ extension ContainerRuntime {
             return try await launchRestore(request, folder, cgroup)
         }
         let script = folder.inspection
-        try FileSystem.writePlain(Array(Self.question.utf8), to: script)
+        try FileSystem.writePlain(Array(Self.actionScript.utf8), to: script)
         try FileSystem.setMode(script, 0o700)
         let options = try FileSystem.read(folder.criuOptions) + Array("action-script \"\(script)\"\n".utf8)
         try FileSystem.writePlain(options, to: folder.criuOptions)
@@ -82,7 +82,7 @@ extension ContainerRuntime {
     }
 
     /// CRIU's action script; it times out after at least 30 s, in case the agent was killed.
-    private static let question = """
+    private static let actionScript = """
         #!/bin/sh
         [ "$CRTOOLS_SCRIPT_ACTION" = post-restore ] || exit 0
         : >"$0.asked"

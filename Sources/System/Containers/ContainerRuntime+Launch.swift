@@ -54,7 +54,7 @@ extension ContainerRuntime {
             if case .restore = operation { configuration.checkpointTimeout } else { configuration.startTimeout }
         let shim = shim
         let text = lines.joined(separator: "\n") + "\n"
-        let spawned: (pid: Int32, report: Int32) = try explaining("starting the shim") { () throws(SystemError) in
+        let spawned: (pid: Int32, report: Int32) = try withErrorContext("starting the shim") { () throws(SystemError) in
             try FileSystem.writePlain(Array(text.utf8), to: folder.shimSpecification)
             return try OwnedDescriptor.pipe().take { (reading, writing) throws(SystemError) in
                 let pid = try ProcessRunner.spawn(
@@ -66,7 +66,7 @@ extension ContainerRuntime {
         }
         let restoreLog = "\(folder.criuWork)/restore.log"
         let report = await onThread {
-            Self.firstLine(of: spawned.report, timeout: timeout) { CRIULog.hasGivenUp(restoreLog) }
+            Self.firstLine(of: spawned.report, timeout: timeout) { CRIULog.reportsFatalError(restoreLog) }
         }
         let words = report?.split(separator: " ", maxSplits: 3).map(String.init) ?? []
         if words.count >= 3, words[0] == "running", let pid = Int32(words[1]), let ticks = UInt64(words[2]) {
@@ -87,7 +87,7 @@ extension ContainerRuntime {
         }
         _ = try? await watcher.exit(of: spawned.pid)
         guard let report else {
-            if CRIULog.hasGivenUp(restoreLog) { throw failure(of: operation, folder, shimSaid: "CRIU did not exit.") }
+            if CRIULog.reportsFatalError(restoreLog) { throw failure(of: operation, folder, shimSaid: "CRIU did not exit.") }
             throw ContainerError(
                 .timedOut,
                 "The container did not start within \(timeout.text).",

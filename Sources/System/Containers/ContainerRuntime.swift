@@ -21,9 +21,9 @@ package final class ContainerRuntime: Sendable {
     let shim: String
     /// The path of godwit-init; nil if it is not installed, in which case each job's program runs as PID 1.
     let initProgram: String?
-    let arrivals = Mutex<[ContainerID: PostCopyServer]>([:])
+    let postCopyServers = Mutex<[ContainerID: PostCopyServer]>([:])
     /// Containers whose restore failed after they may have run.
-    let ranInVain = Mutex<Set<ContainerID>>([])
+    let resumedBeforeFailure = Mutex<Set<ContainerID>>([])
     private let watches = Mutex<[ContainerID: Task<ContainerExit, Never>]>([:])
     /// The frame buffers of containers whose network is locked.
     let holds = Mutex<[ContainerID: NetworkHold]>([:])
@@ -48,7 +48,7 @@ package final class ContainerRuntime: Sendable {
         shim = try Self.findShim(configuration)
         let initProgram = FileSystem.parent(of: shim) + "/godwit-init"
         self.initProgram = FileSystem.isExecutable(initProgram) ? initProgram : nil
-        watcher = try explaining("preparing to watch processes") { () throws(SystemError) in
+        watcher = try withErrorContext("preparing to watch processes") { () throws(SystemError) in
             try FileSystem.createFolder(configuration.containersFolder, mode: 0o700)
             try FileSystem.createFolder(configuration.runcRoot, mode: 0o700)
             // CRIU must traverse this folder from a user namespace; runc's files in it stay private.
@@ -112,7 +112,8 @@ package final class ContainerRuntime: Sendable {
         var map: IDMap?
         if request.setup.isPortable == true {
             let hostUser = PortableContainer.hostUser(of: request, unixUser: paths.unixUser)
-            (bundle.portable, map) = ((hostUser, try portableCRIU()), try layerMap(root: hostUser))
+            bundle.portable = (hostUser, try portableCRIU())
+            map = try layerMap(root: hostUser)
         } else if request.isolation != nil, paths.unixUser == nil, Privileges.current.isRoot {
             map = try layerMapIfSupported()
             bundle.hasUserNamespace = map != nil
@@ -123,7 +124,7 @@ package final class ContainerRuntime: Sendable {
         let specification = try bundle.specification(for: unlimited)
         let hasNetworkHook = specification.makesNetwork && request.network != nil
         try specification.process.requireRights(allowing: configuration.allowedCapabilities)
-        return try await undoing(request.id) {
+        return try await removingOnFailure(request.id) {
             try folder.create(
                 image: request.image,
                 hostname: request.hostname,
@@ -188,7 +189,7 @@ package final class ContainerRuntime: Sendable {
                 hasNetworkHook
                 ? try await settingUpNetwork(request.network, of: request.id, isHeld: false, during: run)
                 : try await run()
-            if let cgroup = group as? Cgroup { try requirePlace(of: running, in: cgroup) }
+            if let cgroup = group as? Cgroup { try requireCgroup(of: running, in: cgroup) }
             if isHeld { try await startInspected(running, as: inspected, specification.process.user) }
             // runc converts v1's shares to v2's weight by another rule than ours.
             if (group as? Cgroup)?.hierarchy.mode == .v2 { bestEffort("set the CPU weight", of: request.id) { try group.setCPUWeight(request.cpuAllocation) } }
@@ -205,7 +206,7 @@ package final class ContainerRuntime: Sendable {
     /// Runs a start or restore, and removes the container if it fails.
     ///
     /// Cleanup errors are only logged, so that they do not hide the original error.
-    func undoing(
+    func removingOnFailure(
         _ id: ContainerID,
         _ body: () async throws -> RunningContainer
     ) async throws -> RunningContainer {
@@ -213,7 +214,7 @@ package final class ContainerRuntime: Sendable {
             throw error
         } catch {
             let folder = try folder(of: id)
-            arrivals.withLock { $0[id] = nil }
+            postCopyServers.withLock { $0[id] = nil }
             // Disconnect first, so that peers do not see resets for connections that continue on another node.
             // This fails if the network was never created.
             try? await cutNetwork(of: id)
@@ -306,10 +307,10 @@ package final class ContainerRuntime: Sendable {
         try await onThread { [stage = rootStage(of: id)] in
             stage.clear()
             return Result {
-                try explaining("removing the container's folder") { () throws(SystemError) in try folder.remove() }
+                try withErrorContext("removing the container's folder") { () throws(SystemError) in try folder.remove() }
             }
         }.get()
-        arrivals.withLock { $0[id] = nil }
+        postCopyServers.withLock { $0[id] = nil }
         disk.withLock { disk in
             disk.watch.remove(id)
             disk.inodes.remove(id)
@@ -329,7 +330,7 @@ package final class ContainerRuntime: Sendable {
         let known = "\(configuration.runcRoot)/\(id)"
         if !FileSystem.exists(known) { return }
         // A CRIU that was killed leaves the container's root mounted here.
-        try explaining("unmounting what is left in \(known)") { () throws(SystemError) in
+        try withErrorContext("unmounting what is left in \(known)") { () throws(SystemError) in
             try Mounts.unmountAll(within: known)
         }
         let result = try await runc.run(

@@ -57,7 +57,9 @@ package struct ContainersConfiguration: Sendable, Equatable {
     package init(stateFolder: String, runtimeFolder: String) {
         self.stateFolder = stateFolder
         self.runtimeFolder = runtimeFolder
-        (runc, umoci, skopeo) = ("runc", "umoci", "skopeo")
+        runc = "runc"
+        umoci = "umoci"
+        skopeo = "skopeo"
         logFileLimit = .mebibytes(16)
         logFileCount = 4
         startTimeout = .seconds(60)

@@ -5,7 +5,7 @@ package import LinuxSystem
 /// The unpacking tools run with the agent's privileges, so Landlock restricts their writes to the target folder. The
 /// caller checks the exit status.
 package struct Extractor: Sendable {
-    private static let source = WriteConfinement.path(ofInput: 0)
+    private static let source = WriteSandbox.path(ofInput: 0)
     /// The most layers that an image may have; each needs a file descriptor.
     private static let layerLimit = 500
 
@@ -79,9 +79,9 @@ package struct Extractor: Sendable {
         for path in ["\(layout.folder)/index.json", "\(layout.folder)/oci-layout"] + blobs {
             guard let file = try? HeldFile(path) else { throw layout.damaged(FileSystem.name(of: path)) }
             let link = view + path.dropFirst(layout.folder.count)
-            try explaining("linking the image") { () throws(SystemError) in
+            try withErrorContext("linking the image") { () throws(SystemError) in
                 try FileSystem.createFolder(FileSystem.parent(of: link))
-                try FileSystem.link(link, to: WriteConfinement.path(ofInput: inputs.count))
+                try FileSystem.link(link, to: WriteSandbox.path(ofInput: inputs.count))
             }
             inputs.append(file)
         }
@@ -95,13 +95,13 @@ package struct Extractor: Sendable {
     }
 
     private func run(_ tool: Tool, _ arguments: [String], on inputs: [HeldFile]) async throws -> ProgramResult {
-        try explaining("making a folder for an archive") { () throws(SystemError) in
+        try withErrorContext("making a folder for an archive") { () throws(SystemError) in
             if !FileSystem.exists(target) { try FileSystem.createReadableFolder(target) }
         }
         return try await tool.run(
             arguments,
             forContainers: true,
-            confinement: WriteConfinement(to: target, inputs: inputs),
+            sandbox: WriteSandbox(to: target, inputs: inputs),
             timeout: timeout
         )
     }

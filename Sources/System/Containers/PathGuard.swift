@@ -18,11 +18,11 @@ struct PathGuard: Sendable {
     }
 
     /// A location in a file system, independent of the mount through which it is reached.
-    private struct Place {
+    private struct Location {
         let mount: MountEntry
         let path: NodePath
 
-        func overlaps(_ other: Place) -> Bool { mount.device == other.mount.device && path.overlaps(other.path) }
+        func overlaps(_ other: Location) -> Bool { mount.device == other.mount.device && path.overlaps(other.path) }
 
         /// Whether the location exposes a `/proc/PID/root`, which leads to all files of the node.
         var showsProcesses: Bool {
@@ -42,7 +42,7 @@ struct PathGuard: Sendable {
     func open(_ path: String, for use: Use) throws -> HeldFile? {
         guard let file = try reach(path, for: use) else { return nil }
         let mounts = try Machine.mounts()
-        guard let real = file.realPath, let place = Self.place(of: file, at: NodePath(real), in: mounts) else {
+        guard let real = file.realPath, let location = Self.location(of: file, at: NodePath(real), in: mounts) else {
             throw ContainerError(
                 .pathRefused,
                 "\(path) leads out of this node's file systems.",
@@ -51,8 +51,8 @@ struct PathGuard: Sendable {
         }
         let below =
             isRecursive && use != .image ? mounts.filter { NodePath(real).contains(NodePath($0.mountPoint)) } : []
-        let shown = [place] + below.map { Place(mount: $0, path: NodePath($0.root)) }
-        if let own = try privatePath(among: shown, at: NodePath(real), mounts) {
+        let exposed = [location] + below.map { Location(mount: $0, path: NodePath($0.root)) }
+        if let own = try privatePath(among: exposed, at: NodePath(real), mounts) {
             throw ContainerError(
                 .pathRefused,
                 "\(path) would expose \(own) to the job; no job may access Godwit's keys, state or sockets.",
@@ -60,8 +60,8 @@ struct PathGuard: Sendable {
             )
         }
         do throws(AccessDenial) { try securityContext?.check(real, isWritten: use == .mount(isWritten: true)) } catch {
-            let way = real == path ? "" : "\(path) leads to \(real). "
-            throw ContainerError(.pathRefused, way + error.reason, remedy: error.remedy)
+            let redirection = real == path ? "" : "\(path) leads to \(real). "
+            throw ContainerError(.pathRefused, redirection + error.reason, remedy: error.remedy)
         }
         return file
     }
@@ -103,7 +103,7 @@ struct PathGuard: Sendable {
     }
 
     /// Finds a private path of the agent that overlaps one of the locations.
-    private func privatePath(among shown: [Place], at real: NodePath, _ mounts: [MountEntry]) throws -> String? {
+    private func privatePath(among exposed: [Location], at real: NodePath, _ mounts: [MountEntry]) throws -> String? {
         let state = configuration.stateFolder
         // A subfolder of the state may be a separate file system, or a link to one.
         let parts = try FileSystem.list(state).map { "\(state)/\($0)" }
@@ -116,18 +116,18 @@ struct PathGuard: Sendable {
             }
             let found = file.realPath.map { NodePath($0) }
             if (found ?? NodePath(path)).overlaps(real) { return path }
-            guard let found, let own = Self.place(of: file, at: found, in: mounts) else { continue }
-            if shown.contains(where: own.overlaps) { return path }
+            guard let found, let own = Self.location(of: file, at: found, in: mounts) else { continue }
+            if exposed.contains(where: own.overlaps) { return path }
         }
-        return shown.contains(where: \.showsProcesses) ? "the node's /proc" : nil
+        return exposed.contains(where: \.showsProcesses) ? "the node's /proc" : nil
     }
 
     /// Locates an open file; nil if it was reached through a mount of another mount namespace.
-    private static func place(of file: HeldFile, at real: NodePath, in mounts: [MountEntry]) -> Place? {
+    private static func location(of file: HeldFile, at real: NodePath, in mounts: [MountEntry]) -> Location? {
         guard let number = file.mount, let mount = mounts.first(where: { $0.id == number }) else { return nil }
         var path = NodePath(mount.root)
         path.names += real.names.dropFirst(NodePath(mount.mountPoint).names.count)
-        return Place(mount: mount, path: path)
+        return Location(mount: mount, path: path)
     }
 }
 

@@ -13,7 +13,8 @@ struct PrivilegeInspection {
     private let mounts: Set<UInt64>
 
     init(of pid: Int32, as unixUser: UnixUser) throws {
-        (self.unixUser, process) = (unixUser, "/proc/\(pid)")
+        self.unixUser = unixUser
+        process = "/proc/\(pid)"
         root = try HeldFile("\(process)/root")
         let lines = try FileSystem.readText("\(process)/mountinfo").split(separator: "\n")
         mounts = Set(lines.compactMap { UInt64($0.prefix { $0 != " " }) })

@@ -115,16 +115,19 @@ package struct StartRequest: Sendable {
     ) {
         self.init(id: id, image: image)
         hostname = specification.hostname
-        (command, arguments) = (specification.command, specification.arguments)
+        command = specification.command
+        arguments = specification.arguments
         environment = specification.environment
         workingDirectory = specification.workingDirectory
         user = specification.user
-        (mounts, outputPaths) = (specification.mounts, specification.files.outputPaths)
+        mounts = specification.mounts
+        outputPaths = specification.files.outputPaths
         memoryLimit = specification.resources.memory
         processLimit = specification.resources.processLimit
         cpuLimit = specification.resources.cpuLimit
         killOrder = MemoryKillOrder(specification, memoryLimit: memoryLimit)
-        (setup, extraKeys) = (specification.container, specification.extraKeys)
+        setup = specification.container
+        extraKeys = specification.extraKeys
         self.devices = devices
     }
 }

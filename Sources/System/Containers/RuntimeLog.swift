@@ -31,7 +31,7 @@ enum RuntimeLog {
         func error(_ code: ContainerError.Code, _ reason: String, _ remedy: String) -> ContainerError {
             ContainerError(code, reason, remedy: remedy, details: message)
         }
-        if saysDiskIsFull(message) {
+        if reportsFullDisk(message) {
             return error(
                 .diskFull,
                 "The disk that holds the containers is full.",

@@ -38,7 +38,7 @@ struct Tool: Sendable {
         environment: [String] = ProcessRunner.toolEnvironment,
         input: String = "",
         forContainers: Bool = false,
-        confinement: WriteConfinement? = nil,
+        sandbox: WriteSandbox? = nil,
         mayConnect: (@Sendable (String, UInt16) -> Bool)? = nil,
         timeout: Duration
     ) async throws -> ProgramResult {
@@ -50,7 +50,7 @@ struct Tool: Sendable {
                 input: Array(input.utf8),
                 timeout: timeout,
                 mayConnect: mayConnect,
-                confinement: confinement
+                sandbox: sandbox
             )
         } catch let error as SystemError {
             throw ContainerError(error, while: "starting \(name)")
@@ -74,8 +74,19 @@ struct Tool: Sendable {
     static var searchPath: String { ProcessRunner.toolSearchPath }
 }
 
+/// Extracts the last line of a tool's error output, without log decoration; Go programs put the cause there.
+func lastErrorLine(of complaint: String) -> String {
+    let lines = complaint.split(separator: "\n").map { String($0) }
+    var line = lines.last(where: { !$0.allSatisfy(\.isWhitespace) }) ?? "it gave no reason."
+    if let range = line.firstRange(of: "msg=\"") {
+        line = String(line[range.upperBound...])
+        if let end = line.lastIndex(of: "\"") { line = String(line[..<end]) }
+    }
+    return line.count > 500 ? "\(line.prefix(500))..." : line
+}
+
 /// Whether a program's error output reports a full disk or an exceeded quota.
-func saysDiskIsFull(_ complaint: String) -> Bool {
+func reportsFullDisk(_ complaint: String) -> Bool {
     complaint.contains("no space left on device") || complaint.contains("No space left on device")
         || complaint.contains("disk quota exceeded") || complaint.contains("Disk quota exceeded")
 }

@@ -52,7 +52,7 @@ package struct TrackedMount: Sendable {
     /// Creates the journal's folder, and imports the segments from a checkpoint's or migration's images.
     package func prepare(images: String?) throws {
         try journals.create(key, in: sharedFolder)
-        if let images { try journal.takeIn(from: images, prefix: journals.exportPrefix(key)) }
+        if let images { try journal.importSegments(from: images, prefix: journals.exportPrefix(key)) }
     }
 
     /// Appends lines to a file, named by its path in the container; false if that is not in this mount.

@@ -4,7 +4,9 @@ package import ResourceSamples
 
 /// AMD GPUs as the amdgpu driver shows them in sysfs (Documentation/gpu/amdgpu); nothing needs to be installed for it.
 package struct AMDDevices: Sendable {
-    private let root: String
+    private static let pciVendorID = "0x1002"
+
+private let root: String
 
     /// Reads below another folder than /sys, for tests.
     package init(root: String = "/sys") { self.root = root }
@@ -19,7 +21,7 @@ package struct AMDDevices: Sendable {
         var samples: [DeviceSample] = []
         for card in cards {
             let device = "\(folder)/card\(card)/device"
-            guard line(device + "/vendor") == "0x1002", let total = number(device + "/mem_info_vram_total") else {
+            guard line(device + "/vendor") == Self.pciVendorID, let total = number(device + "/mem_info_vram_total") else {
                 continue
             }
             samples.append(sample(card: card, device: device, total: total, index: samples.count))

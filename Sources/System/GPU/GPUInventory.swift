@@ -13,7 +13,7 @@ package final class GPUInventory: Sendable {
     private struct State {
         var waiting: [UInt64: CheckedContinuation<[DeviceSample], any Error>] = [:]
         var lastWaiter: UInt64 = 0
-        var isAsking = false
+        var isQuerying = false
         /// How many cards NVIDIA's driver had when it last answered, so that AMD's keep their numbers when it fails.
         var nvidiaCount = 0
         /// The errors not yet collected; a set, so that a burst of equal errors does not grow it.
@@ -73,7 +73,7 @@ package final class GPUInventory: Sendable {
         let limit = timeout
         let timer = Task(name: "godwit-gpu-limit") { [weak self] in
             try await Task.sleep(for: limit)
-            self?.giveUp(id, after: limit)
+            self?.timeOut(id, after: limit)
         }
         defer { timer.cancel() }
         return try await withCheckedThrowingContinuation { join(id, $0) }
@@ -147,15 +147,15 @@ package final class GPUInventory: Sendable {
     // MARK: Queries with a timeout
 
     private func join(_ id: UInt64, _ continuation: CheckedContinuation<[DeviceSample], any Error>) {
-        let mustAsk = state.withLock { state in
+        let startsQuery = state.withLock { state in
             state.waiting[id] = continuation
-            defer { state.isAsking = true }
-            return !state.isAsking
+            defer { state.isQuerying = true }
+            return !state.isQuerying
         }
         // Later callers join a running query, each with its own timeout, so a hung driver blocks only one thread.
-        guard mustAsk else { return }
+        guard startsQuery else { return }
         do throws(SystemError) {
-            try SystemThread.start(name: "godwit-gpu") { [self] in answer(ask()) }
+            try SystemThread.start(name: "godwit-gpu") { [self] in answer(query()) }
         } catch {
             answer(.failure(.tool(reason: error.description)))
         }
@@ -164,19 +164,19 @@ package final class GPUInventory: Sendable {
     private func answer(_ answer: Answer) {
         let waiting = state.withLock { state in
             defer { state.waiting = [:] }
-            state.isAsking = false
+            state.isQuerying = false
             return state.waiting
         }
         for continuation in waiting.values { continuation.resume(with: answer.mapError { $0 }) }
     }
 
-    private func giveUp(_ id: UInt64, after limit: Duration) {
+    private func timeOut(_ id: UInt64, after limit: Duration) {
         guard let continuation = state.withLock({ $0.waiting.removeValue(forKey: id) }) else { return }
         let error = GPUError.hanging(seconds: Int(limit.inSeconds.rounded(.up)))
         continuation.resume(with: withAMD(.failure(error)).mapError { $0 })
     }
 
-    private func ask() -> Answer {
+    private func query() -> Answer {
         do {
             let devices = try nvidiaDevices()
             state.withLock { $0.nvidiaCount = Set(devices.map(\.card)).count }

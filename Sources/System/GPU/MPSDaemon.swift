@@ -9,7 +9,8 @@ package struct MPSDaemon: Sendable {
     package let sharedMemoryFolder: String
 
     package init(folder: String, device uuid: String) {
-        (pipeFolder, sharedMemoryFolder) = ("\(folder)/\(uuid)/pipe", "\(folder)/\(uuid)/shm")
+        pipeFolder = "\(folder)/\(uuid)/pipe"
+        sharedMemoryFolder = "\(folder)/\(uuid)/shm"
     }
 
     /// The environment of a client that finds the pipes in `pipeFolder`.

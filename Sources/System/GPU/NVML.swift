@@ -126,7 +126,8 @@ package final class NVML: Sendable {
 
     /// The MIG instances of a card; nil unless it is in MIG mode.
     private func slices(_ device: godwit_nvml_device, of card: DeviceSample) -> [DeviceSample]? {
-        var (mode, pending): (UInt32, UInt32) = (0, 0)
+        var mode: UInt32 = 0
+        var pending: UInt32 = 0
         guard let readMode: godwit_nvml_device_mig_mode = unsafe symbol("nvmlDeviceGetMigMode"),
             let open: godwit_nvml_device_slice = unsafe symbol("nvmlDeviceGetMigDeviceHandleByIndex"),
             unsafe readMode(device, &mode, &pending) == GODWIT_NVML_SUCCESS, mode != 0
@@ -230,12 +231,14 @@ package final class NVML: Sendable {
     static func amount(_ bytes: UInt64) -> ByteCount { .bytes(Int64(clamping: bytes)) }
 
     private func problem(_ code: Int32) -> String {
-        let advice =
+        let noPermission: Int32 = 4  // NVML_ERROR_NO_PERMISSION
+let blockedBySystem: Int32 = 17  // NVML_ERROR_OPERATING_SYSTEM
+let advice =
             switch code {
             case GODWIT_NVML_GPU_IS_LOST: "It fell off the bus: drain the node and reboot it."
-            case 4: "Run the agent as root."
+            case noPermission: "Run the agent as root."
             case GODWIT_NVML_RESET_REQUIRED: "Reset it (nvidia-smi --gpu-reset) when nothing uses it."
-            case 17: "A cgroup or container hides /dev/nvidia*: give the agent access to them."
+            case blockedBySystem: "A cgroup or container hides /dev/nvidia*: give the agent access to them."
             default: "Look for Xid messages in the kernel log (dmesg)."
             }
         return "The driver cannot read this device (\(reason(code))). \(advice)"

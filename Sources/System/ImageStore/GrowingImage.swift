@@ -10,7 +10,7 @@ extension ImageStore {
     }
 
     /// Tells the readers of a growing checkpoint whether it was completed.
-    func endGrowing(_ place: CheckpointPlace, isWhole: Bool) {
+    func endGrowing(_ place: CheckpointLocation, isWhole: Bool) {
         growing.withLock { $0.removeValue(forKey: place) }?.end(isWhole: isWhole)
     }
 }

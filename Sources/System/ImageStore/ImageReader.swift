@@ -13,7 +13,7 @@ final class ImageReader: Sendable {
     }
 
     /// One thread's codec, ciphers and buffers for reading regions.
-    @safe final class Tool {
+    @safe final class ThreadBuffers {
         fileprivate let codec: RegionCodec
         /// The cipher of the checkpoint's own data, followed by those of the generations that it shares data with.
         fileprivate let ciphers: [ImageCipher?]
@@ -49,7 +49,7 @@ final class ImageReader: Sendable {
     let seal: ImageSeal?
     /// The encryption of the checkpoint's own data; nil if it is unencrypted, or only its outline is readable.
     let sealing: ImageSealing?
-    let place: CheckpointPlace
+    let place: CheckpointLocation
     /// The image's own data, then that of each source.
     private let data: [PositionedFile]
     private let sealings: [ImageSealing?]
@@ -58,7 +58,7 @@ final class ImageReader: Sendable {
     private static let indexByteLimit = 1 << 31
 
     /// Opens a checkpoint; with `orOutline`, one whose key is missing can be opened for verification only.
-    init(_ place: CheckpointPlace, keychain: CheckpointKeychain, orOutline: Bool = false) throws {
+    init(_ place: CheckpointLocation, keychain: CheckpointKeychain, orOutline: Bool = false) throws {
         self.place = place
         var bytes: [UInt8]
         do throws(SystemError) {
@@ -88,7 +88,8 @@ final class ImageReader: Sendable {
                 "its index belongs to checkpoint \(index.generation) of job \(index.job)"
             )
         }
-        var (files, seals): ([PositionedFile], [ImageSealing?]) = ([], [sealing])
+        var files: [PositionedFile] = []
+        var seals: [ImageSealing?] = [sealing]
         do throws(SystemError) {
             files.append(try PositionedFile(place.dataPath, O_RDONLY))
             for source in index.sources {
@@ -102,14 +103,15 @@ final class ImageReader: Sendable {
             let isAlike = sealing == nil || source.key == sealing?.key
             seals.append(try isAlike ? sealing?.sealing(of: source) : Self.sealing(of: source, place, keychain))
         }
-        (data, sealings) = (files, seals)
+        data = files
+        sealings = seals
         try checkData(data[0], DataFileHeader(of: index), length: index.dataLength)
         for (file, source) in zip(data.dropFirst(), index.sources) {
             try checkData(file, DataFileHeader(of: source, job: index.job), length: source.dataLength)
         }
     }
 
-    private static func unreadable(_ place: CheckpointPlace, _ error: SystemError) -> ImageStoreError {
+    private static func unreadable(_ place: CheckpointLocation, _ error: SystemError) -> ImageStoreError {
         guard error.isAbsent || error.code == EIO else {
             return ImageStoreError.system(
                 error,
@@ -122,7 +124,7 @@ final class ImageReader: Sendable {
     /// The encryption of an earlier generation's data; nil if it is unencrypted.
     private static func sealing(
         of source: DataSource,
-        _ place: CheckpointPlace,
+        _ place: CheckpointLocation,
         _ keychain: CheckpointKeychain
     ) throws -> ImageSealing? {
         guard source.key != 0 else { return nil }
@@ -173,7 +175,7 @@ final class ImageReader: Sendable {
             cancellation: cancellation,
             bytesPerSecond: bytesPerSecond,
             deferring: deferred
-        ) { tool, chunk in try self.decode(chunk, with: tool, into: target) }
+        ) { buffers, chunk in try self.decode(chunk, with: buffers, into: target) }
     }
 
     /// Reads all regions and lists the corrupt ones.
@@ -190,11 +192,11 @@ final class ImageReader: Sendable {
             configuration: configuration,
             cancellation: cancellation,
             bytesPerSecond: bytesPerSecond
-        ) { tool, chunk in
+        ) { buffers, chunk in
             let file = self.index.files[chunk.file]
             for number in chunk.regions where file.regions[number].encoding != .zero {
                 let region = file.regions[number]
-                do { try self.check(number, in: file, with: tool) } catch let error as ImageStoreError
+                do { try self.check(number, in: file, with: buffers) } catch let error as ImageStoreError
                     where error.code == .damaged
                 {
                     let damaged = DamagedRegion(
@@ -230,7 +232,7 @@ final class ImageReader: Sendable {
         cancellation: CancellationFlag,
         bytesPerSecond: Int64,
         deferring deferred: DeferredRegions = DeferredRegions(),
-        _ body: @escaping @Sendable (Tool, Chunk) throws -> Void
+        _ body: @escaping @Sendable (ThreadBuffers, Chunk) throws -> Void
     ) throws {
         let rate = Mutex(ByteRate(bytesPerSecond: bytesPerSecond))
         let chunks = index.files.indices.flatMap { file in
@@ -243,9 +245,9 @@ final class ImageReader: Sendable {
         try SharedWork(chunks, cancellation: cancellation).forEach(
             threads: configuration.workerThreads,
             niceness: configuration.niceness,
-            make: { try self.makeTool() },
-            { tool, chunk in
-                try body(tool, chunk)
+            make: { try self.makeBuffers() },
+            { buffers, chunk in
+                try body(buffers, chunk)
                 guard bytesPerSecond > 0 else { return }
                 let count = chunk.regions.reduce(0) { $0 + self.index.files[chunk.file].regions[$1].readBytes }
                 let pause = rate.withLock { $0.pause(after: count, now: .now) }
@@ -255,40 +257,40 @@ final class ImageReader: Sendable {
     }
 
     /// Verifies a region by decoding it or, without the key, by its checksums.
-    private func check(_ number: Int, in file: ImageFile, with tool: Tool) throws {
+    private func check(_ number: Int, in file: ImageFile, with buffers: ThreadBuffers) throws {
         if seal != nil, sealing == nil {
-            for extent in file.regions[number].extents { _ = try unsafe packed(extent, of: (number, file), with: tool) }
+            for extent in file.regions[number].extents { _ = try unsafe packed(extent, of: (number, file), with: buffers) }
         } else {
-            _ = try unsafe content(of: number, in: file, with: tool)
+            _ = try unsafe content(of: number, in: file, with: buffers)
         }
     }
 
-    func makeTool() throws -> Tool { try Tool(sealings) }
+    func makeBuffers() throws -> ThreadBuffers { try ThreadBuffers(sealings) }
 
     /// Reads and verifies a nonzero region, and returns its nonzero pages back to back.
     ///
     /// The result is valid until the next use of `buffers`.
     ///
     /// - Throws: `ImageStoreError` with code `damaged` when they are not what was written.
-    func content(of number: Int, in file: ImageFile, with tool: Tool) throws -> UnsafeRawBufferPointer {
+    func content(of number: Int, in file: ImageFile, with buffers: ThreadBuffers) throws -> UnsafeRawBufferPointer {
         let region = file.regions[number]
-        if let extent = region.extent { return try unsafe content(of: extent, in: (number, file), with: tool) }
+        if let extent = region.extent { return try unsafe content(of: extent, in: (number, file), with: buffers) }
         for part in region.parts {
-            let pages = try unsafe content(of: part.extent, in: (number, file), with: tool)
+            let pages = try unsafe content(of: part.extent, in: (number, file), with: buffers)
             var taken = part.taken
             var given = part.pages
             while given != 0 {
                 let from = taken.trailingZeroBitCount * ImageIndex.pageBytes
                 let before = region.pages & ((1 << UInt64(given.trailingZeroBitCount)) - 1)
                 let target = before.nonzeroBitCount * ImageIndex.pageBytes
-                unsafe UnsafeMutableRawBufferPointer(rebasing: tool.composed[target..<target + ImageIndex.pageBytes])
+                unsafe UnsafeMutableRawBufferPointer(rebasing: buffers.composed[target..<target + ImageIndex.pageBytes])
                     .copyMemory(from: UnsafeRawBufferPointer(rebasing: pages[from..<from + ImageIndex.pageBytes]))
                 taken &= taken - 1
                 given &= given - 1
             }
         }
         let length = region.pages.nonzeroBitCount * ImageIndex.pageBytes
-        return unsafe UnsafeRawBufferPointer(rebasing: tool.composed[..<length])
+        return unsafe UnsafeRawBufferPointer(rebasing: buffers.composed[..<length])
     }
 
     /// Reads, verifies and decompresses one extent; the result is valid until the next use of `buffers`.
@@ -297,10 +299,10 @@ final class ImageReader: Sendable {
     func content(
         of extent: StoredExtent,
         in region: (number: Int, file: ImageFile),
-        with tool: Tool
+        with buffers: ThreadBuffers
     ) throws -> UnsafeRawBufferPointer {
-        let packed = try unsafe packed(extent, of: region, with: tool)
-        guard let present = unsafe tool.codec.unpack(packed, of: extent) else { throw notAsWritten(extent, of: region) }
+        let packed = try unsafe packed(extent, of: region, with: buffers)
+        guard let present = unsafe buffers.codec.unpack(packed, of: extent) else { throw notAsWritten(extent, of: region) }
         return unsafe present
     }
 
@@ -308,13 +310,13 @@ final class ImageReader: Sendable {
     func packed(
         _ extent: StoredExtent,
         of region: (number: Int, file: ImageFile),
-        with tool: Tool
+        with buffers: ThreadBuffers
     ) throws -> UnsafeRawBufferPointer {
-        let stored = unsafe UnsafeMutableRawBufferPointer(rebasing: tool.stored[..<Int(extent.length)])
+        let stored = unsafe UnsafeMutableRawBufferPointer(rebasing: buffers.stored[..<Int(extent.length)])
         let count = try readDamage("region \(region.number) of \(region.file.name)") { () throws(SystemError) in
             try unsafe data[Int(extent.source)].read(stored, at: extent.offset)
         }
-        guard count == stored.count, let packed = unsafe tool.packed(stored, of: extent) else {
+        guard count == stored.count, let packed = unsafe buffers.packed(stored, of: extent) else {
             throw notAsWritten(extent, of: region)
         }
         return unsafe packed
@@ -329,7 +331,7 @@ final class ImageReader: Sendable {
         )
     }
 
-    private func decode(_ chunk: Chunk, with tool: Tool, into target: ExtractionTarget?) throws {
+    private func decode(_ chunk: Chunk, with buffers: ThreadBuffers, into target: ExtractionTarget?) throws {
         let file = index.files[chunk.file]
         let output = try target?.open(chunk.file)
         for number in chunk.regions {
@@ -337,10 +339,10 @@ final class ImageReader: Sendable {
             // Zeros need no writing: the file has its length, so they are a hole.
             if region.encoding == .zero { continue }
             guard let output else {
-                try check(number, in: file, with: tool)
+                try check(number, in: file, with: buffers)
                 continue
             }
-            let present = try unsafe content(of: number, in: file, with: tool)
+            let present = try unsafe content(of: number, in: file, with: buffers)
             try unsafe region.spread(present, over: output)
         }
     }

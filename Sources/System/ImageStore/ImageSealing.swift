@@ -118,7 +118,7 @@ struct ImageSealing: Sendable {
     /// - Throws: `ImageStoreError` with code `damaged` when it is not one that this cluster sealed.
     static func open(
         index file: [UInt8],
-        of place: CheckpointPlace,
+        of place: CheckpointLocation,
         keychain: CheckpointKeychain,
         orOutline: Bool
     ) throws -> (key: UInt64, sealing: ImageSealing?, index: [UInt8]) {
@@ -157,7 +157,7 @@ struct ImageSealing: Sendable {
     /// Where the outline and the sealed index lie in an index file.
     private static func parts(
         of file: [UInt8],
-        at place: CheckpointPlace
+        at place: CheckpointLocation
     ) throws -> (outline: Range<Int>?, sealed: Range<Int>) {
         func refuse(_ what: String) -> ImageStoreError { .damaged(place, what) }
         guard file.count > prefixByteCount + ImageCipher.tagByteCount else { throw refuse("its index is cut off") }
@@ -203,7 +203,8 @@ struct ImageSealing: Sendable {
             unsafe EVP_CIPHER_CTX_free(sealing)
             throw failure
         }
-        unsafe (self.sealing, self.opening) = (sealing, opening)
+        unsafe self.sealing = sealing
+        unsafe self.opening = opening
         guard unsafe EVP_EncryptInit_ex(sealing, EVP_aes_256_gcm(), nil, key, nil) == 1,
             unsafe EVP_DecryptInit_ex(opening, EVP_aes_256_gcm(), nil, key, nil) == 1
         else { throw failure }

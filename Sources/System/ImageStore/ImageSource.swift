@@ -85,7 +85,8 @@ struct SourceFile: Sendable {
 
     /// Parses a dump's page maps; nil if their format is unknown.
     static func memory(of files: [SourceFile]) -> DumpedMemory? {
-        var (contents, sizes): ([String: [UInt8]], [String: UInt64]) = ([:], [:])
+        var contents: [String: [UInt8]] = [:]
+        var sizes: [String: UInt64] = [:]
         for file in files where file.kind == .image {
             sizes[file.name] = file.size
             guard DumpedMemory.isWanted(file.name), file.size < DumpedMemory.mapByteLimit else { continue }

@@ -35,12 +35,12 @@ extension ImageStore {
         _ job: JobID,
         _ generation: CheckpointGeneration,
         sharing: Bool = true,
-        room: ByteCount? = nil
+        spaceLimit: ByteCount? = nil
     ) async throws -> IncomingImage {
         let place = try place(job, generation)
         return try await WorkerThreads.run { _ in
             try self.beginChanging(place)
-            do { return try IncomingImage(self, place, sharing: sharing, room: room) } catch {
+            do { return try IncomingImage(self, place, sharing: sharing, spaceLimit: spaceLimit) } catch {
                 self.endChanging(place)
                 throw error
             }
@@ -57,10 +57,10 @@ package final class OutgoingImage: Sendable {
     /// The total length of the data files, which are sent concatenated.
     package let dataLength: UInt64
     private let store: ImageStore
-    private let place: CheckpointPlace
+    private let place: CheckpointLocation
     private let data: [(file: PositionedFile, range: Range<UInt64>)]
 
-    fileprivate init(_ store: ImageStore, _ place: CheckpointPlace, held: Set<CheckpointGeneration>) throws {
+    fileprivate init(_ store: ImageStore, _ place: CheckpointLocation, held: Set<CheckpointGeneration>) throws {
         let reader = try ImageReader(place, keychain: store.keychain, orOutline: true)
         guard let seal = reader.seal else {
             throw ImageStoreError(
@@ -73,14 +73,16 @@ package final class OutgoingImage: Sendable {
             throw ImageStoreError(.damaged, (try? FileSystem.readText(place.damagePath)) ?? "It was marked as damaged.")
         }
         index = try FileSystem.read(place.indexPath, limit: 1 << 31)
-        var (files, end): ([(file: PositionedFile, range: Range<UInt64>)], UInt64) = ([], 0)
+        var files: [(file: PositionedFile, range: Range<UInt64>)] = []
+        var end: UInt64 = 0
         for source in reader.index.sources where !held.contains(source.generation) {
             let file = try PositionedFile(place.dataPath(of: source.generation), O_RDONLY)
             files.append((file, end..<end + source.dataLength))
             end += source.dataLength
         }
         files.append((try PositionedFile(place.dataPath, O_RDONLY), end..<end + reader.index.dataLength))
-        (data, dataLength) = (files, end + reader.index.dataLength)
+        data = files
+        dataLength = end + reader.index.dataLength
         self.store = store
         self.place = place
         self.seal = seal
@@ -121,8 +123,8 @@ package final class IncomingImage: Sendable {
         var isOver = false
     }
     private let store: ImageStore
-    private let place: CheckpointPlace
-    private let room: ByteCount?
+    private let place: CheckpointLocation
+    private let spaceLimit: ByteCount?
     private let data: PositionedFile
     private let state = Mutex(State())
     /// The bytes of shared data that were already on this node; valid after `begin`.
@@ -132,10 +134,10 @@ package final class IncomingImage: Sendable {
     /// The generations whose data is already on this node.
     package let held: [CheckpointGeneration]
 
-    fileprivate init(_ store: ImageStore, _ place: CheckpointPlace, sharing: Bool, room: ByteCount?) throws {
+    fileprivate init(_ store: ImageStore, _ place: CheckpointLocation, sharing: Bool, spaceLimit: ByteCount?) throws {
         self.store = store
         self.place = place
-        self.room = room
+        self.spaceLimit = spaceLimit
         guard !FileSystem.exists(place.path) else {
             throw ImageStoreError(
                 .alreadyExists,
@@ -149,7 +151,7 @@ package final class IncomingImage: Sendable {
             try data.setMode(0o600)
             held = sharing ? try store.linkKnownData(to: place) : []
         } catch {
-            store.giveUp(place)
+            store.discardPartial(place)
             guard let error = error as? SystemError else { throw error }
             throw ImageStoreError.system(error, doing: Self.task(place))
         }
@@ -157,7 +159,7 @@ package final class IncomingImage: Sendable {
 
     deinit { end() }
 
-    private static func task(_ place: CheckpointPlace) -> String {
+    private static func task(_ place: CheckpointLocation) -> String {
         "The copy of checkpoint \(place.generation) of job \(place.job) was not stored"
     }
 
@@ -188,7 +190,8 @@ package final class IncomingImage: Sendable {
             for generation in held where !needed.contains(generation) {
                 try FileSystem.removeAll(place.partial.dataPath(of: generation))
             }
-            var (parts, end): ([(file: PositionedFile, range: Range<UInt64>)], UInt64) = ([], 0)
+            var parts: [(file: PositionedFile, range: Range<UInt64>)] = []
+            var end: UInt64 = 0
             let missing = index.sources.filter { !held.contains($0.generation) }
             try checkSpace(for: missing.reduce(index.dataLength) { $0 + $1.dataLength })
             for source in missing {
@@ -201,7 +204,9 @@ package final class IncomingImage: Sendable {
             parts.append((data, end..<end + index.dataLength))
             let spared = index.sources.reduce(UInt64(0)) { held.contains($1.generation) ? $0 + $1.dataLength : $0 }
             state.withLock { state in
-                (state.index, state.parts, state.spared) = (bytes, parts, spared)
+                state.index = bytes
+                state.parts = parts
+                state.spared = spared
                 // Missing data of earlier generations is sent first, so the early bytes are a prefix only if there is
                 // none.
                 state.kept = missing.isEmpty ? state.early : 0
@@ -254,7 +259,7 @@ package final class IncomingImage: Sendable {
     /// Charges bytes that arrive before the index against the space limit.
     private func count(_ byteCount: Int) throws {
         let fits = store.arriving.withLock { arriving in
-            if let room, arriving + UInt64(byteCount) > UInt64(clamping: room.rawValue) { return false }
+            if let spaceLimit, arriving + UInt64(byteCount) > UInt64(clamping: spaceLimit.rawValue) { return false }
             arriving += UInt64(byteCount)
             return true
         }
@@ -262,7 +267,7 @@ package final class IncomingImage: Sendable {
             throw ImageStoreError(
                 .noSpace,
                 "The streamed copy of checkpoint \(place.generation) of job \(place.job) exceeds the "
-                    + "\(room ?? .zero) that is left for copies."
+                    + "\(spaceLimit ?? .zero) that is left for copies."
             )
         }
         state.withLock { $0.counted += UInt64(byteCount) }
@@ -315,12 +320,15 @@ package final class IncomingImage: Sendable {
     /// Unlocks the generation, and deletes the copy unless it was published.
     private func end() {
         let wasOpen = state.withLock { state in
-            defer { (state.isOver, state.counted) = (true, 0) }
+            defer { 
+state.isOver = true
+state.counted = 0
+ }
             store.arriving.withLock { $0 -= state.counted }
             return !state.isOver
         }
         guard wasOpen else { return }
-        store.giveUp(place)
+        store.discardPartial(place)
         store.endChanging(place)
     }
 }

@@ -40,7 +40,7 @@ package final class ExportedImage: Sendable {
         var hasBegunData = false
         var digest: RunningDigest
         var sums = ""
-        let tool: ImageReader.Tool
+        let buffers: ImageReader.ThreadBuffers
     }
     /// An extent to export, and one region that uses it.
     private struct Piece {
@@ -54,7 +54,7 @@ package final class ExportedImage: Sendable {
     private let description: [UInt8]
     private let document: [UInt8]
     private let store: ImageStore
-    private let place: CheckpointPlace
+    private let place: CheckpointLocation
     private let reader: ImageReader
     private let dataLength: UInt64
     private let indexLength: UInt64
@@ -65,12 +65,13 @@ package final class ExportedImage: Sendable {
 
     fileprivate init(
         _ store: ImageStore,
-        _ place: CheckpointPlace,
+        _ place: CheckpointLocation,
         description: [UInt8],
         document: [UInt8]
     ) throws {
         let reader = try ImageReader(place, keychain: store.keychain)
-        var (pieces, places): ([Piece], [StoredExtent: StoredExtent]) = ([], [:])
+        var pieces: [Piece] = []
+        var places: [StoredExtent: StoredExtent] = [:]
         var index = reader.index
         var length = UInt64(DataFileHeader.length)
         let sealBytes = index.isSealed ? UInt32(ImageIndex.sealBytes) : 0
@@ -89,7 +90,8 @@ package final class ExportedImage: Sendable {
         }
         index.isSealed = false
         index.dataLength = length
-        (dataLength, indexLength) = (length, UInt64(Self.alone(index, places).encoded().count))
+        dataLength = length
+        indexLength = UInt64(Self.selfContained(index, places).encoded().count)
         modified = UInt64(max(0, reader.index.taken.seconds))
         self.store = store
         self.place = place
@@ -102,7 +104,7 @@ package final class ExportedImage: Sendable {
                 index: index,
                 places: places,
                 digest: try RunningDigest(),
-                tool: try reader.makeTool()
+                buffers: try reader.makeBuffers()
             )
         )
         var total = UInt64(TarHeader.end.count)
@@ -143,7 +145,7 @@ package final class ExportedImage: Sendable {
         case .description: try add(entry, description, &state)
         case .job: try add(entry, document, &state)
         case .data: try addData(&state)
-        case .index: try add(entry, Self.alone(state.index, state.places).encoded(), &state)
+        case .index: try add(entry, Self.selfContained(state.index, state.places).encoded(), &state)
         case .sums: try add(entry, Array(state.sums.utf8), &state)
         }
     }
@@ -165,14 +167,14 @@ package final class ExportedImage: Sendable {
         }
         guard let next = state.pieces.popFirst() else { return try end(.data, size: dataLength, &state) }
         let region = (next.region, reader.index.files[next.file])
-        let packed = unsafe Array(try reader.packed(next.extent, of: region, with: state.tool))
+        let packed = unsafe Array(try reader.packed(next.extent, of: region, with: state.buffers))
         state.digest.update(packed)
         state.pending += packed
         state.places[next.extent]?.checksum = XXHash64.hash(packed.span)
     }
 
     /// Rewrites an index so that it refers only to the tar's own data file.
-    private static func alone(_ index: ImageIndex, _ places: [StoredExtent: StoredExtent]) -> ImageIndex {
+    private static func selfContained(_ index: ImageIndex, _ places: [StoredExtent: StoredExtent]) -> ImageIndex {
         var index = index
         for file in index.files.indices {
             index.files[file].regions = index.files[file].regions.map { $0.relocated { places[$0] } ?? $0 }

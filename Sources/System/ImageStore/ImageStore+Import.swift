@@ -7,7 +7,7 @@ internal import Synchronization
 
 extension ImageStore {
     /// The spool folder for archives that are being imported; cleared when the store opens.
-    var arrivals: String { "\(folder)/.arrivals" }
+    var importSpool: String { "\(folder)/.arrivals" }
 
     /// Starts receiving a tar that `export` wrote, in this or another cluster.
     package func receiveArchive() async throws -> ArchivedImage {
@@ -42,9 +42,9 @@ package final class ArchivedImage: Sendable {
     fileprivate init(_ store: ImageStore) throws {
         self.store = store
         var generator = SystemRandomNumberGenerator()
-        spool = "\(store.arrivals)/\(String(generator.next() as UInt64, radix: 16))"
+        spool = "\(store.importSpool)/\(String(generator.next() as UInt64, radix: 16))"
         do {
-            if !FileSystem.exists(store.arrivals) { try FileSystem.createFolder(store.arrivals, mode: 0o700) }
+            if !FileSystem.exists(store.importSpool) { try FileSystem.createFolder(store.importSpool, mode: 0o700) }
             try FileSystem.createFolder(spool, mode: 0o700)
             data = try PositionedFile("\(spool)/data", O_RDWR | O_CREAT | O_EXCL)
         } catch {
@@ -240,7 +240,7 @@ package final class ArchivedImage: Sendable {
                     return record
                 } catch {
                     bestEffort("remove a failed import", of: job) { try FileSystem.removeAll(place.path) }
-                    store.giveUp(place)
+                    store.discardPartial(place)
                     guard let error = error as? SystemError else { throw error }
                     throw ImageStoreError.system(error, doing: "The checkpoint was not imported")
                 }
@@ -250,11 +250,11 @@ package final class ArchivedImage: Sendable {
 
     private func rewrite(
         _ old: ImageIndex,
-        to place: CheckpointPlace,
+        to place: CheckpointLocation,
         incarnation: Incarnation,
         _ cancellation: CancellationFlag
     ) throws -> CheckpointRecord {
-        let origin = CheckpointPlace(job: old.job, generation: old.generation, path: spool)
+        let origin = CheckpointLocation(job: old.job, generation: old.generation, path: spool)
         let reader: ImageReader
         do { reader = try ImageReader(origin, keychain: store.keychain) } catch let error as ImageStoreError
             where error.code == .damaged
@@ -263,7 +263,7 @@ package final class ArchivedImage: Sendable {
         }
         let sealing = try store.keychain.newest(for: place.job).map { try ImageSealing($0) }
         let cipher = try sealing?.cipher()
-        let tool = try reader.makeTool()
+        let buffers = try reader.makeBuffers()
         var index = old
         index.job = place.job
         index.generation = place.generation
@@ -282,8 +282,8 @@ package final class ArchivedImage: Sendable {
                     var bytes: [UInt8]
                     do {
                         // Decompress too, so that corruption is found now instead of during a restore.
-                        _ = unsafe try reader.content(of: extent, in: (region, old.files[number]), with: tool)
-                        bytes = unsafe Array(try reader.packed(extent, of: (region, old.files[number]), with: tool))
+                        _ = unsafe try reader.content(of: extent, in: (region, old.files[number]), with: buffers)
+                        bytes = unsafe Array(try reader.packed(extent, of: (region, old.files[number]), with: buffers))
                     } catch let error as ImageStoreError where error.code == .damaged {
                         throw Self.refuse("region \(region) of \(old.files[number].name) in it is damaged")
                     }

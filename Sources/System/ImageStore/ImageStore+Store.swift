@@ -38,7 +38,7 @@ extension ImageStore {
     private func storeNow(
         _ source: ImageSource,
         sharing: Bool,
-        at place: CheckpointPlace,
+        at place: CheckpointLocation,
         began: ContinuousClock.Instant,
         cancellation: CancellationFlag,
         onGrowing: () -> Void
@@ -69,7 +69,7 @@ extension ImageStore {
             endGrowing(place, isWhole: false)
             // A cleanup error must not hide the original one.
             bestEffort("remove a failed checkpoint", of: place.job) { try FileSystem.removeAll(place.path) }
-            giveUp(place)
+            discardPartial(place)
             guard let error = error as? SystemError else { throw error }
             throw ImageStoreError.system(
                 error,
@@ -78,7 +78,7 @@ extension ImageStore {
         }
     }
 
-    func publish(_ place: CheckpointPlace) throws {
+    func publish(_ place: CheckpointLocation) throws {
         guard unsafe rename(place.partialPath, place.path) == 0 else {
             throw SystemError.last("rename to \(place.path)", place.partialPath)
         }
@@ -116,7 +116,7 @@ private final class ImageWriter: Sendable {
     }
 
     /// One thread's codec, cipher, and input and output buffers.
-    @safe private final class Tool {
+    @safe private final class ThreadBuffers {
         let codec: RegionCodec
         let cipher: ImageCipher?
         let known: KnownPages?
@@ -146,7 +146,7 @@ private final class ImageWriter: Sendable {
     private static let chunkRegions = 8
     private let store: ImageStore
     private let source: ImageSource
-    private let place: CheckpointPlace
+    private let place: CheckpointLocation
     private let files: [SourceFile]
     private let data: PositionedFile
     /// Nil while the cluster has no checkpoint key.
@@ -158,7 +158,7 @@ private final class ImageWriter: Sendable {
     private let end = Atomic(UInt64(DataFileHeader.length))
     private let regions: Mutex<[[ImageRegion]]>
 
-    init(store: ImageStore, source: ImageSource, place: CheckpointPlace, files: [SourceFile], base: SharedBase?) throws
+    init(store: ImageStore, source: ImageSource, place: CheckpointLocation, files: [SourceFile], base: SharedBase?) throws
     {
         self.base = base
         self.store = store
@@ -186,8 +186,8 @@ private final class ImageWriter: Sendable {
         try SharedWork(chunks(), cancellation: cancellation).forEach(
             threads: configuration.workerThreads,
             niceness: configuration.niceness,
-            make: { [sealing, base] in try Tool(configuration, sealing: sealing, base: base) },
-            { tool, chunk in try self.store(chunk, with: tool) }
+            make: { [sealing, base] in try ThreadBuffers(configuration, sealing: sealing, base: base) },
+            { buffers, chunk in try self.store(chunk, with: buffers) }
         )
         try data.synchronize()
         try store.observer?(.dataSynchronized)
@@ -210,26 +210,27 @@ private final class ImageWriter: Sendable {
         }
     }
 
-    private func store(_ chunk: Chunk, with tool: Tool) throws {
+    private func store(_ chunk: Chunk, with buffers: ThreadBuffers) throws {
         let file = files[chunk.file]
         let open = try PositionedFile(file.path, O_RDONLY)
-        let sealBytes = tool.cipher == nil ? 0 : ImageIndex.sealBytes
-        var (made, shared): ([ImageRegion], [ImageRegion]) = ([], [])
+        let sealBytes = buffers.cipher == nil ? 0 : ImageIndex.sealBytes
+        var made: [ImageRegion] = []
+        var shared: [ImageRegion] = []
         var length = 0
         for number in chunk.first..<chunk.first + UInt64(chunk.count) {
             let offset = number * SourceFile.regionBytes
             let rawLength = Int(min(SourceFile.regionBytes, file.size - offset))
-            let raw = unsafe UnsafeMutableRawBufferPointer(rebasing: tool.input[..<rawLength])
+            let raw = unsafe UnsafeMutableRawBufferPointer(rebasing: buffers.input[..<rawLength])
             guard try unsafe open.read(raw, at: offset) == rawLength else {
                 throw ImageStoreError(.unsuitable, "\(file.path) became shorter while it was being stored.")
             }
             var parts: [RegionPart] = []
-            let encoded = unsafe tool.codec.encode(
+            let encoded = unsafe buffers.codec.encode(
                 UnsafeRawBufferPointer(raw),
-                into: UnsafeMutableRawBufferPointer(rebasing: tool.output[length...]),
+                into: UnsafeMutableRawBufferPointer(rebasing: buffers.output[length...]),
                 isKnown: { base?.regions[$0] != nil },
                 knownPages: { present in
-                    parts = unsafe tool.known?.parts(of: UnsafeRawBufferPointer(raw), present, file.name, offset) ?? []
+                    parts = unsafe buffers.known?.parts(of: UnsafeRawBufferPointer(raw), present, file.name, offset) ?? []
                     return parts.reduce(0) { $0 | $1.pages }
                 }
             )
@@ -280,10 +281,10 @@ private final class ImageWriter: Sendable {
                 guard extent.source == 0 else { return extent }
                 var extent = extent
                 // An extent's offset is its nonce, so it can be encrypted only now.
-                if let cipher = tool.cipher {
+                if let cipher = buffers.cipher {
                     let first = Int(extent.offset)
                     let count = Int(extent.length)
-                    let stored = unsafe UnsafeMutableRawBufferPointer(rebasing: tool.output[first..<first + count])
+                    let stored = unsafe UnsafeMutableRawBufferPointer(rebasing: buffers.output[first..<first + count])
                     try unsafe cipher.seal(stored, nonce: ImageSealing.nonce(at: start + extent.offset))
                     extent.checksum = unsafe XXHash64.hash(UnsafeRawBufferPointer(stored))
                 }
@@ -292,7 +293,7 @@ private final class ImageWriter: Sendable {
             }
             if let placed { made[index] = placed }
         }
-        try unsafe data.write(UnsafeRawBufferPointer(rebasing: tool.output[..<length]), at: start)
+        try unsafe data.write(UnsafeRawBufferPointer(rebasing: buffers.output[..<length]), at: start)
         growing?.wrote(start..<start + UInt64(length))
         regions.withLock { $0[chunk.file] += made }
         try store.observer?(.dataWritten(end: start + UInt64(length)))

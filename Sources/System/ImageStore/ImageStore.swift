@@ -18,9 +18,9 @@ package final class ImageStore: Sendable {
     let observer: StoreObserver?
     private let lock: PositionedFile
     /// Checkpoints in use: a count of readers, or -1 for one that is being changed.
-    private let uses = Mutex<[CheckpointPlace: Int]>([:])
+    private let uses = Mutex<[CheckpointLocation: Int]>([:])
     /// Checkpoints that are being written and can be read meanwhile.
-    let growing = Mutex<[CheckpointPlace: GrowingImage]>([:])
+    let growing = Mutex<[CheckpointLocation: GrowingImage]>([:])
     /// The size of all incoming copies: the full length where it is known, and otherwise the bytes received so far.
     let arriving = Mutex(UInt64(0))
     /// Serializes the creation and removal of job folders, so that none is removed just before it is used.
@@ -86,7 +86,7 @@ package final class ImageStore: Sendable {
     }
 
     /// Whether the free space exceeds twice the reserve.
-    package var hasRoom: Bool {
+    package var hasFreeSpace: Bool {
         guard let space = try? FileSystem.space(at: folder) else { return false }
         return space.available > configuration.reserve + configuration.reserve
     }
@@ -159,7 +159,8 @@ extension ImageStore {
     }
 
     private func occupiedNow() throws -> ByteCount {
-        var (counted, sum): (Set<UInt64>, Int64) = ([], 0)
+        var counted: Set<UInt64> = []
+        var sum: Int64 = 0
         for job in try jobsNow() {
             let parent = try jobFolder(job)
             guard FileSystem.status(parent)?.kind == .folder else { continue }
@@ -185,7 +186,7 @@ extension ImageStore {
     }
 
     /// Makes the folder in which a generation is written, and the job's when there is none.
-    func makeFolders(for place: CheckpointPlace) throws {
+    func makeFolders(for place: CheckpointLocation) throws {
         let parent = FileSystem.parent(of: place.path)
         try folders.withLock { _ in
             if !FileSystem.exists(parent) {
@@ -199,12 +200,12 @@ extension ImageStore {
     /// Removes an unfinished generation, and the job's folder if that is then empty.
     ///
     /// What cannot be deleted now is cleared at the next opening.
-    func giveUp(_ place: CheckpointPlace) {
+    func discardPartial(_ place: CheckpointLocation) {
         bestEffort("remove a partial checkpoint", of: place.job) { try FileSystem.removeAll(place.partialPath) }
         dropFolder(of: place)
     }
 
-    private func dropFolder(of place: CheckpointPlace) {
+    private func dropFolder(of place: CheckpointLocation) {
         folders.withLock { _ in _ = unsafe rmdir(FileSystem.parent(of: place.path)) }
     }
 
@@ -215,7 +216,7 @@ extension ImageStore {
     }
 
     /// What the catalog says of one generation; nil when it vanished meanwhile.
-    private func record(_ place: CheckpointPlace) -> CheckpointRecord? {
+    private func record(_ place: CheckpointLocation) -> CheckpointRecord? {
         var record = CheckpointRecord(
             job: place.job,
             incarnation: Incarnation(rawValue: 0),
@@ -246,7 +247,7 @@ extension ImageStore {
         return record
     }
 
-    func removeNow(_ place: CheckpointPlace) throws {
+    func removeNow(_ place: CheckpointLocation) throws {
         try changing(place) {
             guard FileSystem.exists(place.path) else { throw notFound(place) }
             try FileSystem.removeAll(place.removedPath)
@@ -263,7 +264,7 @@ extension ImageStore {
     }
 
     private func clearLeftovers() throws {
-        try FileSystem.removeAll(arrivals)
+        try FileSystem.removeAll(importSpool)
         for job in try jobsNow() {
             let parent = try jobFolder(job)
             guard FileSystem.status(parent)?.kind == .folder else { continue }
@@ -282,14 +283,14 @@ extension ImageStore {
     }
 
     /// Runs `body` while no one changes this checkpoint.
-    func reading<Result>(_ place: CheckpointPlace, _ body: () throws -> Result) throws -> Result {
+    func reading<Result>(_ place: CheckpointLocation, _ body: () throws -> Result) throws -> Result {
         try beginReading(place)
         defer { endReading(place) }
         return try body()
     }
 
     /// Keeps others from changing this checkpoint until `endReading`.
-    func beginReading(_ place: CheckpointPlace) throws {
+    func beginReading(_ place: CheckpointLocation) throws {
         try uses.withLock { uses in
             guard uses[place, default: 0] >= 0 else { throw busy(place) }
             uses[place, default: 0] += 1
@@ -300,7 +301,7 @@ extension ImageStore {
         }
     }
 
-    func endReading(_ place: CheckpointPlace) {
+    func endReading(_ place: CheckpointLocation) {
         uses.withLock { uses in
             let readers = uses[place, default: 1] - 1
             uses[place] = readers == 0 ? nil : readers
@@ -308,30 +309,30 @@ extension ImageStore {
     }
 
     /// Runs `body` while no one else uses this checkpoint.
-    func changing<Result>(_ place: CheckpointPlace, _ body: () throws -> Result) throws -> Result {
+    func changing<Result>(_ place: CheckpointLocation, _ body: () throws -> Result) throws -> Result {
         try beginChanging(place)
         defer { endChanging(place) }
         return try body()
     }
 
     /// Keeps others from using this checkpoint until `endChanging`.
-    func beginChanging(_ place: CheckpointPlace) throws {
+    func beginChanging(_ place: CheckpointLocation) throws {
         try uses.withLock { uses in
             guard uses[place] == nil else { throw busy(place) }
             uses[place] = -1
         }
     }
 
-    func endChanging(_ place: CheckpointPlace) { uses.withLock { $0[place] = nil } }
+    func endChanging(_ place: CheckpointLocation) { uses.withLock { $0[place] = nil } }
 
-    private func busy(_ place: CheckpointPlace) -> ImageStoreError {
+    private func busy(_ place: CheckpointLocation) -> ImageStoreError {
         ImageStoreError(
             .busy,
             "Checkpoint \(place.generation) of job \(place.job) is being read or written; try again when that is done."
         )
     }
 
-    func notFound(_ place: CheckpointPlace) -> ImageStoreError {
+    func notFound(_ place: CheckpointLocation) -> ImageStoreError {
         ImageStoreError(
             .notFound,
             "Job \(place.job) has no checkpoint \(place.generation) in \(folder); `godwit job show` lists those there are."
@@ -342,8 +343,8 @@ extension ImageStore {
 // MARK: Names
 
 extension ImageStore {
-    func place(_ job: JobID, _ generation: CheckpointGeneration) throws -> CheckpointPlace {
-        CheckpointPlace(job: job, generation: generation, path: "\(try jobFolder(job))/\(generation)")
+    func place(_ job: JobID, _ generation: CheckpointGeneration) throws -> CheckpointLocation {
+        CheckpointLocation(job: job, generation: generation, path: "\(try jobFolder(job))/\(generation)")
     }
 
     func jobFolder(_ job: JobID) throws -> String {

@@ -52,7 +52,7 @@ package struct ImageStoreError: Error, Sendable, CustomStringConvertible {
 
 extension ImageStoreError {
     /// Builds the error for a damaged checkpoint; callers put the checkpoint's name before the message.
-    static func damaged(_ place: CheckpointPlace, _ what: String) -> ImageStoreError {
+    static func damaged(_ place: CheckpointLocation, _ what: String) -> ImageStoreError {
         ImageStoreError(
             .damaged,
             "\(what.last == "." ? String(what.dropLast()) : what). Check the disk that holds \(place.path)."
@@ -60,7 +60,7 @@ extension ImageStoreError {
     }
 
     /// Translates what `decode` found in a file of a checkpoint.
-    static func undecodable(_ place: CheckpointPlace, _ error: ImageIndexError) -> ImageStoreError {
+    static func undecodable(_ place: CheckpointLocation, _ error: ImageIndexError) -> ImageStoreError {
         guard case .futureVersion = error else { return damaged(place, "\(error)") }
         return ImageStoreError(
             .futureVersion,
@@ -77,7 +77,7 @@ extension ImageStoreError {
 }
 
 /// The identity and paths of a stored checkpoint.
-struct CheckpointPlace: Sendable, Hashable {
+struct CheckpointLocation: Sendable, Hashable {
     var job: JobID
     var generation: CheckpointGeneration
     var path: String
@@ -88,7 +88,7 @@ struct CheckpointPlace: Sendable, Hashable {
     var damagePath: String { "\(path)/damaged" }
     var partialPath: String { "\(path).partial" }
     /// The same generation while it is being written.
-    var partial: CheckpointPlace {
+    var partial: CheckpointLocation {
         var place = self
         place.path = partialPath
         return place

@@ -8,7 +8,7 @@ internal import Glibc
 /// other data with the same offset in the file of the same name.
 @safe final class KnownPages {
     private let base: SharedBase
-    private let tool: ImageReader.Tool
+    private let buffers: ImageReader.ThreadBuffers
     /// The region of the earlier generation that was read last, with its zeros.
     private var last: (file: Int, region: Int)?
     private let bytes: UnsafeMutableRawBufferPointer
@@ -23,7 +23,7 @@ internal import Glibc
 
     init(_ base: SharedBase) throws {
         self.base = base
-        tool = try base.reader.makeTool()
+        buffers = try base.reader.makeBuffers()
         unsafe bytes = .allocate(byteCount: ImageIndex.regionBytes, alignment: 4096)
     }
 
@@ -56,7 +56,7 @@ internal import Glibc
                 let at = Int(here) * ImageIndex.pageBytes
                 let before = page * ImageIndex.pageBytes
                 guard unsafe memcmp(new + at, old + before, ImageIndex.pageBytes) == 0 else { continue }
-                same = same | 1 << UInt64(page)
+                same |= 1 << UInt64(page)
                 previous = here
             }
             parts += earlier.parts(for: same).compactMap { place($0, overlap) }
@@ -66,7 +66,8 @@ internal import Glibc
 
     private func place(_ part: RegionPart, _ overlap: Overlap) -> RegionPart? {
         guard let extent = base.place(part.extent) else { return nil }
-        var (pages, rest): (UInt64, UInt64) = (0, part.pages)
+        var pages: UInt64 = 0
+        var rest: UInt64 = part.pages
         while rest != 0 {
             pages |= 1 << UInt64(overlap.pages[rest.trailingZeroBitCount])
             rest &= rest - 1
@@ -138,7 +139,7 @@ internal import Glibc
         if let last, last == (file, region) { return true }
         last = nil
         let image = base.reader.index.files[file]
-        guard let present = unsafe try? base.reader.content(of: region, in: image, with: tool) else { return false }
+        guard let present = unsafe try? base.reader.content(of: region, in: image, with: buffers) else { return false }
         unsafe image.regions[region].spread(present, over: bytes)
         last = (file, region)
         return true

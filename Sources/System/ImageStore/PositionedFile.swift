@@ -73,12 +73,14 @@ final class PositionedFile: Sendable {
     /// File systems that know no holes answer with the whole file.
     func data(from offset: UInt64) throws(SystemError) -> Range<UInt64>? {
         // Swift's Glibc module lacks `SEEK_DATA` and `SEEK_HOLE`.
-        let begin = lseek(descriptor.rawValue, off_t(clamping: offset), 3)
+        let seekData: Int32 = 3
+let seekHole: Int32 = 4
+let begin = lseek(descriptor.rawValue, off_t(clamping: offset), seekData)
         if begin < 0 {
             if errno == ENXIO { return nil }
             throw SystemError.last("look for data in", path)
         }
-        let end = lseek(descriptor.rawValue, begin, 4)
+        let end = lseek(descriptor.rawValue, begin, seekHole)
         guard end > begin else { throw SystemError.last("look for a hole in", path) }
         return UInt64(begin)..<UInt64(end)
     }

@@ -62,7 +62,7 @@ extension ImageStore {
     func sharedBase(
         of source: ImageSource,
         _ files: [SourceFile],
-        for place: CheckpointPlace
+        for place: CheckpointLocation
     ) throws -> SharedBase? {
         let newest = try recordsNow(of: source.job).last { record in
             record.state == .complete && record.generation < place.generation
@@ -72,7 +72,7 @@ extension ImageStore {
         let origin = try self.place(source.job, newest.generation)
         return try reading(origin) {
             guard let reader = try? ImageReader(origin, keychain: keychain) else { return nil }
-            let earlier = try? reader.memory(with: reader.makeTool())
+            let earlier = try? reader.memory(with: reader.makeBuffers())
             let alignment = earlier.flatMap { earlier in
                 SourceFile.memory(of: files).map { PageAlignment($0, earlier: earlier) }
             }
@@ -82,7 +82,7 @@ extension ImageStore {
 
     private func link(
         _ reader: ImageReader,
-        to place: CheckpointPlace,
+        to place: CheckpointLocation,
         _ alignment: PageAlignment?
     ) throws -> SharedBase? {
         let index = reader.index
@@ -130,7 +130,7 @@ extension ImageStore {
     }
 
     /// Hard-links the job's earlier data files into an incoming copy, and returns their generations.
-    func linkKnownData(to place: CheckpointPlace) throws -> [CheckpointGeneration] {
+    func linkKnownData(to place: CheckpointLocation) throws -> [CheckpointGeneration] {
         let parent = try jobFolder(place.job)
         var known: Set<CheckpointGeneration> = []
         for name in try FileSystem.list(parent) {

@@ -87,7 +87,7 @@ package final class StoredPages: Sendable {
     private let state: Mutex<State>
 
     @safe private struct State {
-        var tool: ImageReader.Tool?
+        var buffers: ImageReader.ThreadBuffers?
         /// Decoded regions, least recently used first.
         var cache: [CachedRegion] = []
         var isOpen = false
@@ -104,7 +104,7 @@ package final class StoredPages: Sendable {
 
     /// Reads the page maps; nil if no memory can be deferred, and throws if a map is damaged.
     fileprivate init?(_ reader: ImageReader, onClose: @escaping @Sendable () -> Void) throws {
-        guard let memory = try reader.memory(with: reader.makeTool()), memory.deferrableBytes > 0 else { return nil }
+        guard let memory = try reader.memory(with: reader.makeBuffers()), memory.deferrableBytes > 0 else { return nil }
         self.memory = memory
         self.reader = reader
         self.onClose = onClose
@@ -190,9 +190,9 @@ package final class StoredPages: Sendable {
             if known < state.cache.count - 1 { state.cache.append(state.cache.remove(at: known)) }
             return state.cache[state.cache.count - 1].bytes
         }
-        let tool = try state.tool ?? reader.makeTool()
-        state.tool = tool
-        let bytes = try reader.read(region, of: reader.index.files[file], with: tool)
+        let buffers = try state.buffers ?? reader.makeBuffers()
+        state.buffers = buffers
+        let bytes = try reader.read(region, of: reader.index.files[file], with: buffers)
         if state.cache.count >= Self.cacheLimit { state.cache.removeFirst() }
         state.cache.append(CachedRegion(file: file, region: region, bytes: bytes))
         return bytes
@@ -201,31 +201,32 @@ package final class StoredPages: Sendable {
 
 extension ImageReader {
     /// Parses the checkpoint's page maps; nil for an unknown format, which is left for CRIU to handle.
-    func memory(with tool: Tool) throws -> DumpedMemory? {
-        var (contents, sizes): ([String: [UInt8]], [String: UInt64]) = ([:], [:])
+    func memory(with buffers: ThreadBuffers) throws -> DumpedMemory? {
+        var contents: [String: [UInt8]] = [:]
+        var sizes: [String: UInt64] = [:]
         for file in index.files where file.kind == .image {
             sizes[file.name] = file.size
             guard DumpedMemory.isWanted(file.name), file.size < DumpedMemory.mapByteLimit else { continue }
-            contents[file.name] = try read(file, with: tool)
+            contents[file.name] = try read(file, with: buffers)
         }
         return try? DumpedMemory(files: contents, sizes: sizes, pageBytes: Machine.pageBytes)
     }
 
     /// Reads and verifies a region, including its zero pages.
-    func read(_ number: Int, of file: ImageFile, with tool: Tool) throws -> [UInt8] {
+    func read(_ number: Int, of file: ImageFile, with buffers: ThreadBuffers) throws -> [UInt8] {
         let region = file.regions[number]
         var bytes = [UInt8](repeating: 0, count: Int(region.rawLength))
         if region.encoding == .zero { return bytes }
-        let present = try unsafe content(of: number, in: file, with: tool)
+        let present = try unsafe content(of: number, in: file, with: buffers)
         unsafe bytes.withUnsafeMutableBytes { unsafe region.spread(present, over: $0) }
         return bytes
     }
 
     /// Reads and verifies a whole small file.
-    func read(_ file: ImageFile, with tool: Tool) throws -> [UInt8] {
+    func read(_ file: ImageFile, with buffers: ThreadBuffers) throws -> [UInt8] {
         var bytes: [UInt8] = []
         bytes.reserveCapacity(Int(file.size))
-        for number in file.regions.indices { bytes += try read(number, of: file, with: tool) }
+        for number in file.regions.indices { bytes += try read(number, of: file, with: buffers) }
         return bytes
     }
 }

@@ -135,16 +135,16 @@ final class SharedWork<Item: Sendable>: Sendable {
     /// begun.
     ///
     /// `make` creates each thread's private state.
-    func forEach<Tool>(
+    func forEach<ThreadBuffers>(
         threads: Int,
         niceness: Int,
-        make: @escaping @Sendable () throws -> Tool,
-        _ body: @escaping @Sendable (Tool, Item) throws -> Void
+        make: @escaping @Sendable () throws -> ThreadBuffers,
+        _ body: @escaping @Sendable (ThreadBuffers, Item) throws -> Void
     ) throws {
         WorkerThreads.parallel(count: min(threads, items.count), niceness: niceness) {
             do {
-                let tool = try make()
-                while let item = self.take() { try body(tool, item) }
+                let buffers = try make()
+                while let item = self.take() { try body(buffers, item) }
             } catch {
                 self.failure.withLock { $0 = $0 ?? error }
             }

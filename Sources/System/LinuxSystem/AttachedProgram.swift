@@ -98,7 +98,8 @@ package final class AttachedProgram: Sendable {
                 standardError: third.writing.descriptor.rawValue
             )
             withExtendedLifetime((first, second, third)) {}
-            (output, errors) = (second.reading, third.reading)
+            output = second.reading
+            errors = third.reading
             input = Mutex(first.writing)
         }
         process = try Pidfd(of: pid)
@@ -141,7 +142,8 @@ package final class AttachedProgram: Sendable {
     ) throws(SystemError) -> (BlockingStream, BlockingStream) {
         // A write that blocks would not end when the other side is closed.
         let own = BlockingStream(try OwnedDescriptor(opening: "/dev/ptmx", O_RDWR | O_NOCTTY | O_NONBLOCK))
-        var (isLocked, modes): (Int32, termios) = (0, termios())
+        var isLocked: Int32 = 0
+        var modes: termios = termios()
         _ = try retrying("unlock", "a terminal") { unsafe ioctl(own.descriptor.rawValue, requests.unlock, &isLocked) }
         let peer = try retrying("open", "a terminal") {
             ioctl(own.descriptor.rawValue, requests.openPeer, O_RDWR | O_NOCTTY | O_CLOEXEC)

@@ -7,7 +7,7 @@ extension Cgroup {
     ///
     /// Nil if the process is in this cgroup or a descendant, or is exiting: the kernel shows an exiting process in the
     /// root.
-    package func otherPlace(of process: ProcessIdentity) -> String? {
+    package func otherCgroupPath(of process: ProcessIdentity) -> String? {
         guard let bytes = try? FileSystem.read("/proc/\(process.pid)/cgroup"),
             let memberships = try? CgroupMembership.parse(bytes.span)
         else { return nil }
@@ -18,17 +18,18 @@ extension Cgroup {
                 : membership.controllers.contains { CgroupHierarchy.wanted.contains($0) && hierarchy.has($0) }
             return counts && !(membership.path + "/").hasPrefix(path + "/")
         }
-        guard let other, process.isAlive, !Self.isEnding(process.pid) else { return nil }
+        guard let other, process.isAlive, !Self.isExiting(process.pid) else { return nil }
         return other.path
     }
 
     /// Whether the flags in field 9 of /proc/PID/stat include PF_EXITING (proc(5)).
-    private static func isEnding(_ pid: Int32) -> Bool {
+    private static func isExiting(_ pid: Int32) -> Bool {
         guard let line = try? FileSystem.readText("/proc/\(pid)/stat"), let bracket = line.lastIndex(of: ")") else {
             return true
         }
         let flags = line[bracket...].split(separator: " ").dropFirst(7).first.flatMap { UInt64($0) }
-        return (flags ?? 0) & 4 != 0
+        let exitingFlag: UInt64 = 4
+return (flags ?? 0) & exitingFlag != 0
     }
 
     /// Moves all processes of another cgroup into this one, apart from `staying`.

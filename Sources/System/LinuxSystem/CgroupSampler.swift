@@ -14,19 +14,19 @@ extension Cgroup {
 package final class CgroupSampler: Sendable {
     private let path: String
     /// v1 `cpuacct.usage`; on v2 `cpu.stat` has it.
-    private let usage: KeptFile?
-    private let statistics: KeptFile?
-    private let memory: KeptFile?
-    private let memoryPeak: KeptFile?
-    private let memoryEvents: KeptFile?
+    private let usage: KernelFile?
+    private let statistics: KernelFile?
+    private let memory: KernelFile?
+    private let memoryPeak: KernelFile?
+    private let memoryEvents: KernelFile?
     /// On v1, the peak and limit of memory and of memory+swap, which show whether a limit caused an OOM kill.
     ///
     /// Linux 6.13 and later no longer count in `memory.failcnt`.
-    private let memoryLimits: [(peak: KeptFile, limit: KeptFile)]
-    private let processes: KeptFile?
-    private let pressure: KeptFile?
+    private let memoryLimits: [(peak: KernelFile, limit: KernelFile)]
+    private let processes: KernelFile?
+    private let pressure: KernelFile?
     /// Hybrid only: whether the unified hierarchy, which has the pressure, holds the processes too.
-    private let events: KeptFile?
+    private let events: KernelFile?
     private let buffer = Mutex<[UInt8]>([UInt8](repeating: 0, count: 4096))
     /// The last full sample, and how often it has been reused.
     private let last = Mutex<(sample: CgroupSample, repeats: Int)?>(nil)
@@ -42,23 +42,23 @@ package final class CgroupSampler: Sendable {
             return "\(folder)/\(name)"
         }
         let unified = cgroup.hierarchy.unifiedMountPoint.map { $0 + cgroup.path }
-        usage = try KeptFile.ifPresent(file("cpuacct", v1: "cpuacct.usage", v2: nil))
-        statistics = try KeptFile.ifPresent(
+        usage = try KernelFile.ifPresent(file("cpuacct", v1: "cpuacct.usage", v2: nil))
+        statistics = try KernelFile.ifPresent(
             file("cpu", v1: "cpu.stat", v2: "cpu.stat") ?? unified.map { $0 + "/cpu.stat" }
         )
-        memory = try KeptFile.ifPresent(file("memory", v1: "memory.usage_in_bytes", v2: "memory.current"))
-        memoryPeak = try KeptFile.ifPresent(file("memory", v1: "memory.max_usage_in_bytes", v2: "memory.peak"))
-        memoryEvents = try KeptFile.ifPresent(file("memory", v1: "memory.oom_control", v2: "memory.events"))
+        memory = try KernelFile.ifPresent(file("memory", v1: "memory.usage_in_bytes", v2: "memory.current"))
+        memoryPeak = try KernelFile.ifPresent(file("memory", v1: "memory.max_usage_in_bytes", v2: "memory.peak"))
+        memoryEvents = try KernelFile.ifPresent(file("memory", v1: "memory.oom_control", v2: "memory.events"))
         memoryLimits = try ["memory", "memory.memsw"].compactMap { name in
-            guard let peak = try KeptFile.ifPresent(file("memory", v1: "\(name).max_usage_in_bytes", v2: nil)),
-                let limit = try KeptFile.ifPresent(file("memory", v1: "\(name).limit_in_bytes", v2: nil))
+            guard let peak = try KernelFile.ifPresent(file("memory", v1: "\(name).max_usage_in_bytes", v2: nil)),
+                let limit = try KernelFile.ifPresent(file("memory", v1: "\(name).limit_in_bytes", v2: nil))
             else { return nil }
             return (peak, limit)
         }
-        processes = try KeptFile.ifPresent(file("pids", v1: "pids.current", v2: "pids.current"))
-        pressure = try KeptFile.ifPresent(unified.map { $0 + "/cpu.pressure" })
+        processes = try KernelFile.ifPresent(file("pids", v1: "pids.current", v2: "pids.current"))
+        pressure = try KernelFile.ifPresent(unified.map { $0 + "/cpu.pressure" })
         let isHybrid = cgroup.hierarchy.mode == .hybrid
-        events = try KeptFile.ifPresent(isHybrid ? unified.map { $0 + "/cgroup.events" } : nil)
+        events = try KernelFile.ifPresent(isHybrid ? unified.map { $0 + "/cgroup.events" } : nil)
         if usage == nil && statistics == nil {
             throw SystemError(
                 "sample cgroup",
@@ -143,7 +143,7 @@ package final class CgroupSampler: Sendable {
         return try PressureSample(parsing: buffer.span.extracting(first: length))
     }
 
-    private static func number(_ file: KeptFile, _ buffer: inout [UInt8]) throws -> UInt64 {
+    private static func number(_ file: KernelFile, _ buffer: inout [UInt8]) throws -> UInt64 {
         let length = try file.read(into: &buffer)
         return try CgroupValue.number(parsing: buffer.span.extracting(first: length), file: file.path)
     }

@@ -11,7 +11,8 @@ extension CgroupSlice {
             let own = (try? CgroupMembership.parse(bytes.span))?.first(where: \.isUnified)?.path
         else { return nil }
         // Moving a process needs write access to the common ancestor, so find the highest writable cgroup.
-        var (top, level): (String?, String) = (nil, own)
+        var top: String? = nil
+        var level: String = own
         while level.count > 1 {
             if unsafe access("\(mountPoint)\(level)/cgroup.procs", W_OK) == 0 { top = level }
             level = FileSystem.parent(of: level)

@@ -100,8 +100,8 @@ package struct CgroupSlice: Sendable, Equatable {
             } else {
                 try FileSystem.createFolder(folder)
             }
-            Self.openLevels(of: path, below: place.mountPoint)
-            if place.isUnified { try handDownControllers(mountPoint: place.mountPoint) }
+            Self.makeTraversable(of: path, below: place.mountPoint)
+            if place.isUnified { try enableControllers(mountPoint: place.mountPoint) }
             // Before Linux 5.11 a v1 memory group counts those below it only when told so, and only while it has none.
             let counting = folder + "/memory.use_hierarchy"
             if !place.isUnified, let value = try? FileSystem.readLine(counting), value == "0" {
@@ -113,7 +113,7 @@ package struct CgroupSlice: Sendable, Equatable {
     /// Makes each level of the path traversable for all users, regardless of the agent's umask.
     ///
     /// A container with a user namespace could otherwise not mount its own cgroup.
-    private static func openLevels(of path: String, below mountPoint: String) {
+    private static func makeTraversable(of path: String, below mountPoint: String) {
         var folder = mountPoint
         for step in path.split(separator: "/") {
             folder += "/" + step
@@ -125,7 +125,7 @@ package struct CgroupSlice: Sendable, Equatable {
     /// Enables the wanted controllers from the root of the hierarchy down to this slice.
     ///
     /// Each level can only give what it was given (Documentation/admin-guide/cgroup-v2.rst, "Top-down Constraint").
-    private func handDownControllers(mountPoint: String) throws {
+    private func enableControllers(mountPoint: String) throws {
         let wanted = hierarchy.controllers.filter { $0.isUnified && CgroupHierarchy.wanted.contains($0.name) }.map(
             \.name
         )

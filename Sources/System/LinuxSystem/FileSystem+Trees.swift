@@ -91,14 +91,15 @@ extension FileSystem {
             throw SystemError.last("list", root)
         }
         defer { unsafe closedir(stream) }
-        var names: [[CChar]] = []
+        let dot = CChar(UInt8(ascii: "."))
+var names: [[CChar]] = []
         while let entry = unsafe readdir(stream) {
             let name = unsafe withUnsafePointer(to: &entry.pointee.d_name) {
                 unsafe $0.withMemoryRebound(to: CChar.self, capacity: 256) {
                     unsafe Array(UnsafeBufferPointer(start: $0, count: strlen($0) + 1))
                 }
             }
-            if name != [46, 0], name != [46, 46, 0] { names.append(name) }
+            if name != [dot, 0], name != [dot, dot, 0] { names.append(name) }
         }
         return names
     }

@@ -48,8 +48,8 @@ package enum FileSystem {
         while true {
             let part: [UInt8]
             // Most files have a few lines, and clearing 64 KiB for them takes longer than reading them.
-            let room = bytes.count < 2 << 10 ? 4 << 10 : 64 << 10
-            do throws(SystemError) { part = try descriptor.read(upTo: min(room, limit + 1 - bytes.count)) } catch {
+            let chunkBytes = bytes.count < 2 << 10 ? 4 << 10 : 64 << 10
+            do throws(SystemError) { part = try descriptor.read(upTo: min(chunkBytes, limit + 1 - bytes.count)) } catch {
                 throw SystemError("read", path, code: error.code)
             }
             if part.isEmpty { return bytes }
@@ -67,7 +67,7 @@ package enum FileSystem {
 
     /// The first line of a file without white space around it.
     package static func readLine(_ path: String) throws(SystemError) -> String {
-        let line = try read(path).prefix { $0 != 10 }
+        let line = try read(path).prefix { $0 != UInt8(ascii: "\n") }
         return String(decoding: line, as: UTF8.self).trimmed
     }
 
@@ -225,7 +225,7 @@ package enum FileSystem {
 
     /// Where a symbolic link leads; nil when there is none.
     package static func linkTarget(_ path: String) -> String? {
-        var buffer = [UInt8](repeating: 0, count: 4096)
+        var buffer = [UInt8](repeating: 0, count: Int(PATH_MAX))
         let count = unsafe buffer.withUnsafeMutableBytes { bytes in
             guard let base = bytes.baseAddress else { return -1 }
             return unsafe readlink(path, base.assumingMemoryBound(to: CChar.self), bytes.count)
@@ -245,7 +245,8 @@ package enum FileSystem {
     package static func space(at path: String) throws(SystemError) -> Space {
         var raw = godwit_file_system()
         _ = try retrying("ask for free space at", path) { unsafe godwit_statfs(path, &raw) }
-        let (tmpfsMagic, ramfsMagic): (Int64, Int64) = (0x0102_1994, 0x8584_58f6)
+        let tmpfsMagic: Int64 = 0x0102_1994
+        let ramfsMagic: Int64 = 0x8584_58f6
         func amount(_ blocks: UInt64) -> ByteCount {
             .bytes(Int64(clamping: blocks.multipliedReportingOverflow(by: raw.block_size).partialValue))
         }

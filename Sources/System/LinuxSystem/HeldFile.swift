@@ -4,17 +4,17 @@ internal import Glibc
 /// An `O_PATH` descriptor, which keeps referring to the checked file even if its path is replaced.
 package final class HeldFile: Sendable {
     /// `O_PATH`, which Swift's Glibc module lacks; it neither opens a device nor waits for a FIFO.
-    private static let onlyPath: Int32 = 0o10_000_000
+    private static let pathOnlyFlag: Int32 = 0o10_000_000
 
     let descriptor: OwnedDescriptor
 
     /// Opens a path, following symbolic links.
     package init(_ path: String) throws(SystemError) {
         // Try O_DIRECTORY first, because only that triggers the automounter.
-        if let folder = try? OwnedDescriptor(opening: path, Self.onlyPath | O_DIRECTORY) {
+        if let folder = try? OwnedDescriptor(opening: path, Self.pathOnlyFlag | O_DIRECTORY) {
             descriptor = folder
         } else {
-            descriptor = try OwnedDescriptor(opening: path, Self.onlyPath)
+            descriptor = try OwnedDescriptor(opening: path, Self.pathOnlyFlag)
         }
     }
 
@@ -60,9 +60,9 @@ extension FileSystem {
         var own = [gid_t](repeating: 0, count: Int(max(0, getgroups(0, nil))))
         _ = try retrying("ask for the own groups", "") { unsafe getgroups(Int32(own.count), &own) }
         // Test that the credentials can be restored before changing them.
-        let comeBack = { unsafe godwit_set_file_rights(geteuid(), getegid(), own, own.count) }
-        _ = try retrying("take the rights of user", "\(user)", comeBack)
-        defer { if comeBack() != 0 { fatalError("a thread was left with the rights of user \(user)") } }
+        let restoreCredentials = { unsafe godwit_set_file_rights(geteuid(), getegid(), own, own.count) }
+        _ = try retrying("take the rights of user", "\(user)", restoreCredentials)
+        defer { if restoreCredentials() != 0 { fatalError("a thread was left with the rights of user \(user)") } }
         _ = try retrying("take the rights of user", "\(user)") {
             unsafe godwit_set_file_rights(user, group, groups, groups.count)
         }

@@ -7,7 +7,8 @@ extension Machine {
         var first: UnsafeMutablePointer<ifaddrs>?
         guard unsafe getifaddrs(&first) == 0 else { return [] }
         defer { unsafe freeifaddrs(first) }
-        var (four, six): ([String], [String]) = ([], [])
+        var four: [String] = []
+        var six: [String] = []
         var next = unsafe first
         while let entry = unsafe next {
             unsafe next = entry.pointee.ifa_next

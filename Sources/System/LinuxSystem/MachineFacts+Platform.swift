@@ -26,14 +26,16 @@ extension Machine {
     }
 
     /// Bytes of XSAVE's area for the components that the kernel has enabled; 0 where that cannot be asked.
-    static var processorStateSize: Int { CPUIDBit.registers(0xD, 0).map { Int($0.1) } ?? 0 }
+    static var processorStateSize: Int { CPUIDBit.registers(CPUIDBit.xsaveLeaf, 0).map { Int($0.1) } ?? 0 }
 }
 
 /// The location of one feature bit in CPUID (Intel SDM, volume 2A; AMD APM, volume 3, appendix E).
 struct CPUIDBit: Sendable {
     enum Register: Sendable { case eax, ebx, ecx, edx }
 
-    let leaf: UInt32
+    static let xsaveLeaf: UInt32 = 0xD
+
+let leaf: UInt32
     let subleaf: UInt32
     let register: Register
     let bit: UInt32
@@ -143,7 +145,7 @@ struct CPUIDBit: Sendable {
                 "apx_f": 21,
             ]
         )
-        add(0xD, 1, .eax, ["xsaveopt": 0, "xsavec": 1, "xgetbv1": 2])
+        add(xsaveLeaf, 1, .eax, ["xsaveopt": 0, "xsavec": 1, "xgetbv1": 2])
         return all
     }()
 }

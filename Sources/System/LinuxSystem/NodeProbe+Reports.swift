@@ -145,7 +145,7 @@ extension NodeProbe {
     }
 
     private func landlock() -> CapabilityReport {
-        guard !WriteConfinement.isSupported else { return .present("landlock", "confines the unpacking of archives") }
+        guard !WriteSandbox.isSupported else { return .present("landlock", "confines the unpacking of archives") }
         return .absent(
             "landlock",
             "not enabled, or too old",

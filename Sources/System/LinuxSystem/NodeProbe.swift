@@ -134,12 +134,12 @@ package struct NodeProbe: Sendable {
                 outputLimit: 16 << 10
             )
         else { return nil }
-        if result.hasTimedOut { return ToolFacts(path: path, version: nil, banner: silence, hasTimedOut: true) }
+        if result.hasTimedOut { return ToolFacts(path: path, version: nil, banner: timeoutMessage, hasTimedOut: true) }
         let banner = (result.outputText.isEmpty ? result.errorText : result.outputText).prefix { !$0.isNewline }
         return ToolFacts(path: path, version: Self.version(in: String(banner)), banner: String(banner))
     }
 
-    private var silence: String { "no answer within \(configuration.timeLimit.text)" }
+    private var timeoutMessage: String { "no answer within \(configuration.timeLimit.text)" }
 
     /// The first word of a banner that is a version: `runc version 1.1.5+ds1`, `tar (GNU tar) 1.34`, `Version: 4.2.1`,
     /// `GitID: v4.2`.
@@ -190,7 +190,7 @@ package struct NodeProbe: Sendable {
             }
         guard check.isSuccess else {
             var tool = tool
-            tool.hasTimedOut = check.complaint == silence
+            tool.hasTimedOut = check.complaint == timeoutMessage
             return CRIUFacts(tool: tool, works: false, hasLazyPages: false, complaint: complaint)
         }
         guard isRoot else {
@@ -209,7 +209,7 @@ package struct NodeProbe: Sendable {
         do {
             let command = ProgramCommand.tool(path, arguments)
             let result = try await ProcessRunner.run(command, timeout: configuration.timeLimit, outputLimit: 64 << 10)
-            if result.hasTimedOut { return (false, silence) }
+            if result.hasTimedOut { return (false, timeoutMessage) }
             let lines = result.complaint.split(separator: "\n")
             // The first error is the cause, those after it follow from it.
             return (result.isSuccess, String(lines.first { $0.hasPrefix("Error") } ?? lines.last ?? ""))

@@ -144,10 +144,11 @@ package final class FolderWatch: Sendable {
         var rest = ((try? events.read(upTo: 64 << 10)) ?? [])[...]
         var found: [Event] = []
         // Each event is an `inotify_event`, followed by the padded name.
-        while rest.count >= 16 {
+        let headerBytes = 16
+while rest.count >= headerBytes {
             let head = unsafe rest.withUnsafeBytes { unsafe $0.loadUnaligned(as: inotify_event.self) }
-            let name = rest.dropFirst(16).prefix(Int(head.len)).prefix { $0 != 0 }
-            rest = rest.dropFirst(16 + Int(head.len))
+            let name = rest.dropFirst(headerBytes).prefix(Int(head.len)).prefix { $0 != 0 }
+            rest = rest.dropFirst(headerBytes + Int(head.len))
             func has(_ flags: Int32) -> Bool { head.mask & UInt32(flags) != 0 }
             let kind: Event.Kind = has(IN_IGNORED) ? .unwatched : has(IN_ISDIR | IN_Q_OVERFLOW) ? .other : .file
             // A file that was only created is not finished.

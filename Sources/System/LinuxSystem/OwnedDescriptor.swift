@@ -40,14 +40,16 @@ package struct OwnedDescriptor: ~Copyable, Sendable {
 
     /// A pipe, both ends close-on-exec and blocking.
     package static func pipe() throws(SystemError) -> PipeEnds {
-        var (reading, writing): (Int32, Int32) = (-1, -1)
+        var reading: Int32 = -1
+        var writing: Int32 = -1
         _ = try retrying("make a pipe", "") { unsafe godwit_pipe(&reading, &writing) }
         return PipeEnds(reading: OwnedDescriptor(owning: reading), writing: OwnedDescriptor(owning: writing))
     }
 
     /// A connected pair of stream sockets, close-on-exec and blocking.
     package static func streamPair() throws(SystemError) -> PipeEnds {
-        var (first, second): (Int32, Int32) = (-1, -1)
+        var first: Int32 = -1
+        var second: Int32 = -1
         _ = try retrying("make a pair of sockets", "") { unsafe godwit_socket_pair(&first, &second) }
         return PipeEnds(reading: OwnedDescriptor(owning: first), writing: OwnedDescriptor(owning: second))
     }

@@ -36,7 +36,8 @@ package struct Privileges: Sendable, Equatable {
     ///
     /// In a user namespace root's files cannot be told from other users': all show the overflow ID.
     package func trusts(owner: UInt32) -> Bool {
-        owner == 0 || owner == geteuid() || namespace != nil && owner == 65_534
+        let overflowID: UInt32 = 65_534
+return owner == 0 || owner == geteuid() || namespace != nil && owner == overflowID
     }
 }
 

@@ -58,9 +58,8 @@ extension ProgramCommand {
     /// The agent's own umask is 077 under systemd, and posix_spawn(3) cannot change it.
     package var withOpenUmask: ProgramCommand {
         var command = self
-        (command.program, command.arguments) = (
-            BundledPrograms.shell, ["-c", #"umask 022 && exec "$@""#, "sh", program] + arguments
-        )
+        command.program = BundledPrograms.shell
+command.arguments = ["-c", #"umask 022 && exec "$@""#, "sh", program] + arguments
         return command
     }
 }

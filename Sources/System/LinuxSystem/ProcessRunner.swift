@@ -145,7 +145,7 @@ package enum ProcessRunner {
     ///   - timeout: after this it is killed with its whole process group.
     ///   - outputLimit: bytes kept of standard output and of standard error, each.
     ///   - mayConnect: whether it may connect to an IP address and port; see ``ConnectionFilter``.
-    ///   - confinement: where it may write; nil for anywhere.
+    ///   - sandbox: where it may write; nil for anywhere.
     /// - Returns: the result, whatever the exit status.
     /// - Throws: ``SystemError`` when it cannot be started; `CancellationError` after killing it.
     package static func run(
@@ -154,12 +154,12 @@ package enum ProcessRunner {
         timeout: Duration,
         outputLimit: Int = 1 << 20,
         mayConnect: (@Sendable (String, UInt16) -> Bool)? = nil,
-        confinement: WriteConfinement? = nil
+        sandbox: WriteSandbox? = nil
     ) async throws -> ProgramResult {
         let cancellation = try Cancellation()
-        let changesThread = confinement != nil || mayConnect != nil
+        let changesThread = sandbox != nil || mayConnect != nil
         let work: @Sendable () throws -> ProgramResult = {
-            try confinement?.enter()
+            try sandbox?.enter()
             return try runBlocking(
                 command,
                 input: input,
@@ -167,7 +167,7 @@ package enum ProcessRunner {
                 outputLimit: outputLimit,
                 cancellation: cancellation.readable,
                 filter: mayConnect.flatMap { ConnectionFilter(allows: $0) },
-                inherited: confinement?.inputs ?? []
+                inherited: sandbox?.inputs ?? []
             )
         }
         let result = try await withTaskCancellationHandler {
@@ -207,7 +207,7 @@ package enum ProcessRunner {
         }
     }
 
-    /// Runs a program on the calling thread; see ``run(_:input:timeout:outputLimit:mayConnect:confinement:)``.
+    /// Runs a program on the calling thread; see ``run(_:input:timeout:outputLimit:mayConnect:sandbox:)``.
     ///
     /// - Parameters:
     ///   - command: the program.
@@ -229,7 +229,8 @@ package enum ProcessRunner {
         inherited: [HeldFile] = []
     ) throws(SystemError) -> ProgramResult {
         let start = MonotonicClock.nanoseconds()
-        var (inputRead, inputWrite): (Int32, Int32) = (-1, -1)
+        var inputRead: Int32 = -1
+        var inputWrite: Int32 = -1
         if !input.isEmpty { (inputRead, inputWrite) = try Self.pipe() }
         defer { closeIfOpen(inputRead, inputWrite) }
         var (outputRead, outputWrite) = try Self.pipe()
@@ -356,7 +357,8 @@ package enum ProcessRunner {
     }
 
     private static func pipe() throws(SystemError) -> (Int32, Int32) {
-        var (reading, writing): (Int32, Int32) = (-1, -1)
+        var reading: Int32 = -1
+        var writing: Int32 = -1
         _ = try retrying("make a pipe", "") { unsafe godwit_pipe(&reading, &writing) }
         return (reading, writing)
     }

@@ -24,7 +24,7 @@ package struct Apptainer: Sendable {
             let mount = ApptainerRoot.Bind(source: root + "/etc", target: "/mnt", isReadOnly: true)
             let words = options(root: root, mounts: [mount], directory: "/", hostname: "trial") + [InitProcess.path]
             let result = try await Tool(program).run(words, timeout: .seconds(45))
-            return result.complaint.contains("Usage: godwit-init") ? nil : lastSentence(of: result.complaint)
+            return result.complaint.contains("Usage: godwit-init") ? nil : lastErrorLine(of: result.complaint)
         } catch { return "\(error)" }
     }
 
@@ -99,7 +99,7 @@ extension ContainerFolder {
 
     /// Whether the container runs under Apptainer; the PID that the shim reports is then the parent of the init
     /// process.
-    var isOfApptainer: Bool { FileSystem.exists(apptainerLayout) }
+    var usesApptainer: Bool { FileSystem.exists(apptainerLayout) }
 }
 
 extension ContainerRuntime {
@@ -164,7 +164,7 @@ extension ContainerRuntime {
             guard exit == nil, ContinuousClock.now < end else {
                 let log = (try? FileSystem.readText(folder.logs + "/0000000001.log")) ?? ""
                 // The message follows the timestamp, the stream name and the partial-line flag.
-                let said = lastSentence(of: log).split(separator: " ", maxSplits: 3).last ?? ""
+                let said = lastErrorLine(of: log).split(separator: " ", maxSplits: 3).last ?? ""
                 throw ContainerError(
                     exit == nil ? .timedOut : .runtimeFailed,
                     exit == nil

@@ -102,7 +102,7 @@ struct ApptainerRoot {
     /// Resolves a path through the image's symbolic links; returns an empty string for the root.
     private func resolved(_ path: String) -> String {
         let files = ContainerFiles(root: image, mounts: [], user: .init(uid: 0, gid: 0))
-        return Self.path((files.place(of: path)?.dropFirst(image.count) ?? "").split(separator: "/"))
+        return Self.path((files.hostPath(of: path)?.dropFirst(image.count) ?? "").split(separator: "/"))
     }
 
     /// Creates a folder and its parents in the layer.

@@ -24,7 +24,7 @@ package struct ContainerOutput: Sendable {
         // A resolved path contains no links, and no process is left that could create one.
         let files = ContainerFiles(root: root, mounts: [], user: .init(uid: 0, gid: 0))
         func resolve(_ path: String) throws -> String? {
-            guard let inner = files.place(of: path)?.dropFirst(root.count),
+            guard let inner = files.hostPath(of: path)?.dropFirst(root.count),
                 [.file, .folder].contains(FileSystem.status(folder.upper + inner)?.kind),
                 try HeldFile(folder.upper + inner).realPath == HeldFile(folder.upper).realPath.map({ $0 + inner })
             else { return nil }

@@ -87,16 +87,16 @@ struct FolderDelivery {
 
     /// Copies one entry atomically; a symbolic link at the destination is replaced, not followed.
     private mutating func copy(_ source: String, _ kind: FileSystem.Status.Kind, mode: UInt32, to path: String) throws {
-        let there = try unixUser.withRights { FileSystem.status(path) }
-        if kind == .other || kind == .folder && there?.kind == .folder { return }
+        let existing = try unixUser.withRights { FileSystem.status(path) }
+        if kind == .other || kind == .folder && existing?.kind == .folder { return }
         if kind == .folder {
             try permit?.requireBlocking()
-            if there?.kind == .symbolicLink { try unixUser.withRights { _ = unsafe unlink(path) } }
+            if existing?.kind == .symbolicLink { try unixUser.withRights { _ = unsafe unlink(path) } }
             return try makeFolder(path, mode: mode & 0o755 | 0o700)
         }
         let draft = draftPath(of: source, beside: path)
         try unixUser.withRights { _ = unsafe unlink(draft) }
-        if let there, there.kind == .file, there.modified == modified, there.size == FileSystem.status(source)?.size {
+        if let existing, existing.kind == .file, existing.modified == modified, existing.size == FileSystem.status(source)?.size {
             return
         }
         do {

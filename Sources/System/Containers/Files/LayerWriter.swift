@@ -61,7 +61,7 @@ struct LayerWriter: Sendable {
         switch file.content {
         case .folder:
             try makeFolder(target, in: layer)
-            try give(layer + target)
+            try setOwner(layer + target)
         case .bytes(let bytes, let mode): try makeFile(target, in: layer, mode: mode).write(bytes, path: file.target)
         case .copy(let source), .shared(let source):
             for entry in try FileSystem.tree(at: source) {
@@ -93,7 +93,7 @@ struct LayerWriter: Sendable {
     private func move(_ source: String, to path: String, in layer: String) throws -> Bool {
         try requireNoFolder(at: path)
         guard unsafe rename(source, layer + path) == 0 else { return false }
-        try give(layer + path)
+        try setOwner(layer + path)
         return true
     }
 
@@ -101,7 +101,7 @@ struct LayerWriter: Sendable {
     /// `/bin`.
     private func resolved(_ target: String) throws -> String {
         let files = ContainerFiles(root: image, mounts: [], user: specification.process.user)
-        let path = files.place(of: target).map { String($0.dropFirst(image.count)) } ?? ""
+        let path = files.hostPath(of: target).map { String($0.dropFirst(image.count)) } ?? ""
         let mount = specification.mounts.first { path == $0.destination || path.hasPrefix($0.destination + "/") }
         guard path.isEmpty || path == InitProcess.path || mount != nil else { return path }
         throw ContainerError(
@@ -117,8 +117,8 @@ struct LayerWriter: Sendable {
         guard FileSystem.status(place)?.kind != .folder else { return }
         try FileSystem.removeAll(place)
         try FileSystem.createReadableFolder(place)
-        guard let known = FileSystem.status(image + path), known.kind == .folder else { return try give(place) }
-        try give(place, to: (known.user, known.group))
+        guard let known = FileSystem.status(image + path), known.kind == .folder else { return try setOwner(place) }
+        try setOwner(place, to: (known.user, known.group))
         try FileSystem.setMode(place, known.mode | (geteuid() == 0 ? 0 : 0o700))
     }
 
@@ -126,7 +126,7 @@ struct LayerWriter: Sendable {
         try requireNoFolder(at: path)
         try FileSystem.removeAll(layer + path)
         let file = try FileSystem.create(layer + path, mode: mode)
-        try give(layer + path)
+        try setOwner(layer + path)
         return file
     }
 
@@ -139,7 +139,7 @@ struct LayerWriter: Sendable {
         )
     }
 
-    private func give(_ path: String, to owner: (UInt32, UInt32)? = nil) throws(SystemError) {
+    private func setOwner(_ path: String, to owner: (UInt32, UInt32)? = nil) throws(SystemError) {
         // Under Apptainer everything belongs to the agent's user.
         guard geteuid() == 0 else { return }
         let (user, group) = owner ?? (specification.process.user.uid, specification.process.user.gid)

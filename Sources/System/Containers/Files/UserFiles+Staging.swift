@@ -50,7 +50,8 @@ extension UserFiles {
 
 /// Copies a tree through open descriptors, so that no entry can be swapped between the check and the copy.
 private struct TreeCopier {
-    private static let (entryLimit, depthLimit) = (1 << 20, 100)
+    private static let entryLimit = 1 << 20
+    private static let depthLimit = 100
 
     let pathGuard: PathGuard
     let willCopy: (Int64) throws -> Void

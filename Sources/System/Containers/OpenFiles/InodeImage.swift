@@ -18,9 +18,11 @@ struct InodeImage {
         let block = UInt64(blockBytes)
         let blockCount = 3 + (files.values.max() ?? 0) * 32 / block
         add([0], at: blockCount * block - 1)
-        var superblock = Self.fields((0xE0F5_E1E2, 4), (0, 8), (UInt64(block.trailingZeroBitCount), 1), (0, 3))
+        let erofsMagic: UInt64 = 0xE0F5_E1E2
+let superblockOffset: UInt64 = 1024
+var superblock = Self.fields((erofsMagic, 4), (0, 8), (UInt64(block.trailingZeroBitCount), 1), (0, 3))
         superblock += Self.fields((UInt64(files.count + 1), 8), (0, 12), (blockCount, 4), (2, 4))
-        add(superblock, at: 1024)
+        add(superblock, at: superblockOffset)
 
         let entries = files.merging([".": 0, "..": 0]) { $1 }.sorted { $0.key < $1.key }
         var table: [UInt8] = []

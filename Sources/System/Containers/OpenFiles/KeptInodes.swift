@@ -51,7 +51,7 @@ struct KeptInodes: Sendable, Codable {
         if let file = kept.files.first(where: \.isRequired), !hasWorked.load(ordering: .relaxed) {
             defer { clear(folder) }
             do { try await mount([:], as: 0, in: folder) } catch {
-                throw refusal(.checkpointObstructed, file.path, because: lack, error)
+                throw refusal(.checkpointObstructed, file.path, because: erofsProblem, error)
             }
         }
         return kept
@@ -88,7 +88,7 @@ struct KeptInodes: Sendable, Codable {
             }
         } catch {
             if let file = files.first(where: \.isRequired) {
-                throw refusal(.restoreObstructed, file.path, because: lack, error)
+                throw refusal(.restoreObstructed, file.path, because: erofsProblem, error)
             }
             clear(folder)
             files = []
@@ -122,7 +122,7 @@ struct KeptInodes: Sendable, Codable {
         let result = try await Tool("cp", package: "coreutils").run(["-a", path, placeholder], timeout: .seconds(600))
         guard result.isSuccess, held.status?.inode == file.inode else {
             let why = result.isSuccess ? "this kernel does not keep its inode number" : "it could not be copied"
-            throw refusal(saysDiskIsFull(result.complaint) ? .diskFull : .restoreObstructed, file.path, because: why)
+            throw refusal(reportsFullDisk(result.complaint) ? .diskFull : .restoreObstructed, file.path, because: why)
         }
         try FileSystem.move(placeholder, to: path, durably: false)
         return held
@@ -157,7 +157,7 @@ struct KeptInodes: Sendable, Codable {
 
     private static func clear(_ folder: ContainerFolder) { Mounts.removeMountPoints(in: folder.inodeLayers) }
 
-    private static let lack = "this node cannot mount an EROFS image, which needs root and the modules erofs and loop"
+    private static let erofsProblem = "this node cannot mount an EROFS image, which needs root and the modules erofs and loop"
 
     private static func refusal(
         _ code: ContainerError.Code,

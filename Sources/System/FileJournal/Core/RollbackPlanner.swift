@@ -28,21 +28,21 @@ struct RollbackPlanner {
     }
 
     private mutating func planRollback() {
-        let arrivals = now.entries.filter { path, entry in
+        let newEntries = now.entries.filter { path, entry in
             guard let old = history.before[path] else { return history.wasAbsent(path) }
             return !isSame(old, entry)
         }.sorted { $0.key < $1.key }
-        for (path, entry) in arrivals { newPaths[entry.id] = path }
+        for (path, entry) in newEntries { newPaths[entry.id] = path }
         plan.shared = Set(now.entries.values.filter { history.writes[$0.id] != nil && isKnownShared($0) }.map(\.id))
         let files = history.before.filter { $0.value.kind == .file }.sorted { $0.key < $1.key }
         for (path, old) in files { putBack(old, at: path) }
         let moved = Set(plan.moves.values)
         var isAlone = !hasNeighbours
-        for (path, entry) in arrivals where entry.kind == .file && !moved.contains(path) {
+        for (path, entry) in newEntries where entry.kind == .file && !moved.contains(path) {
             removeNewFile(entry, at: path)
             if !history.concernsJob(entry.id), !plan.removals.contains(path) { isAlone = false }
         }
-        planFoldersAndLinks(arrivals.filter { $0.value.kind != .file }, isAlone: isAlone)
+        planFoldersAndLinks(newEntries.filter { $0.value.kind != .file }, isAlone: isAlone)
         dropBlockedSteps()
         findBlindSpots()
     }
@@ -178,7 +178,7 @@ struct RollbackPlanner {
     /// Plans the steps for folders and links, whose creation and deletion cause no events.
     ///
     /// They are attributed to the job if they are in its working folders and nobody else writes there.
-    private mutating func planFoldersAndLinks(_ arrivals: [(key: MountPath, value: FileEntry)], isAlone: Bool) {
+    private mutating func planFoldersAndLinks(_ newEntries: [(key: MountPath, value: FileEntry)], isAlone: Bool) {
         let work = Set(history.workFolders.flatMap { [$0] + $0.ancestors })
         let leaving = plan.removals.union(plan.moves.values)
         let vacated = Set(leaving.flatMap(\.ancestors))
@@ -191,7 +191,7 @@ struct RollbackPlanner {
         }
         var childCounts: [MountPath?: Int] = [:]
         for path in now.entries.keys where !leaving.contains(path) { childCounts[path.parent, default: 0] += 1 }
-        for (path, entry) in arrivals.reversed() where childCounts[path, default: 0] == 0 {
+        for (path, entry) in newEntries.reversed() where childCounts[path, default: 0] == 0 {
             let isUsed = entry.kind == .folder && (work.contains(path) || vacated.contains(path))
             guard isUsed || isOwn(path), !now.unreadable.contains(path) else {
                 doubt(path)

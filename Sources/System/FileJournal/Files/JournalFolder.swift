@@ -56,7 +56,7 @@ package struct JournalFolder: Sendable, Codable {
     }
 
     /// Imports exported segment files, unless the local copy is at least as long.
-    func takeIn(from images: String, prefix: String) throws {
+    func importSegments(from images: String, prefix: String) throws {
         for exported in try FileSystem.list(images) where exported.hasPrefix(prefix) {
             let name = String(exported.dropFirst(prefix.count))
             guard SegmentID.of(fileName: name) != nil else { continue }

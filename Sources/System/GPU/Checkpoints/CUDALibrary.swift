@@ -19,7 +19,8 @@ internal import Glibc
 
     /// Nil for a process that does not use CUDA.
     func state(of process: Int32) throws -> CUDAProcessState? {
-        var (thread, state): (Int32, Int32) = (0, 0)
+        var thread: Int32 = 0
+        var state: Int32 = 0
         // Look for the restore thread first, because the state query also succeeds for some processes without CUDA.
         let find: godwit_cuCheckpointProcessGetRestoreThreadId =
             unsafe try symbol("cuCheckpointProcessGetRestoreThreadId")

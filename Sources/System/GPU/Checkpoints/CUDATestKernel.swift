@@ -2,7 +2,8 @@ internal import CCUDA
 
 /// Adds each element's index to an array in device memory, so the array shows how often it ran.
 @safe struct CUDATestKernel {
-    private static let (blocks, threads): (UInt32, UInt32) = (16384, 256)
+    private static let blocks: UInt32 = 16384
+    private static let threads: UInt32 = 256
     private static let count = Int(blocks * threads)
 
     /// PTX, which the driver compiles for any GPU since Maxwell.

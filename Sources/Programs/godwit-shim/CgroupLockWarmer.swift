@@ -1,0 +1,55 @@
+internal import CLinux
+internal import CPOSIX
+
+/// Warms up the kernel's cgroup migration lock, so that runc does not wait for it.
+///
+/// After a quiet period, the first move of a process into a cgroup waits for an RCU grace period, 8 to 20 ms at 250 Hz;
+/// moves that follow closely do not (`cgroup_threadgroup_rwsem`). A child therefore requests moves while runc is still
+/// loading. It names a zombie, so nothing moves; if it named itself, newer kernels would skip the lock.
+struct CgroupLockWarmer {
+    /// The interval between moves; a grace period lasts at least two ticks.
+private static let pauseMicroseconds: UInt32 = 4000
+/// Enough moves to cover the 30 ms that runc needs on an idle machine.
+private static let moveLimit = 8
+
+    private var children: [pid_t] = []
+
+    /// Starts writing to the parent of the cgroup whose `cgroup.procs` is `processes`; a failure only loses the
+    /// speedup.
+    init(before processes: String?) {
+        guard let names = processes?.utf8.split(separator: UInt8(ascii: "/")), names.count > 2 else { return }
+        let parent = names.dropLast(2).reduce("") { $0 + "/" + String(decoding: $1, as: UTF8.self) }
+        let list = unsafe godwit_open(parent + "/cgroup.procs", O_WRONLY | O_CLOEXEC, 0)
+        guard list >= 0 else { return }
+        defer { close(list) }
+        guard let ended = forkChild({}) else { return }
+        let shim = getpid()
+        let number = Array("\(ended)".utf8)
+        _ = forkChild {
+            // Stop if the shim dies, because the zombie is then reaped and its PID can be reused.
+            for _ in 0..<Self.moveLimit where getppid() == shim {
+                writeAll(number, to: list)
+                usleep(Self.pauseMicroseconds)
+            }
+        }
+    }
+
+    /// Kills and reaps the children, the writer first.
+    func end() {
+        for child in children.reversed() {
+            kill(child, SIGKILL)
+            while waitpid(child, nil, 0) < 0, errno == EINTR {}
+        }
+    }
+
+    private mutating func forkChild(_ body: () -> Void) -> pid_t? {
+        let child = fork()
+        if child == 0 {
+            body()
+            _exit(0)
+        }
+        guard child > 0 else { return nil }
+        children.append(child)
+        return child
+    }
+}

@@ -1,0 +1,231 @@
+internal import Glibc
+internal import LinuxSystem
+internal import YAML
+
+/// The additions to a container's specification for its devices, taken from the node's CDI specification if there is
+/// one.
+struct DeviceEdits {
+    var nodes: [RuntimeSpecification.Device] = []
+    var mounts: [RuntimeSpecification.Mount] = []
+    var environment: [String] = []
+    var hooks = RuntimeSpecification.Hooks()
+    /// Groups that may open the device files, for users other than root.
+    var groups: Set<UInt32> = []
+
+    /// The device nodes that must be created, because they are not bind-mounted.
+    var nodesToMake: [RuntimeSpecification.Device] {
+        nodes.filter { node in !mounts.contains { $0.destination == node.path } }
+    }
+
+    /// A GPU vendor, with its CDI kind as the raw value.
+    private enum Vendor: String {
+        case amd = "amd.com/gpu"
+        case nvidia = "nvidia.com/gpu"
+
+        init(of device: ContainerDevice) {
+            self = device.files.contains { $0.hasPrefix("/dev/dri/") } ? .amd : .nvidia
+        }
+
+        /// The command that generates the vendor's CDI specification.
+        var generateCommand: String {
+            switch self {
+            case .amd: "amd-ctk cdi generate --output=/etc/cdi/amd.json"
+            case .nvidia: "nvidia-ctk cdi generate --output=/etc/cdi/nvidia.yaml"
+            }
+        }
+
+        /// The command that lists the vendor's devices.
+        var tool: String { self == .amd ? "rocminfo" : "nvidia-smi" }
+    }
+
+    /// Where CDI specifications lie; a later folder wins (CDI specification, "Directories").
+    static let standardFolders = ["/etc/cdi", "/var/run/cdi"]
+
+    private let deviceFolder: String
+
+    /// Collects the edits for these devices; CDI specifications lie in `folders`, and `deviceFolder` stands for `/dev`.
+    init(
+        _ devices: [ContainerDevice],
+        named names: [String] = [],
+        folders: [String] = standardFolders,
+        deviceFolder: String = "/dev"
+    ) throws {
+        self.deviceFolder = deviceFolder
+        let vendors = Dictionary(grouping: devices) { Vendor(of: $0) }
+        for (vendor, devices) in vendors.sorted(by: { $0.key.rawValue < $1.key.rawValue }) {
+            if let specification = Self.specifications(of: vendor.rawValue, in: folders).first {
+                try apply(specification, to: devices, of: vendor)
+            } else {
+                try applyDriverFiles(devices, of: vendor)
+            }
+        }
+        for device in devices {
+            environment += device.variables
+            for (path, source) in device.folders.sorted(by: { $0.key < $1.key }) {
+                let options = ["bind", "rprivate", "nosuid", "nodev", "noexec"]
+                mounts.append(.init(destination: path, type: "bind", source: source, options: options))
+            }
+        }
+        try apply(named: names, from: folders)
+    }
+
+    /// Adds CDI devices named `KIND=NAME`; the devices of one kind may be spread over several files.
+    private mutating func apply(named names: [String], from folders: [String]) throws {
+        var missing = Set(names)
+        for kind in Set(names.map { String($0.prefix { $0 != "=" }) }).sorted() {
+            for specification in Self.specifications(of: kind, in: folders) {
+                let found = specification.devices.filter { missing.remove("\(kind)=\($0.name)") != nil }
+                for device in found { try apply(device.containerEdits, of: nil) }
+                if !found.isEmpty, let common = specification.containerEdits { try apply(common, of: nil) }
+            }
+        }
+        guard let name = missing.min() else { return }
+        throw ContainerError(
+            .deviceMissing,
+            "No valid CDI specification in \(folders.joined(separator: " or ")) has the device \(name).",
+            remedy: "Correct `devices`, or ask an administrator to describe the device there."
+        )
+    }
+
+    /// Reads the node's CDI specifications of one kind; the YAML parser also reads JSON.
+    private static func specifications(of kind: String, in folders: [String]) -> [CDI] {
+        var all: [CDI] = []
+        for folder in folders.reversed() {
+            for name in ((try? FileSystem.list(folder)) ?? []).sorted()
+            where [".json", ".yaml", ".yml"].contains(where: { name.hasSuffix($0) }) {
+                guard let text = try? FileSystem.readText("\(folder)/\(name)", limit: 8 << 20),
+                    let document = try? YAMLDocument.read(Array(text.utf8), byteLimit: 8 << 20),
+                    let found = try? CDI(document), found.kind == kind
+                else { continue }
+                all.append(found)
+            }
+        }
+        return all
+    }
+
+    private mutating func apply(_ specification: CDI, to devices: [ContainerDevice], of vendor: Vendor) throws {
+        for device in devices {
+            let byUUID = specification.devices.first { $0.name == device.uuid }
+            guard let found = byUUID ?? specification.devices.first(where: { $0.name == device.name }) else {
+                let known = specification.devices.map(\.name).joined(separator: ", ")
+                throw ContainerError(
+                    .deviceMissing,
+                    "The node's CDI specification has no device \(specification.kind)=\(device.name); it has: \(known).",
+                    remedy: "Generate it again: \(vendor.generateCommand)"
+                )
+            }
+            try apply(found.containerEdits, of: vendor)
+        }
+        if let common = specification.containerEdits { try apply(common, of: vendor) }
+    }
+
+    private mutating func apply(_ edits: CDI.Edits, of vendor: Vendor?) throws {
+        for node in edits.deviceNodes {
+            try add(node: node.path, of: node.hostPath ?? node.path, vendor)
+            guard let source = node.hostPath, source != node.path else { continue }
+            // In a user namespace runc makes no device files, and would mount the node's file of the same name.
+            mounts.append(.init(destination: node.path, type: "bind", source: source, options: ["bind", "nosuid"]))
+        }
+        groups.formUnion(edits.additionalGids)
+        for mount in edits.mounts {
+            mounts.append(
+                .init(
+                    destination: mount.containerPath,
+                    type: "bind",
+                    source: mount.hostPath,
+                    options: mount.options ?? ["ro", "nosuid", "nodev", "bind"]
+                )
+            )
+        }
+        environment += edits.env
+        for hook in edits.hooks {
+            let entry = RuntimeSpecification.Hook(
+                path: hook.path,
+                args: hook.args,
+                env: hook.env,
+                timeout: hook.timeout
+            )
+            switch hook.hookName {
+            case "prestart": hooks.prestart = (hooks.prestart ?? []) + [entry]
+            case "createRuntime": hooks.createRuntime = (hooks.createRuntime ?? []) + [entry]
+            case "createContainer": hooks.createContainer = (hooks.createContainer ?? []) + [entry]
+            case "startContainer": hooks.startContainer = (hooks.startContainer ?? []) + [entry]
+            case "poststart": hooks.poststart = (hooks.poststart ?? []) + [entry]
+            case "poststop": hooks.poststop = (hooks.poststop ?? []) + [entry]
+            default: continue
+            }
+        }
+    }
+
+    /// Adds the device files and NVIDIA's essential driver libraries, for a node without a CDI specification.
+    private mutating func applyDriverFiles(_ devices: [ContainerDevice], of vendor: Vendor) throws {
+        for device in devices {
+            guard !device.files.isEmpty else {
+                throw ContainerError(
+                    .deviceMissing,
+                    "The device files of GPU \(device.name) are not known on this node.",
+                    remedy: "Generate a CDI specification: \(vendor.generateCommand)"
+                )
+            }
+            for file in device.files { try add(node: file, of: file, vendor) }
+        }
+        // These device files are shared by all GPUs of a vendor.
+        let shared =
+            switch vendor {
+            case .amd: ["/dev/kfd"]
+            case .nvidia: ["/dev/nvidiactl", "/dev/nvidia-uvm", "/dev/nvidia-uvm-tools"]
+            }
+        for file in shared where FileSystem.exists(onNode(file)) { try add(node: file, of: file, vendor) }
+        guard vendor == .nvidia else { return }
+        let target = "/usr/local/nvidia/lib64"
+        let libraries = ["libcuda.so.1", "libnvidia-ml.so.1", "libnvidia-ptxjitcompiler.so.1", "libnvidia-nvvm.so.4"]
+        for library in libraries {
+            let found = ["/usr/lib/x86_64-linux-gnu", "/usr/lib/aarch64-linux-gnu", "/usr/lib64", "/usr/lib"]
+                .map { "\($0)/\(library)" }.first { FileSystem.exists($0) }
+            guard let found else { continue }
+            mounts.append(
+                .init(
+                    destination: "\(target)/\(library)",
+                    type: "bind",
+                    source: found,
+                    options: ["ro", "nosuid", "nodev", "bind"]
+                )
+            )
+        }
+        if !mounts.isEmpty { environment.append("LD_LIBRARY_PATH=\(target)") }
+    }
+
+    private func onNode(_ path: String) -> String {
+        path.hasPrefix("/dev/") ? deviceFolder + path.dropFirst("/dev".count) : path
+    }
+
+    private mutating func add(node path: String, of hostPath: String, _ vendor: Vendor?) throws {
+        if nodes.contains(where: { $0.path == path }) { return }
+        var raw = stat()
+        guard unsafe stat(onNode(hostPath), &raw) == 0, [S_IFCHR, S_IFBLK].contains(raw.st_mode & S_IFMT) else {
+            throw ContainerError(
+                .deviceMissing,
+                "The device file \(hostPath) does not exist on this node.",
+                remedy: (vendor.map { "Check the GPU driver with \($0.tool)" } ?? "Check its driver")
+                    + (vendor == .nvidia ? "; `nvidia-modprobe -u -c 0` makes missing device files." : ".")
+            )
+        }
+        // The job needs the device's group if only that group may read and write it.
+        if raw.st_gid != 0, raw.st_mode & 0o060 == 0o060, raw.st_mode & 0o006 != 0o006 { groups.insert(raw.st_gid) }
+        // The kernel's encoding of device numbers (makedev(3)).
+        let device = UInt64(raw.st_rdev)
+        let major: UInt64 = (device >> 8) & 0xfff | (device >> 32) & ~0xfff
+        let minor: UInt64 = device & 0xff | (device >> 12) & ~0xff
+        nodes.append(
+            .init(
+                path: path,
+                type: raw.st_mode & S_IFMT == S_IFCHR ? "c" : "b",
+                major: Int64(major),
+                minor: Int64(minor),
+                fileMode: UInt32(raw.st_mode & 0o777),
+                uid: raw.st_uid,
+                gid: raw.st_gid
+            )
+        )
+    }
+}

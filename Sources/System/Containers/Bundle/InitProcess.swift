@@ -1,0 +1,109 @@
+internal import LinuxSystem
+
+/// Builds the command line of `godwit-init`, the PID 1 that forwards signals to the job's program and reaps orphans.
+///
+/// The executable is in the writable layer, so every checkpoint carries the version that it was taken with.
+enum InitProcess {
+    /// The executable's path in the container.
+    static let path = "/.godwit-init"
+    /// The arguments for an interactive job: the init starts nothing, and waits for signals about the job's program.
+    static let attending = [path, "--attended"]
+    /// The real-time signals that report the program's start and exit; the second carries the exit code.
+    static let attachedSignal: Int32 = 40
+    static let endedSignal: Int32 = 41
+    /// An option that names a stop signal, and the real-time signal that makes the init send it to every process.
+    private static let stopAll: (option: String, signal: Int32) = ("--stop-all=", 42)
+    /// Programs that are init systems themselves; some refuse to run except as PID 1.
+    private static let ownInits: Set = [
+        "catatonit", "docker-init", "dumb-init", "init", "my_init", "openrc-init", "runit", "runit-init", "runsvdir",
+        "s6-svscan", "systemd", "tini", "tini-static",
+    ]
+
+    /// Wraps a command in the init, unless it is an init itself or might not be executable.
+    ///
+    /// runc gives the best error for a bad program, before the container runs. It does not check a script's
+    /// interpreter, so this function does.
+    static func arguments(
+        for arguments: [String],
+        searchPath: String,
+        directory: String,
+        in files: ContainerFiles
+    ) throws(ContainerError) -> [String] {
+        guard let program = arguments.first, !ownInits.contains(FileSystem.name(of: program)) else { return arguments }
+        func place(_ path: String) -> String { path.hasPrefix("/") ? path : "\(directory)/\(path)" }
+        let candidates =
+            program.contains("/")
+            ? [program] : searchPath.split(separator: ":").map { "\($0)/\(program)" }
+        // Like runc, take the first match that the user may execute, even if it is not a valid program.
+        guard let found = candidates.first(where: { files.isExecutable(place($0)) }) else { return arguments }
+        if let interpreter = files.missingInterpreter(of: place(found)) { throw isMissing(interpreter, of: found) }
+        return files.isProgram(place(found)) ? [path, found] + arguments : arguments
+    }
+
+    /// Adds the option that sends the stop signal to all processes; does nothing without an init.
+    static func stoppingAll(_ arguments: [String], with signal: Int32) -> [String] {
+        arguments.first == path ? [path, stopAll.option + "\(signal)"] + arguments.dropFirst() : arguments
+    }
+
+    /// Adds the option that redirects `stdin`, `stdout` or `stderr` to a file in the container.
+    ///
+    /// For a command without an init, godwit-init only opens the file and then executes the program.
+    static func redirecting(_ arguments: [String], _ stream: String, to file: String) -> [String] {
+        let option = "--\(stream)=\(file)"
+        guard arguments.first == path else { return [path, option, "--exec"] + arguments }
+        let position = stopSignal(of: arguments) == nil ? 1 : 2
+        return arguments[..<position] + [option] + arguments[position...]
+    }
+
+    /// Adds the option for a gang member; an idle member does not run the program.
+    static func member(_ arguments: [String], isIdle: Bool) -> [String] {
+        [path, isIdle ? "--idle-member" : "--member"] + arguments.dropFirst()
+    }
+
+    /// Adds the option for a ``PortableContainer``, which always has an init.
+    static func portable(_ arguments: [String], isRestored: Bool) -> [String] {
+        [path, isRestored ? "--adopt" : "--portable"] + arguments.dropFirst()
+    }
+
+    /// Adds the option for a reused container, which waits for tasks; see ``TaskChannel``.
+    static func servingTasks(_ arguments: [String]) -> [String] { [path, "--tasks"] + arguments.dropFirst() }
+
+    /// Wraps a command in the init, unless it is wrapped already.
+    static func forced(_ arguments: [String]) -> [String] {
+        arguments.first == path ? arguments : [path, "--search"] + arguments
+    }
+
+    /// The prefix of CRIU's command line in a ``PortableContainer``.
+    static let runningCRIU = [path, "--criu"]
+
+    /// The signal that stops a first process with these arguments; nil when it is the job's own stop signal.
+    static func stopSignal(of arguments: [String]) -> Int32? {
+        let first = arguments.dropFirst().first {
+            !["--portable", "--adopt", "--tasks", "--member", "--idle-member"].contains($0)
+        }
+        return arguments.first == path && first?.hasPrefix(stopAll.option) == true ? stopAll.signal : nil
+    }
+
+    private static func isMissing(_ interpreter: String, of script: String) -> ContainerError {
+        guard interpreter.hasSuffix("\r") else {
+            return ContainerError(
+                .programInvalid,
+                "\"\(script)\" is to be run by \(interpreter), which is not in the image.",
+                remedy: "Correct the first line of the script, or take an image that has it."
+            )
+        }
+        return ContainerError(
+            .programInvalid,
+            "\"\(script)\" has Windows line endings, so its first line names no program that is there.",
+            remedy: "Convert it to Unix line endings: `sed -i 's/\\r$//' FILE`."
+        )
+    }
+
+    /// Copies the executable into a writable layer.
+    static func install(_ program: String, in layer: String) throws(SystemError) {
+        let copy = layer + path
+        try FileSystem.writePlain(try FileSystem.read(program), to: copy)
+        try FileSystem.setMode(copy, 0o755)
+    }
+}
+

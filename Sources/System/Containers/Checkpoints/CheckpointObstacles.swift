@@ -1,0 +1,154 @@
+internal import Checkpointing
+internal import JobModel
+internal import Glibc
+internal import LinuxSystem
+
+/// Searches a running container for state that CRIU cannot dump, so that a checkpoint fails before the freeze.
+struct ObstacleSearch {
+    let processes: [Int32]
+    let tcpEstablished: Bool
+    let specification: RuntimeSpecification
+    /// Whether a process that SIGSTOP has stopped cannot be dumped; see `Cgroup.freezerHoldsTracers`.
+    let refusesStopped: Bool
+    /// The peer of each Unix socket in the container's network namespace, by inode; nil if unavailable.
+    let peers: [UInt32: UInt32]?
+
+    func run() -> [CheckpointObstacle] {
+        var obstacles: [CheckpointObstacle] = []
+        var sockets: [UInt64: Int32] = [:]
+        for process in processes {
+            var kinds: Set<CheckpointObstacle.Kind> = []
+            for target in Self.descriptors(of: process) {
+                if let inode = Self.socketInode(target) {
+                    sockets[inode] = process
+                } else if let obstacle = Self.obstacle(target, of: process), kinds.insert(obstacle.kind).inserted {
+                    obstacles.append(obstacle)
+                }
+            }
+            if let obstacle = tracingObstacle(of: process) { obstacles.append(obstacle) }
+        }
+        if !tcpEstablished, let obstacle = connection(sockets) { obstacles.append(obstacle) }
+        if let obstacle = externalSocket(sockets) { obstacles.append(obstacle) }
+        return obstacles
+    }
+
+    private static func obstacle(_ target: String, of process: Int32) -> CheckpointObstacle? {
+        if target.hasPrefix("anon_inode:[io_uring]") {
+            return CheckpointObstacle(
+                kind: .ioUring,
+                process: process,
+                reason: "Process \(process) uses io_uring, which CRIU cannot checkpoint.",
+                remedy: "Disable io_uring in the program."
+            )
+        }
+        if ["/dev/nvidia", "/dev/dri/", "/dev/kfd"].contains(where: target.hasPrefix) {
+            return CheckpointObstacle(
+                kind: .gpuDevice,
+                process: process,
+                reason: "Process \(process) has the GPU open (\(target)).",
+                remedy:
+                    "Only CUDA processes of a job with `resources.gpus.checkpoint: true` release it; "
+                    + "otherwise let the program write its own checkpoints."
+            )
+        }
+        return nil
+    }
+
+    /// Finds a debugger or a stop that keeps CRIU from tracing the process (proc_pid_status(5)).
+    private func tracingObstacle(of process: Int32) -> CheckpointObstacle? {
+        guard let status = try? FileSystem.readText("/proc/\(process)/status") else { return nil }
+        func value(_ key: String) -> Substring? {
+            status.split(separator: "\n").first { $0.hasPrefix(key) }?.split(whereSeparator: \.isWhitespace)
+                .dropFirst().first
+        }
+        if let tracer = value("TracerPid:").flatMap({ Int32($0) }), tracer != 0 {
+            return CheckpointObstacle(
+                kind: .debugger,
+                process: process,
+                reason: "Process \(process) is being traced by process \(tracer).",
+                remedy: "Detach the debugger and try again."
+            )
+        }
+        guard refusesStopped, value("State:") == "T" else { return nil }
+        return CheckpointObstacle(
+            kind: .stopped,
+            process: process,
+            reason:
+                "Process \(process) has been stopped (SIGSTOP), and this node's cgroups prevent CRIU from dumping it.",
+            remedy: "Let it run with `kill -CONT \(process)`, or use a node with cgroup version 2."
+        )
+    }
+
+    /// Finds a TCP connection that could not be restored.
+    private func connection(_ sockets: [UInt64: Int32]) -> CheckpointObstacle? {
+        let all = Self.tcpSockets(among: sockets)
+        let inner = TCPSocket.inner(of: all.map(\.socket), hasOwnNetwork: specification.hasOwnNetwork)
+        // CRIU runs without privileges for a portable container, and can only close connections then.
+        guard let found = all.first(where: { specification.isPortable || !inner.contains($0.socket) }) else {
+            return nil
+        }
+        let isPaired = TCPSocket.inner(of: all.map(\.socket), hasOwnNetwork: true).contains(found.socket)
+        let usesNodeAddress = isPaired && !specification.isPortable
+        return CheckpointObstacle(
+            kind: .establishedTCP,
+            process: found.process,
+            reason: "Process \(found.process) has an established TCP connection"
+                + (usesNodeAddress ? " within the job, but on an address that only this node has." : "."),
+            remedy: usesNodeAddress
+                ? "Let the program use `localhost`, or give the job its own address with `network.address`."
+                : "Allow it with `checkpoint.tcpEstablished: true`, or let the program close its connections first."
+        )
+    }
+
+    /// The connected TCP sockets of these processes.
+    static func tcpSockets(of processes: [Int32]) -> [TCPSocket] {
+        var sockets: [UInt64: Int32] = [:]
+        for process in processes {
+            for inode in descriptors(of: process).compactMap(socketInode) { sockets[inode] = process }
+        }
+        return tcpSockets(among: sockets).map(\.socket)
+    }
+
+    /// Looks the inodes of sockets up in the kernel's tables (proc_net_tcp.txt).
+    private static func tcpSockets(among sockets: [UInt64: Int32]) -> [(socket: TCPSocket, process: Int32)] {
+        guard let first = sockets.values.min() else { return [] }
+        var found: [(socket: TCPSocket, process: Int32)] = []
+        for file in ["tcp", "tcp6"] {
+            guard let text = try? FileSystem.readText("/proc/\(first)/net/\(file)", limit: 64 << 20) else { continue }
+            for line in text.split(separator: "\n").dropFirst() {
+                let words = line.split(separator: " ")
+                guard words.count > 9, let inode = UInt64(words[9]), let process = sockets[inode],
+                    let state = UInt64(words[3], radix: 16),
+                    let socket = TCPSocket(local: .init(hex: words[1]), remote: .init(hex: words[2]), state: state)
+                else { continue }
+                found.append((socket, process))
+            }
+        }
+        return found
+    }
+
+    private func externalSocket(_ sockets: [UInt64: Int32]) -> CheckpointObstacle? {
+        guard !sockets.isEmpty, let peers else { return nil }
+        for (inode, process) in sockets.sorted(by: { $0.key < $1.key }) {
+            guard let number = UInt32(exactly: inode), let peer = peers[number], peer != 0, sockets[UInt64(peer)] == nil
+            else { continue }
+            return CheckpointObstacle(
+                kind: .externalUnixSocket,
+                process: process,
+                reason: "Process \(process) is connected to a Unix socket of a process outside the container.",
+                remedy: "Do not mount sockets of the node into a job that is to be checkpointed."
+            )
+        }
+        return nil
+    }
+
+    private static func descriptors(of process: Int32) -> [String] {
+        let folder = "/proc/\(process)/fd"
+        return ((try? FileSystem.list(folder)) ?? []).compactMap { FileSystem.linkTarget("\(folder)/\($0)") }
+    }
+
+    private static func socketInode(_ target: String) -> UInt64? {
+        guard target.hasPrefix("socket:["), target.hasSuffix("]") else { return nil }
+        return UInt64(target.dropFirst(8).dropLast())
+    }
+}

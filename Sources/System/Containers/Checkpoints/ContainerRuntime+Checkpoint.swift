@@ -1,0 +1,373 @@
+internal import Checkpointing
+internal import JobModel
+internal import FoundationEssentials
+internal import Glibc
+internal import LinuxSystem
+internal import ResourceSamples
+internal import Synchronization
+
+extension ContainerRuntime {
+    /// Returns the known obstacles to a checkpoint of the container.
+    package func checkpointObstacles(of id: ContainerID, tcpEstablished: Bool) async throws -> [CheckpointObstacle] {
+        let specification = try existingFolder(of: id).readSpecification()
+        try await waitForStartingCommands(in: id)
+        let first = try folder(of: id).readProcess()?.identity.pid ?? 0
+        // Sockets can be queried only from inside their network namespace.
+        let peers = try? await NetworkNamespace.run(at: "/proc/\(first)/ns/net") { UnixSocketPeers.all() }
+        let search = ObstacleSearch(
+            processes: try ownProcesses(of: id),
+            tcpEstablished: tcpEstablished,
+            specification: specification,
+            refusesStopped: try !isPortable(id) && cgroup(of: id).freezerHoldsTracers,
+            peers: peers ?? nil
+        )
+        return search.run()
+    }
+
+    /// Throws if a checkpoint is bound to fail: without CRIU, with unsupported open files, or without space in
+    /// `folder`.
+    ///
+    /// It creates `folder` but does not change the container, so it can be called before the freeze.
+    package func requireCheckpointable(
+        _ id: ContainerID,
+        tcpEstablished: Bool,
+        in folder: String,
+        withMemory: Bool = true
+    ) async throws {
+        try requireCRIU(for: "checkpointed")
+        let specification = try existingFolder(of: id).readSpecification()
+        guard Privileges.current.isRoot || specification.isPortable else {
+            throw ContainerError(
+                .checkpointObstructed,
+                "This node's agent is not root, so it cannot checkpoint a job that has a seccomp filter.",
+                remedy: "Submit the job with `checkpoint.portable: true`."
+            )
+        }
+        guard specification.attendedProgram == nil else {
+            throw ContainerError(
+                .checkpointObstructed,
+                "The job's program is attached to a user's terminal or input.",
+                remedy: "Run it without -i and -t."
+            )
+        }
+        let files = try processFiles(of: id)
+        try await requireReopenable(files, of: id)
+        _ = try await KeptInodes.find(among: files, in: self.folder(of: id))
+        var obstacles = try await checkpointObstacles(of: id, tcpEstablished: tcpEstablished)
+        if withMemory { obstacles += try space(for: group(of: id), in: folder) }
+        guard let first = obstacles.first else { return }
+        throw ContainerError(
+            first.kind == .space ? .diskFull : .checkpointObstructed,
+            first.reason,
+            remedy: first.remedy,
+            details: obstacles.map(\.description).joined(separator: "\n")
+        )
+    }
+
+    /// Takes a checkpoint into a folder.
+    ///
+    /// The container is frozen while CRIU dumps it and, concurrently, its writable layer is archived, so both show the
+    /// same moment. On failure the container keeps running and the folder's content is useless. Cancellation has the
+    /// same result, but takes effect only after CRIU has detached, because an interrupted CRIU can corrupt the
+    /// processes.
+    package func checkpoint(_ id: ContainerID, _ options: CheckpointOptions) async throws -> CheckpointDump {
+        let folder = try existingFolder(of: id)
+        guard folder.readExit() == nil, let process = folder.readProcess(), process.identity.isAlive else {
+            throw ContainerError(
+                .containerMissing,
+                "The container \(id) has ended, so it cannot be checkpointed.",
+                remedy: "Look at how it ended with `godwit job show`."
+            )
+        }
+        try await requireCheckpointable(
+            id,
+            tcpEstablished: options.tcpEstablished,
+            in: options.folder,
+            withMemory: options.frozenMemory == nil
+        )
+        let group = try group(of: id)
+        let specification = try folder.readSpecification()
+        let cancellation = CancellationFlag()
+        // In a user namespace CRIU could not clear the flags, such as nodev, that a folder of the node comes with.
+        let masks = specification.hasUserNamespace ? "" : try await maskOptions(of: process.identity.pid)
+        let work = Task(name: "checkpoint \(id)") { try await dump(id, folder, group, options, masks, cancellation) }
+        return try await withTaskCancellationHandler {
+            try await work.value
+        } onCancel: {
+            cancellation.cancel()
+            // CRIU may wait for a process that the freezer holds, and could not even be killed.
+            if !specification.isPortable, (group as? Cgroup)?.freezerHoldsTracers == true { bestEffort("thaw after a cancellation", of: id) { try unfreeze(id) } }
+        }
+    }
+
+    /// Thaws a container that a checkpoint left frozen, and restores its CPU quota; does nothing for other containers.
+    package func thaw(_ id: ContainerID) async throws {
+        let folder = try existingFolder(of: id)
+        guard let mark = try? FileSystem.readLine(folder.freezeMark) else { return }
+        let group = try group(of: id)
+        for pid in (try? group.processes()) ?? [] { TCPRepair.end(in: pid) }
+        // A separate task runs even if the caller is cancelled; the container would otherwise stay disconnected.
+        await bestEffort("remove CRIU's firewall rules", of: id) { try await Task(name: "thaw.rules") { try await removeLazyDumpRules(of: id) }.value }
+        do {
+            if let quota = Double(mark) { try group.setCPULimit(VCPUCount(quota)) }
+            if group is Cgroup, isPortable(id) { try group.signalAll(SIGCONT) }
+            try unfreeze(id)
+        } catch let error as SystemError {
+            if !error.isAbsent { throw ContainerError(error, while: "letting \(id) run on") }
+        }
+        bestEffort("remove the freeze marker", of: id) { try FileSystem.removeAll(folder.freezeMark) }
+    }
+
+    /// Returns CRIU's options for ``MaskedFolders``; empty if the process has exited, which the dump then reports.
+    private func maskOptions(of pid: Int32) async throws -> String {
+        guard let text = try? FileSystem.read("/proc/\(pid)/mountinfo", limit: 64 << 20) else { return "" }
+        let mounts = try MountEntry.parse(text.span)
+        return MaskedFolders.dumpOptions(mounts: mounts, leavesOut: await leavesOutMasks())
+    }
+
+    private func dump(
+        _ id: ContainerID,
+        _ folder: ContainerFolder,
+        _ group: any ProcessGroup,
+        _ options: CheckpointOptions,
+        _ maskOptions: String,
+        _ cancellation: CancellationFlag
+    ) async throws -> CheckpointDump {
+        try withErrorContext("preparing the checkpoint's folder") { () throws(SystemError) in
+            for name in ["images", "work", "layer.tar", "container.json"] {
+                try FileSystem.removeAll("\(options.folder)/\(name)")
+            }
+            try FileSystem.createFolder("\(options.folder)/images", mode: 0o700)
+            try FileSystem.createFolder("\(options.folder)/work", mode: 0o700)
+        }
+        let watched = WatchedFiles(
+            processes: (try? ownProcesses(of: id)) ?? [],
+            root: folder.rootMount,
+            upper: folder.upper
+        )
+        let watchedOptions = await onThread { watched.options() }
+        let cgroupOption = CRIUCgroupMounts.option(in: "\(options.folder)/work")
+        let specification = try FileSystem.read(folder.configuration, limit: 8 << 20)
+        let isPortable = isPortable(id)
+        do {
+            let quota = try group.cpuQuota()
+            // Write the marker before the freeze, so that a restarted agent can thaw the container and restore its
+            // quota.
+            let mark = "\(quota.map { "\($0.rawValue)" } ?? "none")\n\(options.folder)\n"
+            try FileSystem.writePlain(Array(mark.utf8), to: folder.freezeMark)
+            try await lockNetwork(of: id)
+            // With the bridge locked, neither packets nor the sockets' resets get through; see `cutNetwork(of:)`.
+            let endsInCRIU = options.endsInCRIU && !isNetworkLocked(of: id) && !isPortable
+            // Remapped links are checked after the dump, which is too late if CRIU has killed the container.
+            let remapOption = endsInCRIU ? "" : "link-remap\n"
+            let container = try folder.readSpecification()
+            let locks = needsCRIULock(id, container)
+            let dumpOptions =
+                criuOptions(locksNetwork: locks) + options.lazyOptions + watchedOptions + cgroupOption
+                + maskOptions + remapOption
+            try withErrorContext("writing CRIU's options") { () throws(SystemError) in
+                try FileSystem.writePlain(Array(dumpOptions.utf8), to: folder.criuOptions)
+            }
+            let dumper = Dumper {
+                if isPortable { return try await self.dumpPortable(id, folder, options) }
+                try await self.dumpProcesses(id, folder, options, endsInCRIU: endsInCRIU)
+            }
+            // Start CRIU early, unless connections need further steps between the freeze and the dump.
+            if !endsInCRIU, !isPortable, !isNetworkLocked(of: id) { await dumper.begin(heldAt: folder.criuOptions) }
+            let takenAt = WallClock.now()
+            let start = MonotonicClock.nanoseconds()
+            do {
+                try await options.whenReady()
+                // Lift the quota first: a throttled process can be frozen only when its next period begins.
+                if quota != nil { try group.setCPULimit(nil) }
+                try await group.freeze()
+                try cancellation.check()
+                try dumper.requireHeld(id)
+                try await recordDatabases(of: id, in: options.folder + "/images")
+            } catch {
+                await dumper.abandon()
+                throw error
+            }
+            let frozenAt = MonotonicClock.nanoseconds()
+            // This finishes well within the tens of milliseconds that CRIU needs to reach the sockets.
+            async let cut: Void = cutNetwork(of: id)
+            // Nothing in the container runs and CRIU writes only folders of its own, so the layer is final now.
+            async let layer = capture(folder.upper, to: "\(options.folder)/layer.tar", isPortable: isPortable)
+            if endsInCRIU { _ = try await layer }
+            let dumping: Duration
+            do {
+                dumping = try await dumper.finish()
+                try await settleConnections(after: options, container, wasLocked: locks)
+                try requireKeptNames("\(options.folder)/images", of: id)
+            } catch {
+                _ = try? await layer
+                _ = try? await cut
+                throw error
+            }
+            try await cut
+            let layerBytes = try await layer
+            // A cancellation may have thawed the container during the dump.
+            try cancellation.check()
+            var held = HeldCount()
+            switch options.afterwards {
+            case .thaw:
+                try await thaw(id)
+                held = try await unlockNetwork(of: id)
+            case .stayFrozen: break
+            case .kill: try await kill(id)
+            }
+            let end = MonotonicClock.nanoseconds()
+            if options.afterwards == .kill { _ = try await exit(of: id) }
+            try FileSystem.writePlain(specification, to: "\(options.folder)/container.json")
+            return CheckpointDump(
+                folder: options.folder,
+                imagesBytes: Self.sizeOfFiles(in: "\(options.folder)/images"),
+                layerBytes: layerBytes,
+                frozen: .nanoseconds(end - start),
+                freezing: .nanoseconds(frozenAt - start),
+                dumping: dumping,
+                held: held,
+                takenAt: takenAt
+            )
+        } catch {
+            await options.frozenMemory?.take()?.abort()
+            await bestEffort("thaw after a failed dump", of: id) { try await thaw(id) }
+            await bestEffort("unlock the network", of: id) { try await unlockNetwork(of: id) }
+            for name in ["images", "layer.tar", "container.json"] {
+                bestEffort("remove a failed dump", of: id) { try FileSystem.removeAll("\(options.folder)/\(name)") }
+            }
+            if let error = error as? SystemError { throw ContainerError(error, while: "checkpointing \(id)") }
+            throw error
+        }
+    }
+
+    /// Runs `runc checkpoint`, which leaves the container alive unless `endsInCRIU` is set.
+    ///
+    /// To preserve connections, CRIU must kill the container after the layer has been archived. Only CRIU can close a
+    /// socket without notifying its peer, and block packets until the restore.
+    private func dumpProcesses(
+        _ id: ContainerID,
+        _ folder: ContainerFolder,
+        _ options: CheckpointOptions,
+        endsInCRIU: Bool
+    ) async throws {
+        var arguments = runcArguments(log: "\(options.folder)/work/runc.log")
+        arguments += [
+            "checkpoint", "--image-path", "\(options.folder)/images", "--work-path", "\(options.folder)/work",
+        ]
+        arguments.append("--file-locks")
+        if !endsInCRIU, options.frozenMemory == nil { arguments.append("--leave-running") }
+        // Which connections a dump may have is checked before and after it.
+        arguments.append("--tcp-established")
+        if let slot = options.frozenMemory {
+            return try await dumpLazily(id, options.folder, arguments, into: slot)
+        }
+        let result = try await runc.run(
+            arguments + [id.rawValue],
+            environment: criuEnvironment + jobUserVariables(of: id),
+            timeout: configuration.checkpointTimeout
+        )
+        if result.isSuccess { return }
+        throw CRIULog.failure(
+            .checkpointFailed,
+            "The container \(id) could not be checkpointed and runs on",
+            log: "\(options.folder)/work/dump.log",
+            complaint: result.complaint
+        )
+    }
+
+    /// Rejects a dump that depends on temporary links, which CRIU created while the writable layer was being archived.
+    ///
+    /// CRIU keeps the content of `/dev/shm` itself, where named semaphores and shared memory are.
+    private func requireKeptNames(_ images: String, of id: ContainerID) throws {
+        guard let bytes = try? FileSystem.read("\(images)/files.img", limit: 256 << 20),
+            let name = (try? OpenFiles(bytes))?.temporaryNames.first(where: { !$0.hasPrefix("/dev/") })
+        else { return }
+        throw ContainerError(
+            .checkpointFailed,
+            "The container \(id) could not be checkpointed and runs on: the program holds a file in \(FileSystem.parent(of: name)) open "
+                + "whose name was deleted while another name remains.",
+            remedy: "Close such files before a checkpoint.",
+            details: "CRIU needs \(name)."
+        )
+    }
+
+    /// Patterns of the temporary mount points that CRIU creates in the container during a dump.
+    private var criuFolders: [String] { ["/cr-tmpfs.??????", "/tmp/cr-tmpfs.??????"] }
+
+    /// Whether tar reported changes only in `/` and `/tmp`, where CRIU creates its mount points.
+    ///
+    /// Status 1 says that something changed or vanished while it was read; what could not be read is status 2 (tar(1)).
+    private func concernsOnlyCRIU(_ result: ProgramResult) -> Bool {
+        result.exit == .exited(code: 1)
+            && result.complaint.split(separator: "\n").allSatisfy {
+                $0.contains(": .: file changed") || $0.contains(": ./tmp: file changed") || $0.contains("/cr-tmpfs.")
+            }
+    }
+
+    /// Archives a writable layer and returns the archive's size; an empty layer produces no file.
+    func capture(_ upper: String, to archive: String, isPortable: Bool) async throws -> ByteCount {
+        guard try !FileSystem.list(upper).isEmpty else { return .zero }
+        // Whiteouts are devices 0:0 and opaque folders an attribute of overlayfs; `origin` refers to inodes of this
+        // node's image.
+        let result = try await Tool("tar").run(
+            [
+                "--create", "--file", archive, "--directory", upper, "--numeric-owner", "--sparse", "--xattrs",
+                "--xattrs-include=\(isPortable ? "user.*" : "*")", "--xattrs-exclude=*.overlay.origin",
+                "--warning=no-file-ignored", "--exclude=./\(KeptInodes.prefix)*",
+            ] + criuFolders.map { "--exclude=.\($0)" } + ["."],
+            timeout: configuration.checkpointTimeout
+        )
+        guard result.isSuccess || concernsOnlyCRIU(result) else {
+            throw ContainerError(
+                reportsFullDisk(result.complaint) ? .diskFull : .checkpointFailed,
+                "The files that the container has written could not be captured: \(lastErrorLine(of: result.complaint))",
+                remedy: "Free memory or space in \(FileSystem.parent(of: archive)).",
+                details: result.complaint
+            )
+        }
+        return FileSystem.status(archive)?.size ?? .zero
+    }
+
+    /// Returns an obstacle if the folder has less free space than the container uses memory.
+    private func space(for group: any ProcessGroup, in folder: String) throws -> [CheckpointObstacle] {
+        try withErrorContext("making the checkpoint's folder") { () throws(SystemError) in
+            try FileSystem.createFolder(folder, mode: 0o700)
+        }
+        let statistics = try? (group as? Cgroup)?.memoryStatistics()
+        guard let memory = statistics.map({ $0.anonymous + $0.shared }) ?? (try? group.makeReader()().memory),
+            let space = try? FileSystem.space(at: folder)
+        else { return [] }
+        let needed = memory + .mebibytes(8)
+        if space.available >= needed { return [] }
+        return [
+            CheckpointObstacle(
+                kind: .space,
+                process: nil,
+                reason: "The checkpoint needs about \(needed) in \(folder), where \(space.available) are free.",
+                remedy: "Free memory or space there, or choose another folder for checkpoints in progress."
+            )
+        ]
+    }
+
+    static func sizeOfFiles(in folder: String) -> ByteCount {
+        ((try? FileSystem.list(folder)) ?? []).reduce(.zero) {
+            $0 + (FileSystem.status("\(folder)/\($1)")?.size ?? .zero)
+        }
+    }
+
+    /// Options that runc's command line lacks; runc hands this file to CRIU (annotation `org.criu.config`).
+    ///
+    /// `skip-in-flight` drops connections that the program has not accepted yet; their peers reconnect.
+    func criuOptions(locksNetwork: Bool) -> String {
+        "ghost-limit \(configuration.deletedFileLimit.rawValue)\nskip-in-flight\n"
+            + (locksNetwork ? "" : "network-lock skip\n")
+    }
+}
+
+/// Records a cancellation for a dump, which may stop only at safe points.
+private final class CancellationFlag: Sendable {
+    private let isCancelled = Atomic(false)
+    func cancel() { isCancelled.store(true, ordering: .releasing) }
+    func check() throws { if isCancelled.load(ordering: .acquiring) { throw CancellationError() } }
+}

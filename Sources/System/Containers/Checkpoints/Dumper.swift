@@ -1,0 +1,44 @@
+internal import JobModel
+internal import LinuxSystem
+
+/// Runs runc and CRIU for one dump, starting them before the freeze to shorten it.
+///
+/// They take tens of milliseconds to start. CRIU opens its options file before it touches the container, so a lease on
+/// that file blocks it until the container is frozen.
+final class Dumper {
+    private let body: @Sendable () async throws -> Void
+    private var earlyRun: (lease: FileLease, task: Task<Void, any Error>)?
+
+    init(_ body: @escaping @Sendable () async throws -> Void) { self.body = body }
+
+    /// Starts the dump and waits up to 1 s for CRIU to block; does nothing if the file cannot be leased.
+    func begin(heldAt options: String) async {
+        guard let lease = FileLease(options) else { return }
+        earlyRun = (lease, Task(name: "dump") { [body] in try await body() })
+        _ = await onThread { lease.waitForOpener(within: .seconds(1)) }
+    }
+
+    /// Throws if the lease may have expired before the freeze, in which case memory and layer could be inconsistent.
+    func requireHeld(_ id: ContainerID) throws(ContainerError) {
+        guard earlyRun?.lease.hasHeld == false else { return }
+        throw ContainerError(
+            .checkpointFailed,
+            "The container \(id) could not be checkpointed and runs on: its agent was stalled for too long.",
+            remedy: "Try again, and look at the load of this node."
+        )
+    }
+
+    /// Lets CRIU dump the frozen container, and returns how long that took.
+    func finish() async throws -> Duration {
+        let start = ContinuousClock.now
+        earlyRun?.lease.release()
+        if let earlyRun { try await earlyRun.task.value } else { try await body() }
+        return start.duration(to: .now)
+    }
+
+    /// Makes CRIU exit before it touches the container, by giving it an invalid option.
+    func abandon() async {
+        earlyRun?.lease.release(replacingContentWith: "called-off\n")
+        _ = await earlyRun?.task.result
+    }
+}

@@ -1,0 +1,142 @@
+internal import FoundationEssentials
+internal import Glibc
+internal import LinuxSystem
+
+/// What must change in `/dev` of a container that is restored with other GPUs than it had.
+///
+/// CRIU brings back the old files and mounts, and the driver looks for the new names. In a user namespace device files
+/// are mounts, and none can be added: the old mounts then show the new devices, and links give them their names.
+struct RestoredDevices: Codable, Equatable {
+    /// The OCI annotation that stores this value for the next agent and the next restore.
+    private static let key = "godwit.restoredDevices"
+
+    /// Maps the path of a new device to the mount that exposes it.
+    var links: [String: String] = [:]
+    /// Files and links of earlier devices.
+    var stale: [String] = []
+
+    init?(of specification: RuntimeSpecification) {
+        guard let text = specification.annotations?[Self.key],
+            let stored = try? JSONDecoder().decode(Self.self, from: Data(text.utf8))
+        else { return nil }
+        self = stored
+    }
+
+    /// Replaces the dumped container's devices with the new ones in `adapted`.
+    @discardableResult
+    init(_ edits: DeviceEdits, replacing dumped: RuntimeSpecification, in adapted: inout RuntimeSpecification) throws {
+        let old: [String] = (dumped.linux.devices ?? []).map(\.path)
+        let mounted: [String] =
+            dumped.mounts.filter(\.isDevice).map(\.destination) + (dumped.hasUserNamespace ? old : [])
+        let wanted: [String] = edits.nodes.map(\.path)
+        var unmounted: [RuntimeSpecification.Device] = edits.nodes.filter { !mounted.contains($0.path) }
+        adapted.mounts.removeAll(where: \.isDevice)
+        for place in mounted {
+            var device: String = wanted.contains(place) ? place : "/dev/null"
+            if device != place, dumped.hasUserNamespace, !unmounted.isEmpty {
+                device = unmounted.removeFirst().path
+                links[device] = place
+            }
+            let source: String = edits.mounts.first { $0.destination == device }?.source ?? device
+            // In a user namespace CRIU could not clear a flag that the dumped mount lacks.
+            let options: [String] = dumped.mounts.first { $0.destination == place }?.options ?? ["bind"]
+            adapted.mounts.append(.init(destination: place, type: "bind", source: source, options: options))
+        }
+        if dumped.hasUserNamespace, let extra = unmounted.first {
+            throw ContainerError(
+                .restoreObstructed,
+                "The job's GPUs have more device files here than in its checkpoint, such as \(extra.path).",
+                remedy: "Generate the CDI specification in the same way on all nodes."
+            )
+        }
+        let earlierLinks: [String] = Self(of: dumped)?.links.keys.sorted() ?? []
+        stale = (old + earlierLinks).filter { !mounted.contains($0) && !wanted.contains($0) }
+        adapted.linux.devices = unmounted
+        adapted.linux.resources.devices = edits.rules
+        // NVIDIA's hooks name the devices of the first start, and what they wrote is in the checkpoint.
+        adapted.hooks = nil
+        adapted.annotations?[Self.key] = String(decoding: try JSONEncoder().encode(self), as: UTF8.self)
+    }
+
+    /// Applies the changes to the container's `/dev`, given as a descriptor; idempotent.
+    func apply(making nodes: [RuntimeSpecification.Device], in dev: Int32) throws {
+        for path in stale { try Self.replace(path, in: dev) { _, _ in true } }
+        for (path, target) in links { try Self.replace(path, in: dev) { unsafe symlinkat(target, $0, $1) == 0 } }
+        for node in nodes {
+            // Encode the device number as makedev(3) does.
+            let number: Int64 = (node.major << 8) | (node.minor & 0xff) | ((node.minor >> 8) << 20)
+            try Self.replace(node.path, in: dev) { folder, name in
+                guard unsafe mknodat(folder, name, node.type == "b" ? S_IFBLK : S_IFCHR, dev_t(number)) == 0,
+                    unsafe fchownat(folder, name, node.uid ?? 0, node.gid ?? 0, AT_SYMLINK_NOFOLLOW) == 0
+                else { return false }
+                return unsafe fchmodat(folder, name, node.fileMode ?? 0o666, AT_SYMLINK_NOFOLLOW) == 0
+            }
+        }
+    }
+
+    /// Removes a file and lets `make` create it.
+    ///
+    /// The job controls `/dev`, so no link and no mount is followed.
+    private static func replace(_ path: String, in dev: Int32, make: (Int32, String) -> Bool) throws {
+        let names: [String] = path.split(separator: "/").map(String.init)
+        guard names.count > 1, names[0] == "dev", !names.contains(".."), let file = names.last else { return }
+        var folders = [dev]
+        var top = stat()
+        var here = stat()
+        defer { for folder in folders.dropLast() { close(folder) } }
+        _ = unsafe fstat(dev, &top)
+        for name in names.dropFirst().dropLast() {
+            let isNew = unsafe mkdirat(folders[0], name, 0o755) == 0
+            let next = unsafe openat(folders[0], name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
+            guard next >= 0 else { throw SystemError.last("open the folder of the container's", path) }
+            folders.insert(next, at: 0)
+            guard unsafe fstat(next, &here) == 0, here.st_dev == top.st_dev else { return }
+            if isNew { fchmod(next, 0o755) }
+        }
+        _ = unsafe unlinkat(folders[0], file, 0)
+        guard make(folders[0], file) else { throw SystemError.last("create the container's", path) }
+    }
+}
+
+extension RuntimeSpecification.Mount {
+    /// Whether this mounts a device; the job's own mounts all have `nodev`.
+    var isDevice: Bool { type == "bind" && destination.hasPrefix("/dev/") && !options.contains("nodev") }
+}
+
+extension DeviceEdits {
+    /// The cgroup's rules, which allow these devices and no others.
+    var rules: [RuntimeSpecification.DeviceRule] {
+        [.init(allow: false, access: "rwm")]
+            + nodes.map { .init(allow: true, type: $0.type, major: $0.major, minor: $0.minor, access: "rw") }
+    }
+}
+
+extension ContainerRuntime {
+    /// The numbers of a container's GPUs.
+    package func devices(of id: ContainerID) -> [Int] {
+        ((try? folder(of: id).readRecord()?.devices) ?? []).compactMap { Int($0) }
+    }
+
+    /// Gives a restored container the files of its present GPUs, unless that is done.
+    func placeDeviceFiles(in folder: ContainerFolder) throws {
+        let mark = folder.path + "/devices-placed"
+        let specification = try folder.readSpecification()
+        guard !FileSystem.exists(mark), let devices = RestoredDevices(of: specification),
+            let process = folder.readProcess()?.identity
+        else { return }
+        let path = "/proc/\(process.pid)/root/dev"
+        do {
+            let dev = try OwnedDescriptor(opening: path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW)
+            // A folder that the job has mounted over /dev belongs to the node, and allows no devices (ST_NODEV).
+            let noDevicesFlag: UInt = 4
+var system = statvfs()
+            guard unsafe fstatvfs(dev.rawValue, &system) == 0, system.f_flag & noDevicesFlag == 0, process.isAlive else { return }
+            // The node's root cannot own a file in a user namespace.
+            let root: UInt32 = specification.hasUserNamespace ? UserNamespace.firstID : 0
+            try FileSystem.withRights(user: root, group: root, groups: []) {
+                try devices.apply(making: specification.linux.devices ?? [], in: dev.rawValue)
+            }
+            try FileSystem.writePlain([], to: mark)
+        } catch  where !process.isAlive {}
+    }
+}

@@ -1,0 +1,61 @@
+package import AccessRules
+package import JobModel
+internal import FoundationEssentials
+internal import LinuxSystem
+
+// Transfer of images between nodes. An image is sent as its unpacked files, so the receiver needs no registry but
+// cannot verify it. It is therefore cached under the sender's name, and never replaces the original.
+extension ImageCache {
+    /// Whether this node can prepare the image without a registry.
+    package func has(
+        _ source: JobSpecification.ImageSource,
+        under securityContext: SecurityContext?,
+        _ access: ImageAccess
+    ) async -> Bool {
+        switch source {
+        case .registry(let reference): copy(of: reference, access) != nil
+        case .ociFolder(let path, _), .ociArchive(let path, _), .rootArchive(let path):
+            await onThread { [configuration] in
+                (try? PathGuard(configuration: configuration, securityContext: securityContext).open(path, for: .image))
+                    != nil
+            }
+        case .rootFolder: false
+        }
+    }
+
+    /// Writes the files of an image as a tar.
+    package func pack(_ image: PreparedImage, to archive: String) async throws {
+        let result = try await Tool("tar").run(
+            [
+                "--create", "--file", archive, "--directory", image.rootFolder, "--numeric-owner", "--sparse",
+                "--xattrs", "--xattrs-include=*", "--sort=name", "--pax-option=delete=atime,delete=ctime", ".",
+            ],
+            timeout: timeout
+        )
+        if result.isSuccess { return }
+        throw reportsFullDisk(result.complaint)
+            ? diskFull("packing \(image.key)") : ContainerError.damagedImage("\(image.key)", result.complaint)
+    }
+
+    /// Caches an image from another node; `archive` downloads its tar, and is called only on a cache miss.
+    package func take(
+        _ described: PreparedImage,
+        from node: NodeID,
+        archive: @Sendable () async throws -> String
+    ) async throws -> PreparedImage {
+        let origin = described.key.origin.rawValue
+        guard origin.utf8.count <= 180, ["sha256-", "sha512-", "tar-"].contains(where: origin.hasPrefix),
+            origin.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "-") })
+        else { throw ContainerError.damagedImage("of node \(node)", "it has no valid key.") }
+        let key = ImageKey(rawValue: "\(origin)@\(node)")
+        if let image = stored(key) { return image }
+        let file = try HeldFile(try await archive())
+        defer { withExtendedLifetime(file) {} }
+        return try await store(key) { root, _ in
+            try await ImageUnpacker(cache: self).unpackTar(file, named: "the image of node \(node)", into: root)
+            var image = described
+            image.key = key
+            return image
+        }
+    }
+}

@@ -1,0 +1,26 @@
+internal import CLinux
+
+/// Lets a program create, write, link and delete files only below one folder, by landlock(7).
+package struct WriteSandbox: Sendable {
+    /// Whether the kernel enforces it; before Linux 5.19, Landlock would refuse hard links between folders.
+    package static let isSupported = godwit_landlock_version() >= 2
+
+    private let folder: String
+    /// Files that the program inherits as descriptors, because Landlock keeps it from opening ``HeldFile/path``.
+    let inputs: [HeldFile]
+
+    /// The folder must exist.
+    package init(to folder: String, inputs: [HeldFile] = []) {
+        self.folder = folder
+        self.inputs = inputs
+    }
+
+    /// The path at which the program finds one of its inputs.
+    package static func path(ofInput index: Int) -> String { "/proc/self/fd/\(index + 3)" }
+
+    /// Permanently restricts the calling thread and the programs that it starts.
+    func enter() throws(SystemError) {
+        guard Self.isSupported else { return }
+        _ = try retrying("confine a program to", folder) { unsafe godwit_confine_writes(folder) }
+    }
+}
