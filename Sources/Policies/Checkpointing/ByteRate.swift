@@ -1,16 +1,15 @@
-/// Keeps a stream of bytes below a rate: says how long to wait after each piece.
+/// A token bucket that limits the bandwidth of a stream by telling the sender how long to wait after each chunk.
 package struct ByteRate: Sendable, Equatable {
-    /// Bytes a second; 0 means no bound.
+    /// The rate, or 0 for no limit.
     package let bytesPerSecond: Int64
-    /// What may go at once after a rest.
+    /// The size of the bucket, as time at the full rate.
     private let burst: Duration = .milliseconds(100)
     private var paidUntil: ContinuousClock.Instant?
 
-    /// Below 0 is taken as 0.
+    /// Creates a limiter; a negative rate means no limit.
     package init(bytesPerSecond: Int64) { self.bytesPerSecond = max(0, bytesPerSecond) }
 
-    /// Takes note of bytes and gives the time to wait before the next ones, so that over any time the mean stays below
-    /// the rate.
+    /// Accounts for bytes that were sent, and returns how long to wait before sending more.
     package mutating func pause(after byteCount: Int, now: ContinuousClock.Instant) -> Duration {
         guard bytesPerSecond > 0 else { return .zero }
         let from = max(paidUntil ?? now - burst, now - burst)
@@ -19,8 +18,7 @@ package struct ByteRate: Sendable, Equatable {
         return max(.zero, now.duration(to: until))
     }
 
-    /// The time until nobody has used the rate for `rest`, as far as is known now; zero when that is so, and without a
-    /// bound.
+    /// The time until the limiter will have been idle for `rest`; zero if it has been, or if there is no limit.
     package func untilUnused(for rest: Duration, now: ContinuousClock.Instant) -> Duration {
         guard bytesPerSecond > 0, let paidUntil else { return .zero }
         return max(.zero, now.duration(to: paidUntil + rest))

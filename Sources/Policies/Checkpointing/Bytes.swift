@@ -1,4 +1,4 @@
-/// Appends little-endian integers and texts.
+/// Encodes little-endian integers and strings.
 struct ByteWriter {
     private(set) var bytes: [UInt8] = []
 
@@ -12,7 +12,7 @@ struct ByteWriter {
 
     mutating func append(_ more: [UInt8]) { bytes += more }
 
-    /// A length in 16 bits and the text; at most 65,535 bytes.
+    /// Appends a string of at most 65,535 bytes, prefixed with its 16-bit length.
     mutating func append(text: String) {
         append(UInt16(text.utf8.count))
         bytes += Array(text.utf8)
@@ -42,7 +42,7 @@ struct ByteWriter {
     }
 }
 
-/// Takes little-endian integers and texts, each only if it is there in full.
+/// Decodes little-endian integers and strings, and throws if the input is truncated.
 struct ByteReader {
     private let content: [UInt8]
     private(set) var position = 0

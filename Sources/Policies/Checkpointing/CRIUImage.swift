@@ -1,8 +1,8 @@
-/// What is wrong with something that CRIU wrote, and where.
+/// An error in the format of a CRIU image or message.
 package struct CRIUImageError: Error, Sendable, Equatable, CustomStringConvertible {
     /// The file, and the entry in it.
     package var place: String
-    /// What is there, in a few words.
+    /// A short description of the defect.
     package var problem: String
 
     package init(place: String, problem: String) {
@@ -13,23 +13,23 @@ package struct CRIUImageError: Error, Sendable, Equatable, CustomStringConvertib
     package var description: String { "\(place): \(problem)" }
 }
 
-/// One of CRIU's image files: magic numbers, then entries of a length in 32 bits and a protobuf message.
+/// A reader for CRIU image files, which hold magic numbers followed by protobuf messages with 32-bit length prefixes.
 ///
-/// Only numbers are kept of a message, which is all that page maps and inventory have of interest here.
+/// Only varint fields are decoded, since page maps and the inventory need no others.
 struct CRIUImage: Sendable {
     /// `IMG_COMMON_MAGIC`: what every image but the inventory begins with since format 1.1.
     static let commonMagic: UInt32 = 0x5456_4319
     static let pageMapMagic: UInt32 = 0x5608_4025
     static let inventoryMagic: UInt32 = 0x5831_3116
 
-    /// More than any file of page maps needs: an entry has some 20 bytes, so this is a fragmented 50 GiB.
+    /// The largest accepted file; at about 20 bytes per entry it describes 50 GiB of fully fragmented memory.
     static let byteLimit = 256 << 20
-    /// More than an entry of page map or inventory has.
+    /// The largest accepted entry, far above those of a page map or an inventory.
     private static let entryLimit: UInt32 = 1 << 20
 
-    /// Numbers of fields, and what they hold; of a repeated field the last.
+    /// The varint fields of one message, by field number; the last value of a repeated field wins.
     struct Entry: Sendable {
-        /// A page map's entry has five fields, an inventory a dozen: looking through them is quicker than hashing.
+        /// An array, because a linear search of up to a dozen fields is faster than hashing.
         fileprivate(set) var fields: [(number: UInt64, value: UInt64)] = []
 
         subscript(_ number: UInt64) -> UInt64? { fields.last { $0.number == number }?.value }
@@ -93,7 +93,7 @@ struct CRIUImage: Sendable {
         position += Int(count)
     }
 
-    /// A number of 7 bits a byte, at most 10 bytes long.
+    /// Reads a protobuf varint, which has at most 10 bytes.
     private mutating func number(before end: Int) throws(CRIUImageError) -> UInt64 {
         var value: UInt64 = 0
         var shift: UInt64 = 0

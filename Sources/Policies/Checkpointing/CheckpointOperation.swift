@@ -1,13 +1,13 @@
 package import ClusterModel
 
-/// What a checkpoint is asked to be.
+/// The parameters of a checkpoint.
 package struct CheckpointRequest: Sendable, Codable, Equatable {
     package var job: JobID
     package var incarnation: Incarnation
     package var generation: CheckpointGeneration
-    /// Whether the container ends once its images are recorded; until then it stands still and can still be thawed.
+    /// Whether the container is killed once the checkpoint is recorded; until then it stays frozen and can be thawed.
     package var stopsContainer: Bool
-    /// What the container's memory is expected to need; sets how long dump and compression may take.
+    /// The expected size of the container's memory, which scales the dump and compression timeouts.
     package var expectedBytes: ByteCount
 
     package init(
@@ -25,50 +25,48 @@ package struct CheckpointRequest: Sendable, Codable, Equatable {
     }
 }
 
-/// How long each phase of a checkpoint may take before it is given up.
+/// The timeouts of a checkpoint's phases.
 package struct CheckpointLimits: Sendable, Equatable {
-    /// Checking that CRIU can do it, and making the folder for the images; default 10 s.
+    /// For checking that CRIU can dump the container, and creating the image folder.
     package var prepare: Duration = .seconds(10)
-    /// Default 10 s, with the start of CRIU; a freezer that works takes milliseconds.
+    /// For starting CRIU and freezing the container; a working freezer takes milliseconds.
     package var freeze: Duration = .seconds(10)
-    /// The part of CRIU's dump that does not depend on size; default 30 s.
+    /// The fixed part of the dump timeout.
     package var dump: Duration = .seconds(30)
-    /// Added to `dump` for each GiB expected; default 20 s, several times what a slow machine needs into tmpfs.
+    /// Added to `dump` per expected GiB; several times what a slow machine needs to write to tmpfs.
     package var dumpPerGibibyte: Duration = .seconds(20)
-    /// Default 60 s.
+    /// For archiving the writable layer.
     package var captureLayer: Duration = .seconds(60)
-    /// The part of compression and writing that does not depend on size; default 60 s.
+    /// The fixed part of the timeout for compressing and storing.
     package var compress: Duration = .seconds(60)
-    /// Added to `compress` for each GiB expected; default 60 s, so that a slow disk suffices.
+    /// Added to `compress` per expected GiB; enough for a slow disk.
     package var compressPerGibibyte: Duration = .seconds(60)
-    /// One attempt to thaw, or to stop, a container; default 2 s.
-    ///
-    /// There is no limit to the number of attempts.
+    /// For one attempt to thaw or stop the container, which is retried indefinitely.
     package var thawAttempt: Duration = .seconds(2)
-    /// The longest wait between two such attempts; default 5 s.
+    /// The longest backoff between those attempts.
     package var thawBackoff: Duration = .seconds(5)
     package init() {}
 }
 
-/// Where a checkpoint is.
+/// The phase of a checkpoint.
 package enum CheckpointPhase: String, Sendable, Codable, CaseIterable {
     case requested, freezing, dumping, capturingLayer, thawing, compressing, stopping, recorded
-    /// Given up; the container is being thawed, as often as it takes.
+    /// The checkpoint was aborted, and the container is being thawed.
     case undoing
     case failed
 }
 
-/// Why a checkpoint was given up.
+/// Why a checkpoint was aborted.
 package struct CheckpointFailure: Error, Sendable, Codable, Equatable, CustomStringConvertible {
-    /// What kind of end it was.
+    /// The kind of failure.
     package enum Cause: String, Sendable, Codable {
-        /// Nothing was begun: this container or machine cannot be checkpointed now.
+        /// The container or machine cannot be checkpointed now, and nothing was started.
         case refused
-        /// A step said that it failed.
+        /// A step reported an error.
         case stepFailed
-        /// A step did not answer in time.
+        /// A step exceeded its timeout.
         case timedOut
-        /// Somebody called it off.
+        /// The caller cancelled the checkpoint.
         case cancelled
         /// The container ended meanwhile.
         case containerEnded
@@ -92,37 +90,37 @@ package struct CheckpointFailure: Error, Sendable, Codable, Equatable, CustomStr
     }
 }
 
-/// What a checkpoint asks its shell to do, in the order in which it must be done.
+/// An I/O step that the caller of a ``CheckpointOperation`` must execute, and the event that answers it.
 package enum CheckpointEffect: Sendable, Equatable {
-    /// Check that it is possible, make room in memory. Answer: `prepared`.
+    /// Check the preconditions and reserve memory for the images; answered by `prepared`.
     case prepare
-    /// Get CRIU ready, write the cgroup's freezer and wait until all is still. Answer: `frozen`.
+    /// Prepare CRIU, freeze the cgroup and wait until it is frozen; answered by `frozen`.
     case freeze
-    /// Let CRIU's code inside the container run unthrottled. No answer.
+    /// Remove the CPU limit, so that CRIU's code inside the container is not throttled.
     case liftQuota
-    /// Run CRIU, leaving the container as it is, frozen. Answer: `dumped`.
+    /// Run CRIU and leave the container frozen; answered by `dumped`.
     case dump
-    /// Archive the writable layer. Answer: `layerCaptured`.
+    /// Archive the writable layer; answered by `layerCaptured`.
     case captureLayer
-    /// Put the CPU limit of the job back. No answer: `thawed` stands for both.
+    /// Restore the CPU limit; the following `thawed` covers this step too.
     case restoreQuota
-    /// Let the container run again. Answer: `thawed`; also when it already runs.
+    /// Thaw the container; answered by `thawed`, even if it was not frozen.
     case thaw
-    /// Hand the images to the store, with what is known of the times. Answer: `stored`.
+    /// Write the images and the measured times to the image store; answered by `stored`.
     case compress(frozen: Duration, elapsed: Duration)
-    /// Write it into the catalog. No answer; a catalog that cannot be written is the agent's own end.
+    /// Add the checkpoint to the catalog; a failure to do so is fatal for the agent.
     case record(CheckpointRecord)
-    /// End the container, which stands still. Answer: `stopped`; also when it is gone.
+    /// Kill the frozen container; answered by `stopped`, even if it was already gone.
     case stop
-    /// End the runtime and CRIU, if they still run, and wait until they are gone.
+    /// Kill the runtime and CRIU if they are still running, and wait for them to exit.
     case cancelDump
-    /// Make the store give up and forget what it wrote.
+    /// Abort the write to the image store, and discard its partial data.
     case cancelCompression
-    /// Delete images and archive from memory.
+    /// Delete the temporary images and layer archive.
     case removeWorkFiles
-    /// Something a person should look at while we keep trying.
+    /// Warn the operator; the operation continues.
     case warn(String)
-    /// It is over; nothing follows.
+    /// The final effect, which reports the outcome.
     case finished(CheckpointOutcome)
 }
 
@@ -132,7 +130,7 @@ package enum CheckpointOutcome: Sendable, Equatable {
     case failed(CheckpointFailure)
 }
 
-/// What the shell tells a checkpoint.
+/// An input to a ``CheckpointOperation``.
 package enum CheckpointEvent: Sendable, Equatable {
     case prepared
     case frozen
@@ -144,18 +142,19 @@ package enum CheckpointEvent: Sendable, Equatable {
     case stopped
     /// The step of this phase failed. For `requested` it means that the checkpoint is refused.
     case failed(during: CheckpointPhase, reason: String)
-    /// The container is gone, whoever ended it.
+    /// The container has exited or was killed.
     case containerEnded
-    /// Give it up if that is still possible.
+    /// A request to abort, which is ignored if it comes too late.
     case cancelled(reason: String)
 }
 
-/// One checkpoint of one container, from the request to the record.
+/// The state machine of one checkpoint: freeze, dump, capture the writable layer, thaw, compress and record.
 ///
-/// Decides only; the shell carries the effects out in order, answers with events and calls `tick` at `deadline`.
-/// Whatever fails, and in whatever order answers come, an operation finishes only when the container runs with its
-/// quota again, has been stopped as asked, or is known to be gone. An answer that its phase does not wait for changes
-/// nothing: it was overtaken by a limit.
+/// It does no I/O. The caller executes its effects in order, reports events, and calls `tick` at `deadline`. Events
+/// that arrive after their phase has timed out are ignored.
+///
+/// The invariant is that the container is never left frozen. Whatever fails, the operation finishes only when the
+/// container runs with its CPU limit again, was stopped as requested, or is known to be gone.
 package struct CheckpointOperation: Sendable {
     private enum State: Sendable {
         case requested
@@ -163,7 +162,7 @@ package struct CheckpointOperation: Sendable {
         case dumping(frozenAt: ContinuousClock.Instant)
         case capturingLayer(frozenAt: ContinuousClock.Instant)
         case thawing(frozenAt: ContinuousClock.Instant, attempts: Int)
-        /// `hold` says what the container does meanwhile.
+        /// `hold` is the container's state during compression.
         case compressing(hold: Hold)
         case stopping(CheckpointRecord, attempts: Int)
         case undoing(CheckpointFailure, attempts: Int)
@@ -174,14 +173,13 @@ package struct CheckpointOperation: Sendable {
     private enum Hold: Sendable { case running, frozen, ended }
 
     package let request: CheckpointRequest
-    /// When `tick` must be called next; nil once it is over.
+    /// When `tick` must be called next, or nil once the operation has finished.
     package private(set) var deadline: ContinuousClock.Instant?
     private let limits: CheckpointLimits
     private let requestedAt: ContinuousClock.Instant
     private var state = State.requested
     private var effects: [CheckpointEffect] = [.prepare]
 
-    /// Begins; the first effect is `prepare`.
     package init(
         _ request: CheckpointRequest,
         limits: CheckpointLimits = CheckpointLimits(),
@@ -193,7 +191,7 @@ package struct CheckpointOperation: Sendable {
         deadline = now + limits.prepare
     }
 
-    /// Where it is.
+    /// The current phase.
     package var phase: CheckpointPhase {
         switch state {
         case .requested: .requested
@@ -209,16 +207,16 @@ package struct CheckpointOperation: Sendable {
         }
     }
 
-    /// Whether nothing more will happen.
+    /// Whether the operation has reached a final state.
     package var isFinished: Bool { phase == .recorded || phase == .failed }
 
-    /// What is to be done now, in order; each effect is handed out once.
+    /// Removes and returns the pending effects, in the order in which to execute them.
     package mutating func drainEffects() -> [CheckpointEffect] {
         defer { effects = [] }
         return effects
     }
 
-    /// Takes an answer of the shell.
+    /// Advances the state machine with an event.
     package mutating func receive(_ event: CheckpointEvent, now: ContinuousClock.Instant) {
         switch (state, event) {
         case (.requested, .prepared):
@@ -238,7 +236,7 @@ package struct CheckpointOperation: Sendable {
         case (.thawing(let frozenAt, _), .thawed):
             compress(frozen: frozenAt.duration(to: now), hold: .running, now: now)
         case (.thawing(let frozenAt, _), .containerEnded):
-            // Its images are complete; what it did until then is not lost.
+            // The images are complete, so the checkpoint is still worth storing.
             compress(frozen: frozenAt.duration(to: now), hold: .ended, now: now)
         case (.compressing, .containerEnded):
             state = .compressing(hold: .ended)
@@ -267,7 +265,7 @@ package struct CheckpointOperation: Sendable {
         }
     }
 
-    /// Acts on a limit that has passed.
+    /// Handles the current phase's timeout, if it has expired.
     package mutating func tick(now: ContinuousClock.Instant) {
         guard let deadline, now >= deadline else { return }
         switch state {
@@ -283,7 +281,7 @@ package struct CheckpointOperation: Sendable {
     private mutating func stepFailed(_ reason: String, now: ContinuousClock.Instant) {
         switch state {
         case .freezing, .dumping, .capturingLayer, .compressing: giveUp(.stepFailed, reason, now: now)
-        // `tick` tries these again after a pause, for ever: nothing else can be done for the container.
+        // `tick` retries these indefinitely, since there is no other way to release the container.
         case .thawing(_, let attempts), .undoing(_, let attempts), .stopping(_, let attempts):
             deadline = now + pause(after: attempts)
         case .requested, .recorded, .failed: break
@@ -293,7 +291,7 @@ package struct CheckpointOperation: Sendable {
     private mutating func cancel(_ reason: String, now: ContinuousClock.Instant) {
         switch state {
         case .requested, .freezing, .dumping, .capturingLayer, .compressing: giveUp(.cancelled, reason, now: now)
-        // The container must be thawed in any case, and a stored checkpoint is worth its record.
+        // Too late to cancel: the container must be thawed anyway, or the checkpoint is already stored.
         case .thawing, .stopping, .undoing, .recorded, .failed: break
         }
     }
@@ -316,7 +314,7 @@ package struct CheckpointOperation: Sendable {
         }
     }
 
-    /// The thaw goes before the deletion: the container's standstill costs more than memory does.
+    /// Thaws the container before deleting the work files, because its downtime costs more than their memory.
     private mutating func undo(_ failure: CheckpointFailure, now: ContinuousClock.Instant) {
         let cleanup = effects.firstIndex(of: .removeWorkFiles) ?? effects.endIndex
         effects.insert(contentsOf: [.restoreQuota, .thaw], at: cleanup)

@@ -2,38 +2,37 @@ package import ClusterModel
 
 /// One checkpoint of one job as the catalog lists it.
 package struct CheckpointRecord: Sendable, Codable, Equatable {
-    /// Whether a job can be restored from it.
+    /// Whether a checkpoint can be restored.
     package enum State: String, Sendable, Codable, CaseIterable {
-        /// Index and data were written in full and nothing has been found wrong since.
+        /// The index and data were written completely, and no corruption has been found.
         case complete
-        /// Something was found wrong; `damage` says what.
+        /// The checkpoint is corrupt; see `damage`.
         case damaged
     }
 
     package var job: JobID
-    /// The start of the container that the images were taken from.
+    /// The run of the container that was dumped.
     package var incarnation: Incarnation
     package var generation: CheckpointGeneration
-    /// When the container stood still.
+    /// When the container was frozen.
     package var taken: Timestamp
-    /// How long the container stood still.
+    /// How long the container was frozen.
     package var frozen: Duration
     /// From the request until images and index were durable.
     package var total: Duration
-    /// What CRIU and the capture of the writable layer wrote, holes included.
+    /// The uncompressed size of the images and the writable layer, including holes.
     package var rawBytes: ByteCount
-    /// What the store keeps: data and index.
+    /// The size of the data file and the index.
     package var storedBytes: ByteCount
-    /// Data of earlier generations that it shares and that stays as long as it does.
+    /// The size of earlier generations' data files that this checkpoint refers to, and so keeps alive.
     package var sharedBytes: ByteCount = .zero
-    /// CPU time that the job had consumed at that moment, over all its incarnations; a restore rolls the ledger back to
-    /// it.
+    /// The CPU time that the job had consumed over all incarnations; a restore rolls its progress back to this.
     package var ledger: Duration
-    /// What was found wrong, one sentence; nil while nothing was.
+    /// A description of the corruption, or nil if none was found.
     package var damage: String?
-    /// Whether `damage` only says why it could not be looked at, which says nothing against it.
+    /// Whether `damage` only reports that the checkpoint could not be read, so that it may be intact.
     package var isUnread = false
-    /// How its files are sealed; nil when they are not, and so must stay on their node.
+    /// The encryption parameters, or nil if the files are unencrypted and must stay on their node.
     package var seal: ImageSeal?
 
     package init(
@@ -65,7 +64,7 @@ package struct CheckpointRecord: Sendable, Codable, Equatable {
     /// Whether the job can be restored from it, as far as is known.
     package var state: State { damage == nil ? .complete : .damaged }
 
-    /// Seconds that the container stood still.
+    /// The freeze time in seconds.
     package var frozenSeconds: Double { frozen.inSeconds }
 
     /// Seconds from the request until images and index were durable.

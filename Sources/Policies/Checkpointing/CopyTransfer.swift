@@ -1,55 +1,56 @@
 package import ClusterModel
 
-/// How a copy is fetched.
+/// The timeouts and retries of a checkpoint copy.
 package struct CopyTransferLimits: Sendable, Equatable {
-    /// A source that sends nothing for so long is given up for this time; default 30 s.
+    /// An attempt fails if the source sends nothing for this long.
     package var stall: Duration = .seconds(30)
-    /// The longest that opening every region and making the copy durable may take; default 600 s.
+    /// The timeout for verifying every region and flushing the copy.
     package var store: Duration = .seconds(600)
-    /// How often one source may fail before it is passed over; default 3.
+    /// The number of failures after which a source is no longer tried.
     package var attemptsPerSource = 3
-    /// Wait before a source is asked again; default 1 s.
+    /// The delay before a source is retried.
     package var pause: Duration = .seconds(1)
     package init() {}
 }
 
-/// What a transfer asks its shell to do, in the order in which it must be done.
+/// An I/O step that the caller of a ``CopyTransfer`` must execute.
 package enum CopyTransferEffect: Sendable, Equatable {
-    /// Ask this node for the index and the data from this byte on. Answers: `begun`, `received`, `ended` or `failed`,
-    /// all with the same number.
+    /// Request the index, and the data from `offset` on.
+    ///
+    /// The answers `begun`, `received`, `ended` and `failed` carry the same request number.
     case ask(NodeID, offset: UInt64, number: Int)
-    /// Stop listening to the answers to the last question.
+    /// Cancel the current request.
     case hangUp
-    /// Throw away what came.
+    /// Discard the data received so far.
     case discard
-    /// Open every region, make the copy durable and give it its name. Answer: `stored` or `rejected`.
+    /// Verify every region, then flush the copy and move it into place; answered by `stored` or `rejected`.
     case store
-    /// What this node has is not what was written: tell the catalog.
+    /// Report to the catalog that this node's copy is corrupt.
     case blame(NodeID, reason: String)
-    /// It is over; nothing follows.
+    /// The final effect, which reports the outcome.
     case finished(CopyTransferOutcome)
 }
 
 /// How a transfer ended.
 package enum CopyTransferOutcome: Sendable, Equatable {
-    /// The copy is here, durable, and every byte of it was opened.
+    /// The copy is verified and durable.
     case held(from: [NodeID])
-    /// Nothing is here; the sentence says why.
+    /// No copy was stored.
     case failed(CopyTransferFailure)
 }
 
 /// Why there is no copy.
 package enum CopyTransferFailure: Sendable, Equatable {
-    /// Every source has something else than what was written.
+    /// Every source's copy is corrupt.
     case damaged(reason: String)
-    /// No source could be asked for all of it; later one may.
+    /// No source delivered all the data; a later attempt may succeed.
     case unreachable(reason: String)
-    /// This node cannot take it.
+    /// This node cannot store the copy.
     case declined(reason: String)
-    /// Nobody wants it any more.
+    /// The copy is no longer needed.
     case cancelled
 
-    /// The sentence, for people.
+    /// The failure as a message.
     package var reason: String {
         switch self {
         case .damaged(let reason), .unreachable(let reason), .declined(let reason): reason
@@ -58,37 +59,38 @@ package enum CopyTransferFailure: Sendable, Equatable {
     }
 }
 
-/// What the shell tells a transfer.
+/// An input to a ``CopyTransfer``.
 package enum CopyTransferEvent: Sendable, Equatable {
-    /// The index came, is the one of the catalog, and describes so many bytes of data.
+    /// The index has arrived, matches the catalog, and describes `dataLength` bytes.
     case begun(dataLength: UInt64, number: Int)
-    /// So many bytes of data came and are written.
+    /// A chunk of data was received and written.
     case received(byteCount: Int, number: Int)
-    /// The source has nothing more.
+    /// The source has ended the stream.
     case ended(number: Int)
-    /// The source cannot be reached, or stopped; what came is good.
+    /// The source is unreachable or broke off; the data so far remains usable.
     case failed(reason: String, number: Int)
-    /// What the source sent is not what the catalog knows.
+    /// The source sent something that does not match the catalog.
     case isWrong(reason: String, number: Int)
-    /// There is no room here, or it cannot be written.
+    /// The local disk is full or cannot be written.
     case noRoom(reason: String)
     case stored
-    /// Some region does not open.
+    /// A region failed verification.
     case rejected(reason: String)
-    /// Some region does not open, and it may lie in data that was here before: all of it is to come.
+    /// A region failed verification and may lie in reused local data, so everything must be fetched.
     case sharedIsWrong
-    /// What came before the index does not belong where it was put: all is to come.
+    /// The data that was streamed before the index does not match it, so everything must be fetched.
     case earlyIsOfNoUse(number: Int)
-    /// Nobody wants it any more.
+    /// The copy is no longer needed.
     case cancelled
 }
 
-/// One copy of one checkpoint on its way here: from whichever holder has it, going on at another one where the last one
-/// stopped.
+/// The state machine that fetches a copy of a checkpoint from the nodes that hold it.
 ///
-/// Some of it may have come while its checkpoint was still being written. Copies are the same byte for byte, so what
-/// came from one source is continued from the next. When all is there, every region is opened; where one does not, and
-/// several sources had a part in it, each is asked alone for all of it, so that the bad one is found.
+/// All copies are identical, so an interrupted transfer resumes from another source at the same offset. A prefix may
+/// have been streamed while the checkpoint was still being written.
+///
+/// A copy is accepted only after every region is verified. If verification fails after several sources contributed, the
+/// transfer restarts with one source at a time, so that only a corrupt source is blamed.
 package struct CopyTransfer: Sendable {
     private enum State: Sendable, Equatable {
         case asking(source: Int)
@@ -98,7 +100,7 @@ package struct CopyTransfer: Sendable {
         case finished
     }
 
-    /// When `tick` must be called next; nil once it is over.
+    /// When `tick` must be called next, or nil once the operation has finished.
     package private(set) var deadline: ContinuousClock.Instant?
     private let sources: [NodeID]
     private let limits: CopyTransferLimits
@@ -106,9 +108,9 @@ package struct CopyTransfer: Sendable {
     private var failures: [Int]
     private var isExcluded: [Bool]
     private var offset: UInt64 = 0
-    /// Sources whose bytes are among what came.
+    /// The sources that supplied part of the received data.
     private var contributors: [Int] = []
-    /// Whether part of it came while the checkpoint was being written.
+    /// Whether a prefix was streamed while the checkpoint was being written.
     private var hasEarly = false
     /// Whether only one source may contribute from now on.
     private var isSingle = false
@@ -118,10 +120,9 @@ package struct CopyTransfer: Sendable {
     private var trouble = "no active node has it"
     private var effects: [CopyTransferEffect] = []
 
-    /// Begins with the first source; each may be there once.
+    /// Starts a transfer from a list of distinct sources.
     ///
-    /// `early` says how many bytes of the data came before, and from which node; they count when that is one of the
-    /// sources.
+    /// `early` describes a prefix that was already streamed. It is kept only if its node is one of the sources.
     package init(
         sources: [NodeID],
         early: (source: NodeID, byteCount: UInt64)? = nil,
@@ -141,16 +142,16 @@ package struct CopyTransfer: Sendable {
         ask(now: now)
     }
 
-    /// Whether nothing more will happen.
+    /// Whether the operation has reached a final state.
     package var isFinished: Bool { state == .finished }
 
-    /// What is to be done now, in order; each effect is handed out once.
+    /// Removes and returns the pending effects, in the order in which to execute them.
     package mutating func drainEffects() -> [CopyTransferEffect] {
         defer { effects = [] }
         return effects
     }
 
-    /// Takes an answer of the shell; answers to an earlier question change nothing.
+    /// Advances the state machine with an event, and ignores answers to earlier requests.
     package mutating func receive(_ event: CopyTransferEvent, now: ContinuousClock.Instant) {
         guard !isFinished else { return }
         switch (state, event) {
@@ -166,7 +167,7 @@ package struct CopyTransfer: Sendable {
             deadline = now + limits.stall
             if offset >= length { storeAll(now: now) }
         case (.receiving(let source, _), .ended(self.number)):
-            // Its file is shorter than the index says.
+            // The source's data file is shorter than the index says.
             sourceIsWrong(source, "it ends at byte \(offset) of its data", now: now)
         case (.asking(let source), .ended(self.number)): sourceIsWrong(source, "it sent no index", now: now)
         case (.asking(let source), .failed(let reason, self.number)),
@@ -188,7 +189,7 @@ package struct CopyTransfer: Sendable {
         }
     }
 
-    /// Acts on a limit that has passed.
+    /// Handles the current phase's timeout, if it has expired.
     package mutating func tick(now: ContinuousClock.Instant) {
         guard let deadline, now >= deadline else { return }
         switch state {
@@ -208,7 +209,7 @@ package struct CopyTransfer: Sendable {
     }
 
     private mutating func rejected(_ reason: String, now: ContinuousClock.Instant) {
-        // What a source gave then is not what it has now: that is asked for before anyone is blamed.
+        // A streamed prefix may differ from the source's final data, so fetch that before blaming the source.
         if !hasEarly, contributors.count == 1, let only = contributors.first {
             return sourceIsWrong(only, reason, now: now)
         }
@@ -242,13 +243,13 @@ package struct CopyTransfer: Sendable {
     }
 
     private mutating func pause(now: ContinuousClock.Instant) {
-        // Another source is asked at once; the same one after a pause.
+        // Try a fresh source at once, and one that has failed only after a delay.
         if let source = candidate(), failures[source] == 0 { return ask(now: now) }
         state = .pausing
         deadline = now + limits.pause
     }
 
-    /// The next source in turn that may still be asked.
+    /// The usable source with the fewest failures, in round-robin order.
     private func candidate() -> Int? {
         sources.indices.map { (next + $0) % sources.count }.filter { source in
             !isExcluded[source] && failures[source] < limits.attemptsPerSource

@@ -1,37 +1,34 @@
 package import ClusterModel
 
-/// The interval between automatic checkpoints of a job that gives none: what loses least, by what a checkpoint costs
-/// and how often containers are lost.
+/// Chooses the checkpoint interval of a job that sets none, with the Young/Daly formula.
 ///
-/// The interval is Daly's. What it rests on is measured as far as there is something to measure: the cost at the newest
-/// checkpoint, the losses over the life of the job. Both are blended with what is true of most, so that the first hours
-/// are not left to chance.
+/// The cost comes from the job's latest checkpoint, or is estimated from its memory. The failure rate blends the job's
+/// own losses with a prior, so that the first hours do not depend on chance.
 package struct CostInterval: Sendable, Equatable {
-    /// Between the ends of two checkpoints; within `bounds`.
+    /// The time between the ends of two checkpoints, within `bounds`.
     package var interval: Duration
-    /// What one checkpoint takes from the job.
+    /// The run time that the job loses to one checkpoint.
     package var cost: Duration
-    /// Whether that was measured, at its newest checkpoint, or is expected of its memory.
+    /// Whether `cost` was measured rather than estimated from the memory size.
     package var isMeasured: Bool
-    /// Between two losses of the container.
+    /// The estimated mean time between failures.
     package var meanTimeBetweenLosses: Duration
-    /// Losses so far.
+    /// How often the job has lost its container.
     package var losses: Int
 
-    /// No job is checkpointed more often than each minute, or less often than each six hours, unless it says so.
+    /// The range of automatically chosen intervals.
     package static let bounds: ClosedRange<Duration> = .seconds(60) ... .seconds(6 * 3600)
-    /// What is expected of a node of which nothing is known: one loss in thirty days.
+    /// The prior for the mean time between failures.
     package static let expectedTimeBetweenLosses: Duration = .seconds(30 * 86400)
-    /// Compressing and storing run beside the job, at a lower priority: so much of that time is taken to be the job's.
+    /// The fraction of compression and storage time that counts as cost, since both run beside the job at low priority.
     package static let shareOfStoring = 0.2
-    /// Bytes a second that a dump to memory writes on one core, for a job that never had a checkpoint.
+    /// The assumed bytes per second of a dump to memory on one core.
     package static let dumpRate: Double = 1.4e9
 
-    /// Chooses an interval.
+    /// Computes the interval, or fails if there is neither a checkpoint nor a memory size.
     ///
-    /// `frozen` and `total` are those of the newest checkpoint, `memory` what the container has in use now; with
-    /// neither there is no interval yet. `running` is how long the job's containers have run, `losses` how often one
-    /// was lost in that time.
+    /// `frozen` and `total` are the times of the latest checkpoint, and `memory` is the container's current usage. The
+    /// job has run for `running`, and lost its container `losses` times.
     package init?(
         frozen: Duration?,
         total: Duration?,
@@ -59,7 +56,7 @@ package struct CostInterval: Sendable, Equatable {
         interval = min(max(best, Self.bounds.lowerBound), Self.bounds.upperBound)
     }
 
-    /// Why it is this interval, one sentence.
+    /// A message that explains the interval.
     package var reason: String {
         let measured = isMeasured ? "takes" : "is expected to take"
         let seen =
@@ -71,16 +68,11 @@ package struct CostInterval: Sendable, Equatable {
             + "container is expected to be lost every \(meanTimeBetweenLosses.text) (\(seen))."
     }
 
-    /// The interval that loses least time to checkpoints and to work done again.
+    /// The interval that minimises the time lost to checkpoints and repeated work.
     ///
-    /// J. T. Daly, "A higher order estimate of the optimum checkpoint interval for restart dumps", 2006, equation 37:
-    /// the square root of J. W. Young (1974) with two further terms; where a checkpoint costs more than twice the
-    /// time between failures, that time itself.
-    ///
-    /// - Parameters:
-    ///   - cost: What one checkpoint takes from the job; above zero.
-    ///   - meanTimeBetweenFailures: Above zero.
-    /// - Returns: The interval between the ends of two checkpoints.
+    /// This is equation 37 of J. T. Daly, "A higher order estimate of the optimum checkpoint interval for restart
+    /// dumps" (2006), which adds two terms to the square root of J. W. Young (1974). If a checkpoint costs more than
+    /// twice the mean time between failures, the result is that time. Both arguments should be positive.
     package static func dalyInterval(cost: Duration, meanTimeBetweenFailures: Duration) -> Duration {
         let cost = cost.inSeconds
         let mean = meanTimeBetweenFailures.inSeconds

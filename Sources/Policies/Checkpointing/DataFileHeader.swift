@@ -1,15 +1,15 @@
 package import ClusterModel
 
-/// The first bytes of a data file: whose it is, so that a file that was swapped with another is refused by name.
+/// The header that identifies the checkpoint of a data file, so that a swapped file is detected.
 ///
 /// 128 bytes, little-endian: magic (8), version (2), length of the job's identity (2), incarnation (4), generation (4),
 /// zero (4), taken (8), job's identity padded with zeros (88), XXH64 of the 120 bytes before (8).
 package struct DataFileHeader: Sendable, Equatable {
-    /// Bytes of an encoded header.
+    /// The encoded size in bytes.
     package static let length = 128
-    /// Bytes that a job's identity may have.
+    /// The longest job ID in bytes.
     package static let jobByteLimit = 88
-    /// Of this layout; it has not changed since the first.
+    /// The version of the header layout.
     private static let version: UInt16 = 1
     private static let magic = Array("GODWITDT".utf8)
 
@@ -35,9 +35,7 @@ package struct DataFileHeader: Sendable, Equatable {
         self.init(job: job, incarnation: source.incarnation, generation: source.generation, taken: source.taken)
     }
 
-    /// The header as bytes.
-    ///
-    /// The job's identity must have 1 to `jobByteLimit` bytes.
+    /// Encodes the header; the job ID must have 1 to `jobByteLimit` bytes.
     package func encoded() -> [UInt8] {
         let identity = Array(job.rawValue.utf8)
         precondition((1...Self.jobByteLimit).contains(identity.count), "a job's identity of \(identity.count) bytes")
@@ -55,7 +53,7 @@ package struct DataFileHeader: Sendable, Equatable {
         return writer.bytes
     }
 
-    /// Reads a header; refuses anything that `encoded` did not make.
+    /// Decodes a header, and rejects anything that `encoded` could not have produced.
     package static func decode(_ bytes: Span<UInt8>) throws(ImageIndexError) -> DataFileHeader {
         var reader = ByteReader(bytes, what: "data file header")
         guard try reader.bytes(8) == magic else { throw .notOurs(what: "data file") }

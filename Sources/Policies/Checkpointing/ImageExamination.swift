@@ -1,12 +1,12 @@
-/// A region whose stored bytes are not what was written.
+/// A corrupt region of a checkpoint.
 package struct DamagedRegion: Sendable, Equatable {
-    /// The file that it is part of.
+    /// The image file that contains the region.
     package var file: String
-    /// Its number in the file, from 0.
+    /// The region's index in the file.
     package var region: Int
-    /// Its first byte in the file.
+    /// The region's offset in the file.
     package var offset: UInt64
-    /// Bytes of the file.
+    /// The region's uncompressed length.
     package var length: UInt64
 
     package init(file: String, region: Int, offset: UInt64, length: UInt64) {
@@ -17,19 +17,18 @@ package struct DamagedRegion: Sendable, Equatable {
     }
 }
 
-/// What reading every byte of a checkpoint has shown.
+/// The result of verifying every byte of a checkpoint.
 package struct ImageExamination: Sendable, Equatable {
     /// The first damaged regions, by file and number; at most `listed`.
     package var damaged: [DamagedRegion]
-    /// How many there are.
+    /// The total number of damaged regions.
     package var damagedCount: Int
-    /// What is wrong, one sentence; nil when every byte is as it was written.
+    /// A description of the corruption, or nil if the checkpoint is intact.
     package var problem: String?
 
-    /// Damaged regions that are named.
+    /// The most regions listed in `damaged`.
     package static let listed = 64
 
-    /// Nothing is wrong unless it is said.
     package init(damaged: [DamagedRegion] = [], damagedCount: Int = 0, problem: String? = nil) {
         self.damaged = damaged
         self.damagedCount = damagedCount
@@ -37,11 +36,11 @@ package struct ImageExamination: Sendable, Equatable {
     }
 }
 
-/// How far a reader of a checkpoint is, in stored bytes.
+/// The progress of verifying a checkpoint.
 package struct ReadingProgress: Sendable, Equatable {
-    /// Bytes read and looked at so far.
+    /// The stored bytes verified so far.
     package var checked: UInt64
-    /// Bytes that there are.
+    /// The stored bytes in total.
     package var total: UInt64
     package init(checked: UInt64, total: UInt64) {
         self.checked = checked

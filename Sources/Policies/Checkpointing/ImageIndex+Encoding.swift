@@ -1,16 +1,16 @@
 package import ClusterModel
 
-/// Why bytes are not an index or a data file header.
+/// Why an index or a data file header cannot be decoded.
 package enum ImageIndexError: Error, Sendable, Equatable, CustomStringConvertible {
-    /// It does not begin as ours do.
+    /// The magic number is wrong.
     case notOurs(what: String)
-    /// It ends before what it announces.
+    /// The input is shorter than its length fields say.
     case truncated(what: String)
-    /// Its bytes are not those that were written.
+    /// The input is corrupt.
     case checksumMismatch(what: String)
-    /// A later release wrote it.
+    /// The format is from a later release.
     case futureVersion(found: UInt16)
-    /// Its bytes are as written, yet they say something impossible.
+    /// The checksum is right, but the content is inconsistent.
     case invalid(place: String, problem: String)
 
     package var description: String {
@@ -53,19 +53,16 @@ extension ImageIndex {
     private static let contentHashBytes = 32
     private static let partBytesEncoded = 40
 
-    /// More bytes than an index of files of this size together has, sealed or not: what whoever receives one must be
-    /// ready to keep.
+    /// An upper bound on the index size for files of `raw` bytes in total, which a receiver must be ready to buffer.
     ///
-    /// Each region may be followed by a run of zeros, and there is room for tens of thousands of files, however small.
+    /// It allows for encryption, a run of zeros after every region, and tens of thousands of small files.
     package static func encodedByteLimit(raw: ByteCount) -> UInt64 {
         let regions = UInt64(max(0, raw.rawValue)) / UInt64(regionBytes) + 1
         let parts = UInt64(1 + RegionPart.limit * partBytesEncoded)
         return regions * (2 * UInt64(regionBytesEncoded + contentHashBytes + 2) + parts) + 16 << 20
     }
 
-    /// The index as bytes.
-    ///
-    /// It must be valid, as `problem()` says.
+    /// Encodes the index, which must pass `problem()`.
     package func encoded() -> [UInt8] {
         let hasHashes = files.contains { $0.regions.contains { $0.contentHash != nil } }
         var writer = ByteWriter()
@@ -117,7 +114,7 @@ extension ImageIndex {
         return writer.bytes
     }
 
-    /// Whether it takes version 3: a region has parts, or stored bytes belong to several regions.
+    /// Whether the index needs format version 3, because a region has parts or several regions share an extent.
     private var isIntertwined: Bool {
         var own: Set<UInt64> = []
         for region in files.lazy.flatMap(\.regions) where region.encoding != .zero {
@@ -128,7 +125,7 @@ extension ImageIndex {
         return false
     }
 
-    /// Reads an index; refuses, with the place, whatever is not complete and consistent.
+    /// Decodes and validates an index; errors name the location of the defect.
     package static func decode(_ bytes: Span<UInt8>) throws(ImageIndexError) -> ImageIndex {
         guard bytes.count >= 8 else { throw .truncated(what: "index") }
         var reader = ByteReader(bytes.extracting(first: bytes.count - 8), what: "index")
@@ -189,8 +186,7 @@ extension ImageIndex {
             isSealed: flags & sealedFlag != 0
         )
         index.sources = sources
-        // A count is believed only as far as the bytes that are left can hold it, so that no count makes us reserve
-        // memory.
+        // Check the count against the remaining input, so that a forged count cannot cause a huge allocation.
         guard Int(fileCount) <= reader.remaining / fileBytesAtLeast + 1 else { throw .truncated(what: "index") }
         index.files.reserveCapacity(Int(fileCount))
         for _ in 0..<fileCount {
@@ -295,7 +291,7 @@ extension ImageIndex {
 }
 
 extension ImageIndex {
-    /// What is inconsistent; nil for a valid index.
+    /// The first inconsistency, or nil if the index is valid.
     package func problem() -> ImageIndexError? {
         guard (1...DataFileHeader.jobByteLimit).contains(job.rawValue.utf8.count) else {
             return .invalid(place: "index", problem: "a job's identity of \(job.rawValue.utf8.count) bytes")
@@ -324,8 +320,8 @@ extension ImageIndex {
         return sourceProblem() ?? extentProblem()
     }
 
-    /// Each source must be an earlier generation, sealed as the image is, and regions must lie inside of what they
-    /// refer to.
+    /// Checks that sources are earlier generations, encrypted if this image is, and contain the extents that refer to
+    /// them.
     private func sourceProblem() -> ImageIndexError? {
         func invalid(_ problem: String) -> ImageIndexError { .invalid(place: "index", problem: problem) }
         guard sources.count <= Self.sourceLimit else { return invalid("\(sources.count) earlier generations") }
@@ -353,10 +349,9 @@ extension ImageIndex {
         return nil
     }
 
-    /// Stored extents must cover the image's own data file behind its header exactly: then every byte of it is under
-    /// some checksum.
+    /// Checks that the extents cover the data file after its header exactly, so that every byte is under a checksum.
     ///
-    /// The same extent may be there several times, but whole and alike.
+    /// An extent may occur several times, but only identically.
     private func extentProblem() -> ImageIndexError? {
         var extents = Array(files.lazy.flatMap(\.regions).flatMap(\.extents).filter { $0.source == 0 })
         extents.sort { $0.offset < $1.offset }

@@ -1,39 +1,38 @@
 package import ClusterModel
 
-/// What one checkpoint holds and where each byte of it lies in the data file.
+/// The table of contents of a checkpoint, which maps its files to extents of the data file.
 ///
-/// An index that `decode` returned is consistent: names stay inside the folder, regions cover each file without gap or
-/// overlap, and stored extents cover the data file likewise. Whoever extracts can rely on that.
+/// A decoded index is consistent, and extraction relies on that: names stay inside the folder, regions cover each file
+/// without gaps or overlaps, and extents cover the data file likewise.
 package struct ImageIndex: Sendable, Equatable {
-    /// The newest layout that this program reads.
+    /// The newest format that this release reads.
     ///
-    /// It writes the oldest one that can say what an index has to say: 3 when regions are composed or stored bytes
-    /// belong to several of them, 2 when it shares data with earlier generations, else 1.
+    /// It writes the oldest format that suffices: 3 with composed regions or shared extents, 2 with data from earlier
+    /// generations, and otherwise 1.
     package static let formatVersion: UInt16 = 3
-    /// Earlier generations whose data one index may refer to.
+    /// The most earlier generations whose data one index may refer to.
     package static let sourceLimit = 16
-    /// Regions begin at multiples of this; each is compressed by itself, so that any one can be read alone.
+    /// The size and alignment of regions, which are compressed separately to allow random access.
     package static let regionBytes = 256 << 10
-    /// Pages that hold only zeros are left out; 64 of them make a region, so one word says which are there.
+    /// The unit in which zeros are omitted; a region has 64 pages, so one word is its bitmap.
     ///
-    /// A page here is a unit of the format, whatever the kernel's is.
+    /// This is a constant of the format, independent of the kernel's page size.
     package static let pageBytes = 4096
-    /// More bytes in one data file, or in all files of an image, are not believed: so nothing that is reckoned with
-    /// them overflows.
+    /// The largest accepted size of a data file, or of all files of an image, which keeps arithmetic from overflowing.
     package static let byteLimit: UInt64 = 1 << 56
-    /// Nor is a duration of more than 73 years, or a moment more than 146 years from the epoch.
+    /// The longest accepted duration, about 73 years; timestamps may be twice as far from the epoch.
     static let durationLimit = Duration.nanoseconds(1 << 61)
-    /// Bytes that a region grows by when it is sealed: its tag.
+    /// The size of the authentication tag that encryption adds to a region.
     package static let sealBytes = 16
 
     package var job: JobID
     package var incarnation: Incarnation
     package var generation: CheckpointGeneration
-    /// When the container stood still.
+    /// When the container was frozen.
     package var taken: Timestamp
-    /// CPU time that the job had consumed at that moment, over all its incarnations; not negative.
+    /// The CPU time that the job had consumed over all incarnations; never negative.
     package var ledger: Duration
-    /// How long the container stood still.
+    /// How long the container was frozen.
     package var frozen: Duration
     /// From the request until the data was durable.
     package var total: Duration
@@ -43,7 +42,7 @@ package struct ImageIndex: Sendable, Equatable {
     package var sources: [DataSource] = []
     /// Sorted by the bytes of their names.
     package var files: [ImageFile]
-    /// Whether the stored bytes of each region are sealed, and so `sealBytes` longer than what is in them.
+    /// Whether the regions are encrypted, which adds `sealBytes` to each.
     package var isSealed: Bool
 
     package init(
@@ -70,7 +69,7 @@ package struct ImageIndex: Sendable, Equatable {
         self.isSealed = isSealed
     }
 
-    /// The data of earlier generations that stays as long as this one does, whole files.
+    /// The total size of the earlier generations' data files that this checkpoint keeps alive.
     package var sharedBytes: ByteCount {
         .bytes(Int64(clamping: sources.reduce(UInt64(0)) { $0.clampedSum($1.dataLength) }))
     }
@@ -79,20 +78,20 @@ package struct ImageIndex: Sendable, Equatable {
     package var rawBytes: ByteCount { .bytes(Int64(clamping: files.reduce(UInt64(0)) { $0.clampedSum($1.size) })) }
 }
 
-/// The data file of an earlier generation that some regions of an image lie in: whose it is and how it is sealed.
+/// Identifies an earlier generation's data file that an image refers to, and its encryption parameters.
 package struct DataSource: Sendable, Equatable {
-    /// Bytes of a salt.
+    /// The length of a salt.
     package static let saltByteCount = 32
 
     package var generation: CheckpointGeneration
     package var incarnation: Incarnation
-    /// When its container stood still.
+    /// When the container was frozen.
     package var taken: Timestamp
     /// The exact length of its data file.
     package var dataLength: UInt64
-    /// The number of the cluster's key that it is sealed under; 0 when it is not sealed.
+    /// The ID of the cluster key that encrypts the file, or 0 if it is unencrypted.
     package var key: UInt64
-    /// What the image's own key is derived with; zeros when it is not sealed.
+    /// The salt for deriving the image's key, or zeros if it is unencrypted.
     package var salt: [UInt8]
 
     package init(
@@ -114,11 +113,11 @@ package struct DataSource: Sendable, Equatable {
 
 /// One file or folder of a checkpoint.
 package struct ImageFile: Sendable, Equatable {
-    /// What it is.
+    /// The kind of entry.
     package enum Kind: UInt8, Sendable, CaseIterable {
         /// A file that CRIU or the runtime wrote.
         case image = 1
-        /// A folder among them.
+        /// A subfolder of the image folder.
         case folder = 2
         /// The archive of the container's writable layer; at most one.
         case layer = 3
@@ -131,7 +130,7 @@ package struct ImageFile: Sendable, Equatable {
     package var mode: UInt16
     /// Bytes; 0 for a folder.
     package var size: UInt64
-    /// In the order of the file; they cover it.
+    /// The regions that cover the file, in order.
     package var regions: [ImageRegion]
 
     package init(name: String, kind: Kind, mode: UInt16, size: UInt64, regions: [ImageRegion]) {
@@ -161,7 +160,7 @@ package struct ImageRegion: Sendable, Equatable {
         case zero = 0
         /// The pages that are present, one after the other.
         case raw = 1
-        /// The same as one LZ4 block.
+        /// The pages that are present, compressed as one LZ4 block.
         case lz4 = 2
         /// The pages that are present lie in several stored extents, as `parts` says.
         case composed = 3
@@ -171,7 +170,7 @@ package struct ImageRegion: Sendable, Equatable {
     package var rawOffset: UInt64
     /// At most `ImageIndex.regionBytes`, except for zeros.
     package var rawLength: UInt64
-    /// Whose data file its stored bytes lie in: 0 for the image's own, else `sources[source - 1]` of the index.
+    /// The data file that holds the region: 0 for the image's own, and otherwise `sources[source - 1]` of the index.
     package var source: UInt16 = 0
     /// Where its stored bytes begin in that data file.
     package var storedOffset: UInt64
@@ -219,17 +218,17 @@ package struct ImageRegion: Sendable, Equatable {
     }
 }
 
-/// Stored bytes that are read, opened and decoded together, and what they hold.
+/// A range of a data file that is read, decrypted and decompressed as a unit.
 package struct StoredExtent: Sendable, Hashable {
     /// As `ImageRegion.source`.
     package var source: UInt16
-    /// Where they begin in that data file.
+    /// The offset in that data file.
     package var offset: UInt64
-    /// How many bytes are stored: 1 to `ImageIndex.regionBytes`, with a seal `ImageIndex.sealBytes` more.
+    /// The stored length: 1 to `ImageIndex.regionBytes`, plus `ImageIndex.sealBytes` if encrypted.
     package var length: UInt32
     /// `raw` or `lz4`.
     package var encoding: ImageRegion.Encoding
-    /// Bytes of the pages in it.
+    /// The decoded length.
     package var contentLength: UInt32
     /// XXH64 of the stored bytes.
     package var checksum: UInt64
@@ -250,25 +249,24 @@ package struct StoredExtent: Sendable, Hashable {
         self.checksum = checksum
     }
 
-    /// Bit n: the nth page in it may be there.
+    /// A bitmap with a bit set for each page of the extent.
     package var allPages: UInt64 {
         let count = (UInt64(contentLength) + UInt64(ImageIndex.pageBytes) - 1) / UInt64(ImageIndex.pageBytes)
         return count >= 64 ? .max : (1 << count) - 1
     }
 }
 
-/// Pages of a composed region that lie in one extent.
+/// The pages that a composed region takes from one extent.
 ///
-/// The first page that is taken out of the extent is the first in `pages`, and so on, so that two words say which goes
-/// where.
+/// The nth set bit of `taken` maps to the nth set bit of `pages`.
 package struct RegionPart: Sendable, Equatable {
-    /// Parts of one region: what a reader of a single page has to read at most.
+    /// The most parts per region, which bounds the reads needed for one page.
     package static let limit = 8
 
     package var extent: StoredExtent
-    /// Bit n: the nth page in the extent is taken.
+    /// A bitmap of the extent's pages that are used.
     package var taken: UInt64
-    /// Bit n: page n of the region is one of them.
+    /// A bitmap of the region's pages that they fill.
     package var pages: UInt64
 
     package init(extent: StoredExtent, taken: UInt64, pages: UInt64) {
@@ -279,7 +277,7 @@ package struct RegionPart: Sendable, Equatable {
 }
 
 extension ImageRegion {
-    /// The stored bytes that all present pages lie in; nil for zeros and composed regions.
+    /// The single extent that holds the region; nil for zeros and composed regions.
     package var extent: StoredExtent? {
         guard encoding == .raw || encoding == .lz4 else { return nil }
         return StoredExtent(
@@ -292,13 +290,13 @@ extension ImageRegion {
         )
     }
 
-    /// All stored bytes that are needed for it.
+    /// All extents needed to read the region.
     package var extents: [StoredExtent] { extent.map { [$0] } ?? parts.map(\.extent) }
 
-    /// How many bytes are read for it.
+    /// The stored bytes needed to read the region.
     package var readBytes: Int { parts.reduce(Int(storedLength)) { $0 + Int($1.extent.length) } }
 
-    /// The same region with its stored bytes elsewhere; nil when `place` has no place for one of them.
+    /// The region with each extent replaced by the result of `place`, or nil if that returns nil for any.
     package func relocated<Failure: Error>(
         _ place: (StoredExtent) throws(Failure) -> StoredExtent?
     ) throws(Failure) -> ImageRegion? {

@@ -1,151 +1,141 @@
 package import ClusterModel
 
-/// How long the steps of a move's destination may take.
+/// The timeouts on the destination of a migration.
 package struct MigrationDestinationLimits: Sendable, Equatable {
-    /// Without a byte of what the source gives, once the job is handed over; default 20 s.
+    /// How long the source may send nothing once the job is handed over.
     package var stall: Duration = .seconds(20)
-    /// Before the source is asked again after it could not be reached; default 200 ms.
+    /// The delay before an unreachable source is retried.
     package var fetchPause: Duration = .milliseconds(200)
     /// The part of CRIU's restore that does not depend on size; default 30 s.
     package var restore: Duration = .seconds(30)
     /// Added to `restore` for each GiB; default 20 s.
     package var restorePerGibibyte: Duration = .seconds(20)
-    /// For what the source holds for the container's address, without which its peers send again; default 2 s.
+    /// For fetching the packets that the source buffered; without them, the container's peers retransmit.
     package var takeFrames: Duration = .seconds(2)
-    /// One attempt to let what arrives reach the container; default 5 s.
+    /// For one attempt to connect the container to the network.
     package var connectAttempt: Duration = .seconds(5)
-    /// One attempt to delete what a failed restore left; default 5 s.
-    ///
-    /// There is no limit to the number of attempts.
+    /// For one attempt to clean up after a failed restore, which is retried indefinitely.
     package var cleanupAttempt: Duration = .seconds(5)
     package init() {}
 }
 
-/// Where the destination of a move is.
+/// The phase of a migration on its destination.
 package enum MigrationDestinationPhase: String, Sendable, Codable, CaseIterable {
-    /// Files come, or are waited for.
+    /// The image files are being fetched.
     case fetching
-    /// All is here; the state has not said yet that the job is this node's.
+    /// The files have arrived, but the hand-over is not committed yet.
     case awaiting
     case restoring
-    /// The container runs; what arrived for its address at the source, and then here, is given to it.
+    /// The container runs, and is given the packets buffered at the source and then those buffered here.
     case connecting
-    /// The container runs; the state is being told.
+    /// The container's start is being reported to the replicated state.
     case announcing
-    /// The state is being told that nothing is missing.
+    /// The end of the migration is being reported.
     case concluding
-    /// What a failed attempt left is being deleted, so that two copies never run.
+    /// The remains of a failed attempt are being deleted, so that two copies never run.
     case cleaningUp
-    /// Nothing of the job is here; the state is being told.
+    /// The failure is being reported, after the cleanup.
     case failing
-    /// The container must not run here; it is being ended.
+    /// The container is being killed, because the job no longer belongs to this node.
     case stopping
     case finished
 }
 
-/// What the destination of a move asks its shell to do, in the order in which it must be done.
+/// An I/O step that the caller of a ``MigrationDestinationOperation`` must execute, and the events that answer it.
 package enum MigrationDestinationEffect: Sendable, Equatable {
-    /// Ask the source for files, from where the last answer ended. Answers: `progressed`, `fetched`.
+    /// Fetch the files, resuming after the last received byte; answered by `progressed` and `fetched`.
     case fetch
-    /// Stop asking, and wait until that is over. No answer.
+    /// Cancel the request to the source, and wait until it has ended.
     case hangUp
-    /// Run CRIU with no quota in its way, holding what arrives for the container's address; lazily, memory comes when
-    /// it is touched. Answer: `restored`.
+    /// Run CRIU without a CPU limit, and buffer the container's incoming packets; answered by `restored`.
+    ///
+    /// With post-copy, memory is fetched when it is first touched.
     case restore
-    /// Fetch what the source holds for the container's address and give it to the container, with which the source has
-    /// no part in it any more. Answer: `framesTaken`.
+    /// Deliver the packets that the source buffered, which ends its role for the address; answered by `framesTaken`.
     case takeFrames
-    /// Say that the container's address is here, give it what was held here, and let what comes reach it. Answer:
-    /// `connected`.
+    /// Announce the address, deliver the packets buffered here and stop buffering; answered by `connected`.
     case connect
-    /// Put the CPU limit of the job on the new container. No answer.
+    /// Apply the job's CPU limit to the new container.
     case restoreQuota
-    /// Tell the state that the container runs, until it has answered. Answers: `accepted`, `refused`.
+    /// Propose that the container runs, retrying until the answer is `accepted` or `refused`.
     case announce
-    /// Tell the state that the source is not needed any more, until it has answered. Answer: `accepted`.
+    /// Propose that the source is no longer needed, retrying until the answer is `accepted`.
     case conclude
-    /// Cut its address off, end runtime, CRIU and every process of the attempt, delete its container and files. Answer:
+    /// Disconnect the address, kill the attempt's processes, and delete its container and files; answered by
     /// `cleanedUp`.
     case cleanUp
-    /// Tell the state that the job is not here: before the hand-over as a refusal, after it as a failure. Answer:
-    /// `accepted`.
+    /// Propose a refusal if the job was not handed over yet, and otherwise a failure; answered by `accepted`.
     case tell(reason: String)
-    /// Cut its address off and end the container. Answer: `stopped`.
+    /// Disconnect the address and kill the container; answered by `stopped`.
     case stop
-    /// Delete the files that came. No answer.
+    /// Delete the fetched files.
     case removeWorkFiles
-    /// Something a person should look at while we keep trying.
+    /// Warn the operator; the operation continues.
     case warn(String)
-    /// It is over; nothing follows.
+    /// The final effect, which reports the outcome.
     case finished(MigrationDestinationOutcome)
 }
 
-/// How a move ended for its destination.
+/// How a migration ended on its destination.
 package enum MigrationDestinationOutcome: Sendable, Equatable {
-    /// The container runs here; lazily, memory is still to come, and who follows that tells the state when all is
-    /// there.
+    /// The container runs here; with post-copy, the caller reports when the remaining memory has arrived.
     case running
-    /// Nothing of the job is here.
+    /// The migration failed, and left nothing on this node.
     case failed(reason: String)
 }
 
-/// What the shell tells the destination of a move.
+/// An input to a ``MigrationDestinationOperation``.
 package enum MigrationDestinationEvent: Sendable, Equatable {
-    /// Something came.
+    /// More data has arrived.
     case progressed
-    /// All files are here, checked.
+    /// All files have arrived and are verified.
     case fetched(bytes: ByteCount)
-    /// The replicated state says that only this node may run the job, and whether it was dumped without its memory.
+    /// The hand-over is committed, so only this node may run the job; `isLazy` means post-copy.
     case handedOver(isLazy: Bool)
-    /// The replicated state says that this move is over, or was never handed over.
+    /// The replicated state shows that this migration has ended or was aborted.
     case withdrawn(reason: String)
     case restored
     case framesTaken
     case connected
-    /// The state has taken what it was told.
+    /// The proposal was applied.
     case accepted
-    /// Somebody else's word is newer: the container has no right to run.
+    /// The proposal was superseded, so the container may not run here.
     case refused
     case cleanedUp
     case stopped
-    /// The source is gone for good.
+    /// The source node was declared lost.
     case sourceLost
-    /// The step of this phase failed; `isFinal` when trying again is of no use.
+    /// The step of this phase failed; `isFinal` means that a retry cannot help.
     case failed(during: MigrationDestinationPhase, reason: String, isFinal: Bool)
-    /// Give it up if that is still possible.
+    /// A request to abort, which is ignored if it comes too late.
     case cancelled(reason: String)
 }
 
-/// The destination's side of one move, from the first file to a container that lacks nothing.
+/// The state machine of a migration's destination: fetch the images, restore, connect and report.
 ///
-/// Decides only, as `MigrationSourceOperation`. Two rules keep the job from running twice: nothing is restored before
-/// the replicated state has said that the job is this node's, and the state hears of a failure only when nothing of the
-/// attempt is left.
+/// Like ``MigrationSourceOperation``, it does no I/O. Two invariants keep the job from running twice: nothing is
+/// restored before the hand-over is committed, and a failure is reported only after the attempt is cleaned up.
 package struct MigrationDestinationOperation: Sendable {
     package private(set) var phase: MigrationDestinationPhase
-    /// When `tick` must be called next; nil when only an answer leads on.
+    /// When `tick` must be called next, or nil if the current phase has no timeout.
     package private(set) var deadline: ContinuousClock.Instant?
-    /// Bytes that came, as the shell says.
+    /// The size of the fetched files.
     package private(set) var bytes: ByteCount = .zero
     private var isLazy: Bool
     private let hasAddress: Bool
     private let limits: MigrationDestinationLimits
     private var isHandedOver: Bool
     private var isFetchPaused = false
-    /// Of `connect`.
+    /// The number of attempts to connect.
     private var attempts = 0
     private var lastProgress: ContinuousClock.Instant
     private var reason = ""
     private var effects: [MigrationDestinationEffect] = [.fetch]
 
-    /// Begins; the first effect is `fetch`.
+    /// Starts by fetching the images.
     ///
-    /// - Parameters:
-    ///   - isHandedOver: whether the state says so already, as after a restart of the agent.
-    ///   - isLazy: whether the container runs before all its memory is here.
-    ///   - hasAddress: whether it has an address of its own, whose connections come with it.
-    ///   - limits: how long the steps may take.
-    ///   - now: when this began.
+    /// `isHandedOver` is true if the hand-over is already committed, as after a restart of the agent. `isLazy` selects
+    /// post-copy. `hasAddress` means that the container has its own IP address, whose connections migrate with it.
     package init(
         isHandedOver: Bool,
         isLazy: Bool = false,
@@ -162,16 +152,16 @@ package struct MigrationDestinationOperation: Sendable {
         deadline = isHandedOver ? now + limits.stall : nil
     }
 
-    /// Whether nothing more will happen.
+    /// Whether the operation has reached a final state.
     package var isFinished: Bool { phase == .finished }
 
-    /// What is to be done now, in order; each effect is handed out once.
+    /// Removes and returns the pending effects, in the order in which to execute them.
     package mutating func drainEffects() -> [MigrationDestinationEffect] {
         defer { effects = [] }
         return effects
     }
 
-    /// Takes an answer of the shell.
+    /// Advances the state machine with an event.
     package mutating func receive(_ event: MigrationDestinationEvent, now: ContinuousClock.Instant) {
         switch (phase, event) {
         case (.fetching, .progressed):
@@ -207,7 +197,6 @@ package struct MigrationDestinationOperation: Sendable {
         case (.concluding, .accepted), (.concluding, .refused):
             finish(.running)
         case (.cleaningUp, .cleanedUp):
-            // Whoever withdrew it need not be told.
             enter(.failing, until: nil, [.tell(reason: reason)])
         case (.failing, .accepted), (.failing, .refused):
             finish(.failed(reason: reason))
@@ -225,7 +214,7 @@ package struct MigrationDestinationOperation: Sendable {
         }
     }
 
-    /// Acts on a limit that has passed.
+    /// Handles the current phase's timeout, if it has expired.
     package mutating func tick(now: ContinuousClock.Instant) {
         guard let deadline, now >= deadline else { return }
         switch phase {
@@ -273,7 +262,7 @@ package struct MigrationDestinationOperation: Sendable {
         enter(.restoring, until: now + limits.restore + limits.restorePerGibibyte * Int(gibibytes), [.restore])
     }
 
-    /// What is lost of the frames, peers send again; the job runs.
+    /// Continues without the source's buffered packets, which the peers will retransmit.
     private mutating func frameless(_ why: String) {
         effects += [
             .hangUp,
@@ -281,7 +270,7 @@ package struct MigrationDestinationOperation: Sendable {
         ]
     }
 
-    /// Opens the way to the container; what runs is announced even when that cannot be done.
+    /// Tries to connect the container; after five attempts it is reported as running anyway.
     private mutating func connect(now: ContinuousClock.Instant) {
         attempts += 1
         guard attempts <= 5 else {

@@ -1,16 +1,16 @@
 package import ClusterModel
 
-/// What the source of a move is asked to do.
+/// The parameters of a migration on its source.
 package struct MigrationSourceRequest: Sendable, Equatable {
     package var job: JobID
-    /// The job's move; see `Migration.number` of the replicated state.
+    /// Identifies the migration; see `Migration.number` in the replicated state.
     package var number: UInt64
     package var incarnation: Incarnation
-    /// Whether memory stays in the frozen container until the destination asks for it.
+    /// Whether to use post-copy, which leaves memory in the frozen container until the destination requests it.
     package var isLazy: Bool
-    /// Whether the container has an address of its own, whose connections go with it.
+    /// Whether the container has its own IP address, whose connections migrate with it.
     package var hasAddress: Bool
-    /// What the container's memory is expected to need; sets how long the dump may take.
+    /// The expected size of the container's memory, which scales the dump timeout.
     package var expectedBytes: ByteCount
 
     package init(
@@ -30,88 +30,86 @@ package struct MigrationSourceRequest: Sendable, Equatable {
     }
 }
 
-/// Where the source of a move is.
+/// The phase of a migration on its source.
 package enum MigrationSourcePhase: String, Sendable, Codable, CaseIterable {
     case preparing, freezing, dumping, capturingLayer
-    /// The hand-over is on its way into the replicated state, or it is being found out whether it got there.
+    /// The hand-over was proposed, and its result is not known yet.
     case handingOver
-    /// The job is the destination's; the container stands still until the state says what becomes of it.
+    /// The destination owns the job, and the container stays frozen until the migration's outcome is committed.
     case holding
-    /// The job is this node's; the container is being thawed, as often as it takes.
+    /// This node owns the job, and the container is being thawed.
     case thawing
-    /// It runs on here; the state is being told that the move is given up.
+    /// The container runs here, and the abort is being reported.
     case givingUp
     /// The destination has everything; the container is being deleted.
     case releasing
     case finished
 }
 
-/// What the source of a move asks its shell to do, in the order in which it must be done.
+/// An I/O step that the caller of a ``MigrationSourceOperation`` must execute, and the events that answer it.
 package enum MigrationSourceEffect: Sendable, Equatable {
-    /// Check that it can be dumped, make room in memory. Answer: `prepared`.
+    /// Check the preconditions and reserve memory for the images; answered by `prepared`.
     case prepare
-    /// Hold what arrives for its address, write the cgroup's freezer and wait until all is still. Answer: `frozen`,
-    /// `frozenWithLocks`.
+    /// Buffer incoming packets and freeze the cgroup; answered by `frozen` or `frozenWithLocks`.
     case freeze
-    /// Let CRIU's code inside the container run unthrottled. No answer.
+    /// Remove the CPU limit, so that CRIU's code inside the container is not throttled.
     case liftQuota
-    /// Run CRIU, leaving the container frozen and its address cut off; for a lazy request it leaves the memory
-    /// where it is. Answer: `dumped`.
+    /// Run CRIU, and leave the container frozen and disconnected; answered by `dumped`.
+    ///
+    /// With post-copy, the memory is not dumped.
     case dump
-    /// Archive the writable layer. Answer: `layerCaptured`.
+    /// Archive the writable layer; answered by `layerCaptured`.
     case captureLayer
-    /// Note on the disk that the container may be another node's: who starts next must not thaw it. Answer: `marked`.
+    /// Write a marker to disk, so that a restarted agent does not thaw the container; answered by `marked`.
     case mark
-    /// Give the destination what it asks for: files, and pages when dumped lazily. No answer.
+    /// Serve the image files to the destination, and with post-copy also memory pages.
     case serve
-    /// Give the destination, and nobody else, what is held for the container's address as soon as it asks, which ends
-    /// this node's part in the address. No answer.
+    /// Let only the destination fetch the buffered packets, which ends this node's role for the address.
     case offerNetwork
-    /// End this node's part in the container's address, asked or not: whoever reaches the node's bridge finds the
-    /// destination. No answer.
+    /// Release the address even if the packets were not fetched, so that traffic reaches the destination.
     case leaveNetwork
-    /// Give nothing any more. No answer.
+    /// Stop serving files and pages.
     case stopServing
-    /// Propose the hand-over until it is known whether it was accepted. Answer: `handedOver`, `isOurs`.
+    /// Propose the hand-over, retrying until the answer is `handedOver` or `isOurs`.
     case handOver(downtime: Duration)
-    /// Find out, through the replicated log and not from memory, whose the container is. Answer: `handedOver`,
+    /// Determine the job's owner through the log, not from a possibly stale state; answered by `handedOver` or
     /// `isOurs`.
     case settle
-    /// Tell the state that the move is given up. Answer: `isOurs`.
+    /// Propose to abort the migration; answered by `isOurs`.
     case giveUp(reason: String)
-    /// Put the CPU limit of the job back. No answer.
+    /// Restore the job's CPU limit.
     case restoreQuota
-    /// Let the container run again, with what was held for its address. Answer: `thawed`; also when it already runs.
+    /// Thaw the container and deliver its buffered packets; answered by `thawed`, even if it was not frozen.
     case thaw
-    /// Say that the address is here again, and give the container what was handed over of it. No answer.
+    /// Announce the address from this node again, and deliver the packets that were handed over.
     case takeNetworkBack
-    /// Kill the container, which stands still. Answer: `stopped`; also when it is gone.
+    /// Kill the frozen container; answered by `stopped`, even if it was already gone.
     case stop
-    /// End the runtime and CRIU, if they still run, and wait until they are gone. No answer.
+    /// Kill the runtime and CRIU if they are still running, and wait for them to exit.
     case cancelDump
-    /// Delete dump and mark. No answer.
+    /// Delete the images and the marker.
     case removeWorkFiles
-    /// Something a person should look at while we keep trying.
+    /// Warn the operator; the operation continues.
     case warn(String)
-    /// It is over; nothing follows.
+    /// The final effect, which reports the outcome.
     case finished(MigrationSourceOutcome)
 }
 
-/// How a move ended for its source.
+/// How a migration ended on its source.
 package enum MigrationSourceOutcome: Sendable, Equatable {
-    /// The job is elsewhere, and nothing of it is here.
+    /// The job has left, and its container here is deleted.
     case released
-    /// The container runs on here.
+    /// The migration was aborted, and the container keeps running here.
     case keptRunning(reason: String)
-    /// The container ended here, by itself or by force.
+    /// The container exited or was killed here.
     case containerEnded
 }
 
-/// What the shell tells the source of a move.
+/// An input to a ``MigrationSourceOperation``.
 package enum MigrationSourceEvent: Sendable, Equatable {
     case prepared
     case frozen
-    /// It is frozen and holds file locks, so it must end before the destination resumes, and cannot serve pages.
+    /// The frozen container holds file locks, so it must end before the destination resumes and cannot serve pages.
     case frozenWithLocks
     case dumped
     case layerCaptured
@@ -120,38 +118,39 @@ package enum MigrationSourceEvent: Sendable, Equatable {
     case handedOver
     /// The replicated state says that the destination's container runs.
     case destinationRuns
-    /// The replicated state says that the job is here and that no hand-over of this move can be accepted any more.
+    /// The replicated state says that this node owns the job, and can no longer accept this migration's hand-over.
     case isOurs(reason: String)
-    /// The replicated state says that nothing is wanted of this container any more.
+    /// The replicated state says that this container is no longer needed.
     case released
     case thawed
     case stopped
     /// The step of this phase failed.
     case failed(during: MigrationSourcePhase, reason: String)
-    /// The container is gone, whoever ended it.
+    /// The container has exited or was killed.
     case containerEnded
-    /// Give it up if that is still possible.
+    /// A request to abort, which is ignored if it comes too late.
     case cancelled(reason: String)
 }
 
-/// The source's side of one move, from the freeze until the job is elsewhere or runs on here.
+/// The state machine of a migration's source: freeze, dump, hand over, and then delete or thaw the container.
 ///
-/// Decides only; the shell carries the effects out in order, answers with events and calls `tick` at `deadline`. Two
-/// rules keep the job from running twice: the container is thawed without asking only while no hand-over was proposed,
-/// and after that only when the replicated state has said that the job is here (`isOurs`). An answer that its phase
-/// does not wait for changes nothing.
+/// It does no I/O. The caller executes its effects in order, reports events, and calls `tick` at `deadline`. Events
+/// that the current phase does not expect are ignored.
+///
+/// One invariant keeps the job from running twice: once the hand-over has been proposed, the container is thawed only
+/// after the replicated state confirms that this node still owns the job (`isOurs`).
 package struct MigrationSourceOperation: Sendable {
     package private(set) var request: MigrationSourceRequest
     package private(set) var phase: MigrationSourcePhase
-    /// When `tick` must be called next; nil when only an answer leads on.
+    /// When `tick` must be called next, or nil if the current phase has no timeout.
     package private(set) var deadline: ContinuousClock.Instant?
     private let limits: CheckpointLimits
     private var frozenAt: ContinuousClock.Instant?
     /// Whether the container is known to have ended.
     private var isGone = false
-    /// Whether the state has yet to hear that the move is given up.
+    /// Whether the abort still has to be proposed.
     private var mustGiveUp = false
-    /// Whether the state says so, which may be known here before the answer to the hand-over.
+    /// Whether the destination's container runs, which may become known before the hand-over is answered.
     private var destinationRuns = false
     /// Whether the thaw is followed by another dump, this time with the memory.
     private var startsOver = false
@@ -159,7 +158,6 @@ package struct MigrationSourceOperation: Sendable {
     private var attempts = 0
     private var effects: [MigrationSourceEffect] = []
 
-    /// Begins; the first effect is `prepare`.
     package init(
         _ request: MigrationSourceRequest,
         limits: CheckpointLimits = CheckpointLimits(),
@@ -172,7 +170,7 @@ package struct MigrationSourceOperation: Sendable {
         effects = [.prepare]
     }
 
-    /// Goes on with a container that an earlier agent left frozen and marked: what the state says decides.
+    /// Recovers a container that was frozen and marked before the agent restarted, by asking who owns the job.
     package init(
         resuming request: MigrationSourceRequest,
         limits: CheckpointLimits = CheckpointLimits(),
@@ -185,13 +183,13 @@ package struct MigrationSourceOperation: Sendable {
         effects = [.settle]
     }
 
-    /// After so long without an answer a person is told.
+    /// How long a hand-over may stay unanswered before the operator is warned.
     private static let handOverTimeout: Duration = .seconds(15)
 
-    /// Whether nothing more will happen.
+    /// Whether the operation has reached a final state.
     package var isFinished: Bool { phase == .finished }
 
-    /// Whether the container stands still because of this.
+    /// Whether this operation keeps the container frozen.
     package var holdsStill: Bool {
         switch phase {
         case .preparing, .givingUp, .finished: false
@@ -199,13 +197,13 @@ package struct MigrationSourceOperation: Sendable {
         }
     }
 
-    /// What is to be done now, in order; each effect is handed out once.
+    /// Removes and returns the pending effects, in the order in which to execute them.
     package mutating func drainEffects() -> [MigrationSourceEffect] {
         defer { effects = [] }
         return effects
     }
 
-    /// Takes an answer of the shell.
+    /// Advances the state machine with an event.
     package mutating func receive(_ event: MigrationSourceEvent, now: ContinuousClock.Instant) {
         switch (phase, event) {
         case (.preparing, .prepared):
@@ -225,7 +223,7 @@ package struct MigrationSourceOperation: Sendable {
             let downtime = frozenAt?.duration(to: now) ?? .zero
             enter(.handingOver, until: now + Self.handOverTimeout, [.serve, .handOver(downtime: downtime)])
         case (.handingOver, .handedOver):
-            // Also after a restart, when nothing is served yet; serving twice is serving once.
+            // Nothing is being served after an agent restart, and `serve` is idempotent.
             enter(.holding, until: nil, request.hasAddress ? [.serve, .offerNetwork] : [.serve])
             if destinationRuns { leaveNetwork() }
         case (.handingOver, .destinationRuns): destinationRuns = true
@@ -254,14 +252,14 @@ package struct MigrationSourceOperation: Sendable {
         }
     }
 
-    /// Acts on a limit that has passed.
+    /// Handles the current phase's timeout, if it has expired.
     package mutating func tick(now: ContinuousClock.Instant) {
         guard let deadline, now >= deadline else { return }
         switch phase {
         case .preparing, .freezing, .dumping, .capturingLayer: undo("it did not end within its limit", now: now)
         case .thawing, .releasing: retry(now: now)
         case .handingOver:
-            // Nothing can be done about it here: whoever thawed now might run what runs elsewhere.
+            // Only warn: thawing now could run the job twice.
             effects.append(
                 .warn(
                     "Whether job \(request.job) was handed over is unknown, because there is no leader; it stays frozen."
@@ -286,12 +284,12 @@ package struct MigrationSourceOperation: Sendable {
         case .thawing where startsOver:
             reason = why
             mustGiveUp = true
-        // What the state will say is not ours to choose.
+        // Too late to cancel: the replicated state decides the outcome.
         case .handingOver, .holding, .thawing, .givingUp, .releasing, .finished: break
         }
     }
 
-    /// Gives up what was not handed over: the container runs first, then the state hears of it.
+    /// Aborts before the hand-over, thawing the container before the abort is proposed.
     private mutating func undo(_ why: String, now: ContinuousClock.Instant) {
         reason = why
         mustGiveUp = true
@@ -308,7 +306,7 @@ package struct MigrationSourceOperation: Sendable {
         enter(.thawing, until: now + limits.thawAttempt, [])
     }
 
-    /// The state says that the job is here.
+    /// Resumes the container, after the replicated state has confirmed that this node owns the job.
     private mutating func keep(because why: String, now: ContinuousClock.Instant) {
         reason = why
         effects.append(.stopServing)
@@ -316,7 +314,7 @@ package struct MigrationSourceOperation: Sendable {
             effects.append(.removeWorkFiles)
             return finish(.containerEnded)
         }
-        // Files after the thaw, since the mark is among them: until it runs, the next agent must ask as this one did.
+        // Delete the work files only after the thaw: a restarted agent needs their marker until the container runs.
         attempts = 1
         enter(.thawing, until: now + limits.thawAttempt, [.restoreQuota, .thaw])
     }
@@ -349,7 +347,7 @@ package struct MigrationSourceOperation: Sendable {
         isGone = true
         switch phase {
         case .preparing, .freezing, .dumping, .capturingLayer:
-            // Its exit is on its way into the state, and ends the move there.
+            // The report of the container's exit ends the migration in the replicated state.
             effects += [.cancelDump, .removeWorkFiles]
             finish(.containerEnded)
         case .thawing:
@@ -357,7 +355,7 @@ package struct MigrationSourceOperation: Sendable {
             if mustGiveUp { giveUp() } else { finish(.containerEnded) }
         case .holding where request.isLazy:
             effects.append(.stopServing)
-        // What was dumped whole is as good as before.
+        // A full dump remains usable without the container.
         case .handingOver, .holding, .givingUp, .releasing, .finished: break
         }
     }

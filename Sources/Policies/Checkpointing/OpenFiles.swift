@@ -1,20 +1,19 @@
-/// CRIU's list of a container's open files (`files.img`), as far as it must be looked into, or set right before a
-/// restore.
+/// Reads and patches CRIU's list of a container's open files (`files.img`).
 ///
-/// Changes keep every byte in its place: a value is replaced by one of the same length.
+/// A patch replaces a value with one of the same length, so no offsets change.
 package struct OpenFiles: Sendable {
     static let magic: UInt32 = 0x5630_3138
 
-    /// The file as it is now.
+    /// The file's content, including any patches.
     package private(set) var bytes: [UInt8]
     private var entries: [[Field]] = []
 
-    /// A field of a protobuf message, and where it lies.
+    /// A protobuf field and its position in the file.
     private struct Field {
         var number: UInt64
-        /// Of a number; 0 for what is none.
+        /// The value of a varint, or 0 for other wire types.
         var value: UInt64 = 0
-        /// Of the key that says its number and kind.
+        /// The offset of the field's tag.
         var key: Int
         var content: Range<Int>
     }
@@ -32,11 +31,11 @@ package struct OpenFiles: Sendable {
         static let ticks: UInt64 = 5
         static let value: (seconds: UInt64, nanoseconds: UInt64) = (7, 8)
         static let interval: (seconds: UInt64, nanoseconds: UInt64) = (9, 10)
-        /// No field of a regular file has it; readers leave such fields aside.
+        /// A field number that `regfile.proto` does not define, so that CRIU skips the field.
         static let unused: UInt8 = 15
     }
 
-    /// Reads the list; throws when it is not one.
+    /// Parses the file, and throws if it is malformed.
     package init(_ bytes: [UInt8]) throws(CRIUImageError) {
         self.bytes = bytes
         guard bytes.count >= 8, word(at: 0) == CRIUImage.commonMagic, word(at: 4) == Self.magic else {
@@ -88,7 +87,7 @@ package struct OpenFiles: Sendable {
         return fields
     }
 
-    /// A number of 7 bits a byte, at most 10 bytes long.
+    /// Reads a protobuf varint, which has at most 10 bytes.
     private func number(_ position: inout Int, before end: Int) throws(CRIUImageError) -> UInt64 {
         var value: UInt64 = 0
         var shift: UInt64 = 0
@@ -102,7 +101,7 @@ package struct OpenFiles: Sendable {
         throw problem("a number that does not end")
     }
 
-    /// The messages of a kind that the entries hold.
+    /// The nested messages with a given field number, each as its fields by number.
     private func messages(_ kind: UInt64) -> [[UInt64: Field]] {
         entries.flatMap { $0.filter { $0.number == kind } }.compactMap { message in
             (try? fields(in: message.content)).map { fields in
@@ -117,10 +116,9 @@ package struct OpenFiles: Sendable {
 
     // MARK: After a dump
 
-    /// Names that CRIU gave for the time of the dump to files that have lost the one they were opened by, but not all
-    /// of them.
+    /// The temporary hard links that CRIU made for open files whose original name was deleted while other links remain.
     ///
-    /// A restore needs the file under that name.
+    /// A restore needs each file under its temporary name.
     package var temporaryNames: [String] {
         messages(Number.regular).map(name).filter {
             $0.split(separator: "/").last?.hasPrefix("link_remap.") == true
@@ -138,7 +136,6 @@ package struct OpenFiles: Sendable {
                     port: UInt16(clamping: values(numbers.port).last ?? 0)
                 )
             }
-            // IPPROTO_TCP.
             guard values(Number.transport) == [6], let state = values(Number.state).last else { return nil }
             return TCPSocket(local: endpoint(Number.local), remote: endpoint(Number.remote), state: state)
         }
@@ -146,15 +143,15 @@ package struct OpenFiles: Sendable {
 
     // MARK: Before a restore
 
-    /// Sets right what would keep the program from going on as it was; returns whether there was anything.
+    /// Patches the entries that would break a restore, and returns whether any changed.
     ///
-    /// - A periodic timer that had expired and was not read yet has no time left, which would switch it off for ever:
-    ///   it expires at once.
-    /// - A file that the program only writes may have grown since: it writes the same again from where it was. CRIU
-    ///   would refuse it for its size.
-    /// - A file that the caller has compared with the checkpoint may have any size: the job has been warned of it.
+    /// - A periodic timer that expired but was not read has zero time left, which would disarm it. It is set to expire
+    ///   at once.
+    /// - CRIU refuses a file whose size has changed. The check is removed for a write-only file that has grown, because
+    ///   the program rewrites the same data from its old offset.
+    /// - The check is also removed for a file for which `isCompared` holds, because the job has been warned about it.
     ///
-    /// `sizeNow` says how large a file is, by its path in the container; nil when that is not known.
+    /// `sizeNow` returns the current size of a file by its path in the container, or nil if that is unknown.
     package mutating func prepareForRestore(
         sizeNow: (String) -> UInt64?,
         isCompared: (String) -> Bool = { _ in false }
@@ -170,7 +167,6 @@ package struct OpenFiles: Sendable {
             isChanged = true
         }
         for file in messages(Number.regular) {
-            // O_WRONLY of the access modes.
             guard let flags = file[Number.flags]?.value, let size = file[Number.size],
                 let now = sizeNow(name(file)), now != size.value,
                 flags & 3 == 1 && now > size.value || isCompared(name(file))

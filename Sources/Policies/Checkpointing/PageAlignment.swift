@@ -1,19 +1,19 @@
 internal import ClusterModel
 
-/// Where the pages of a dump lie in the files of an earlier dump of the same processes, as their addresses say.
+/// Matches the pages of a dump to those of an earlier dump by virtual address, for incremental checkpoints.
 ///
-/// CRIU writes the pages of a process one after the other, so one page more at the beginning of a heap moves all that
-/// follow. By their addresses they are found again.
+/// File offsets cannot be compared directly: CRIU writes a process's pages consecutively, so one new page shifts all
+/// that follow.
 package struct PageAlignment: Sendable, Equatable {
-    /// Pages that lie side by side in both files.
+    /// Pages that are contiguous in both files.
     package struct Run: Sendable, Equatable {
-        /// Where they begin in the new file.
+        /// The offset in the new file.
         package var offset: UInt64
-        /// The earlier file.
+        /// The name of the earlier pages file.
         package var earlierFile: String
-        /// Where they begin in the earlier file.
+        /// The offset in the earlier file.
         package var earlierOffset: UInt64
-        /// All of them; at least one page.
+        /// The length, at least one page.
         package var byteCount: UInt64
 
         package init(offset: UInt64, earlierFile: String, earlierOffset: UInt64, byteCount: UInt64) {
@@ -24,10 +24,10 @@ package struct PageAlignment: Sendable, Equatable {
         }
     }
 
-    /// For each new file of pages of a process that there was before, by rising offset.
+    /// The runs of each new pages file whose process is in both dumps, sorted by offset.
     private var runs: [String: [Run]] = [:]
 
-    /// Compares all processes that are in both.
+    /// Aligns the processes that are in both dumps.
     package init(_ memory: DumpedMemory, earlier: DumpedMemory) {
         for (process, map) in memory.processes {
             guard let before = earlier.processes[process] else { continue }
@@ -67,7 +67,7 @@ package struct PageAlignment: Sendable, Equatable {
         return found
     }
 
-    /// What is known of a stretch of a file, clipped to it; nil for a file that no page map is of.
+    /// The runs within a range of a pages file, clipped to the range; nil if the file has no earlier counterpart.
     package func runs(of file: String, in range: Range<UInt64>) -> [Run]? {
         guard let all = runs[file] else { return nil }
         let first = all.firstSortedIndex { $0.offset + $0.byteCount > range.lowerBound }

@@ -1,20 +1,20 @@
 internal import ClusterModel
 
-/// Which pages of one process, or of one piece of shared memory, a dump holds, and where in its file of pages.
+/// Maps the dumped memory of one process or shared segment to offsets in its pages file.
 ///
 /// A page map that was decoded is consistent: runs are in the order of their addresses and do not overlap, and no sum
 /// overflows.
 package struct PageMap: Sendable, Equatable {
-    /// Pages that lie side by side, in memory and in the file.
+    /// Pages that are contiguous both in memory and in the file.
     package struct Run: Sendable, Equatable {
-        /// Where they lie in memory; a multiple of the page size.
+        /// The virtual address, aligned to a page.
         package var address: UInt64
-        /// At least 1.
+        /// The number of pages, at least 1.
         package var pageCount: UInt64
         package var flags: PageFlags
-        /// Where they lie in the file; of pages that are not present, where they would.
+        /// The offset in the pages file, or the offset that absent pages would have.
         package var offset: UInt64
-        /// The length of a page under the kernel that the process ran on.
+        /// The page size of the kernel that the process ran on.
         package var pageBytes: UInt64
 
         package init(address: UInt64, pageCount: UInt64, flags: PageFlags, offset: UInt64, pageBytes: UInt64 = 4096) {
@@ -25,9 +25,9 @@ package struct PageMap: Sendable, Equatable {
             self.pageBytes = pageBytes
         }
 
-        /// All of them.
+        /// The length of the run.
         package var byteCount: UInt64 { pageCount * pageBytes }
-        /// Whether CRIU leaves them out of a restore that is told to be lazy, and asks a page server for them.
+        /// Whether a lazy restore skips these pages and fetches them from a page server.
         package var isDeferrable: Bool { flags.isSuperset(of: [.lazy, .present]) }
     }
 
@@ -48,8 +48,8 @@ package struct PageMap: Sendable, Equatable {
     /// Bytes that may arrive after the restore.
     package var deferrableBytes: UInt64 { runs.reduce(0) { $0 + ($1.isDeferrable ? $1.byteCount : 0) } }
 
-    /// Where in the file the pages from an address on are, and how many of those asked for lie side by side; nil when
-    /// the page there is not in the file.
+    /// The file offset of an address, and how many of the requested pages follow contiguously; nil if the page is
+    /// absent.
     package func place(of address: UInt64, pageCount: UInt64) -> (offset: UInt64, pageCount: UInt64)? {
         let after = runs.firstSortedIndex { $0.address > address }
         guard after > 0 else { return nil }
@@ -62,7 +62,7 @@ package struct PageMap: Sendable, Equatable {
         return (run.offset + within, min(left, pageCount))
     }
 
-    /// The stretches of the file that may arrive after the restore, those side by side joined.
+    /// The ranges of the file that may arrive after the restore, with adjacent ones merged.
     package var deferrableRanges: [Range<UInt64>] {
         var ranges: [Range<UInt64>] = []
         for run in runs where run.isDeferrable {
@@ -76,11 +76,12 @@ package struct PageMap: Sendable, Equatable {
         return ranges
     }
 
-    /// Pages of one map: 64 TiB of the smallest, half the address space that x86 and ARM give a process.
+    /// The most pages in one map: 64 TiB of 4 KiB pages, half of a process's address space on x86 and ARM.
     private static let pageLimit: UInt64 = 1 << 34
 
-    /// Reads a file `pagemap-*.img` of a kernel whose pages have `pageBytes`; CRIU does not note that.
-    /// - Throws: ``CRIUImageError`` for what is not one, and for one that needs an earlier dump.
+    /// Decodes a `pagemap-*.img` file, given the page size, which CRIU does not record.
+    ///
+    /// Throws if the file is malformed or refers to a parent dump.
     package static func decode(
         name: String,
         _ bytes: [UInt8],
@@ -93,7 +94,7 @@ package struct PageMap: Sendable, Equatable {
         var map = PageMap(pagesFile: "pages-\(pages).img", runs: [])
         var (offset, end, sum): (UInt64, UInt64, UInt64) = (0, 0, 0)
         while let entry = try image.next() {
-            // As CRIU's init_compat_pagemap_entry reads what earlier releases wrote.
+            // Older formats are read as in CRIU's init_compat_pagemap_entry.
             var flags = PageFlags(rawValue: UInt32(truncatingIfNeeded: entry[4] ?? UInt64(PageFlags.present.rawValue)))
             if entry[3] == 1 { flags.insert(.parent) }
             guard let address = entry[1], let count = entry[5] ?? entry[2] else {
@@ -113,26 +114,23 @@ package struct PageMap: Sendable, Equatable {
     }
 }
 
-/// The memory that a dump holds: of every process, and of what they share.
+/// The page maps of all processes in a dump.
 package struct DumpedMemory: Sendable, Equatable {
-    /// By the process's number in its own PID namespace.
+    /// The page maps by PID in the container's PID namespace.
     package var processes: [UInt64: PageMap]
 
-    /// Takes page maps that were read already.
     package init(processes: [UInt64: PageMap]) { self.processes = processes }
 
-    /// Images that later releases of CRIU may write in another way begin with another number.
+    /// The supported versions of CRIU's image format.
     private static let knownVersions: ClosedRange<UInt64> = 1...2
 
-    /// A larger page map is not looked at.
+    /// The size of the largest page map that is read.
     package static let mapByteLimit: UInt64 = 1 << 28
 
-    /// Reads inventory and page maps of a dump.
+    /// Decodes the inventory and the page maps of a dump, and throws if they are missing, malformed or inconsistent.
     ///
-    /// `files` are those whose names ``isWanted(_:)``; `sizes` those of all files; `pageBytes` is the length of a page
-    /// under the kernel that was dumped on, which is that of every node that can restore it.
-    /// - Throws: ``CRIUImageError`` naming the file when something is missing, is not what it should be, or does not
-    ///   fit the rest.
+    /// `files` holds the files for which ``isWanted(_:)`` is true, and `sizes` has the sizes of all files. `pageBytes`
+    /// is the dumping kernel's page size, which every node that can restore the dump shares.
     package init(files: [String: [UInt8]], sizes: [String: UInt64], pageBytes: Int) throws(CRIUImageError) {
         processes = [:]
         guard let inventory = files["inventory.img"] else {
@@ -173,7 +171,7 @@ package struct DumpedMemory: Sendable, Equatable {
         return value
     }
 
-    /// The length of a page, the same in all of them.
+    /// The page size, which all processes share.
     package var pageBytes: UInt64 { processes.values.lazy.compactMap(\.runs.first?.pageBytes).first ?? 4096 }
 
     /// Bytes that a lazy dump has left in the processes.
@@ -186,7 +184,7 @@ package struct DumpedMemory: Sendable, Equatable {
     /// Bytes that may arrive after the restore.
     package var deferrableBytes: UInt64 { processes.values.reduce(0) { $0 + $1.deferrableBytes } }
 
-    /// For each file of pages the stretches that may arrive after the restore.
+    /// The ranges of each pages file that may arrive after the restore.
     package var deferrableRanges: [String: [Range<UInt64>]] {
         var ranges: [String: [Range<UInt64>]] = [:]
         for map in processes.values.sorted(by: { $0.pagesFile < $1.pagesFile }) {

@@ -1,10 +1,9 @@
-/// One message of CRIU's page-server protocol: 32 bytes, after which pages may follow as they are.
+/// A 32-byte message of CRIU's page server protocol, which raw pages may follow.
 ///
-/// As CRIU 4.2 lays out `struct page_server_iov` (criu/page-xfer.c): command and flags in 32 bits, 4 bytes of padding
-/// that mean nothing, then three words of 64 bits, all in the order of the machine, which is little-endian wherever
-/// Godwit runs.
+/// The layout is CRIU 4.2's `struct page_server_iov` (criu/page-xfer.c): 32 bits of command and flags, 4 bytes of
+/// padding, and three 64-bit words. It uses host byte order, which is little-endian wherever Godwit runs.
 package struct PageServerMessage: Sendable, Equatable {
-    /// What it says; the low 16 bits of the first word.
+    /// The command, in the low 16 bits of the first word.
     package enum Command: UInt16, Sendable, CaseIterable {
         /// Pages follow, which are to be kept; the form without flags.
         case add = 1
@@ -17,7 +16,7 @@ package struct PageServerMessage: Sendable, Equatable {
         case parent = 5
         /// With flags: pages follow if they say `present`.
         case addWithFlags = 6
-        /// Asks for pages; answered with `addWithFlags` and the pages, fewer than asked for where the server likes.
+        /// Requests pages; answered with `addWithFlags` and up to that many pages.
         case get = 7
         /// The last message, answered with 32 bits: 0 says that all is well.
         case close = 0x1023
@@ -27,18 +26,17 @@ package struct PageServerMessage: Sendable, Equatable {
 
     /// Its length on the wire.
     package static let byteCount = 32
-    /// Pages that one message may be about, 16 GiB of the smallest; CRIU asks for 4 MiB at most.
+    /// The most pages per message, which is 16 GiB of 4 KiB pages; CRIU requests at most 4 MiB.
     package static let pageLimit: UInt64 = 1 << 22
 
     package var command: Command
     /// The high 16 bits of the first word.
     package var flags: PageFlags
-    /// 1 to `pageLimit` where the command is about pages, else without meaning.
+    /// The number of pages, from 1 to `pageLimit`; unused by commands without pages.
     package var pageCount: UInt64
-    /// Where the pages lay in the process that was dumped; a multiple of the page size.
+    /// The page-aligned virtual address in the dumped process.
     package var address: UInt64
-    /// Whose pages: for `get` the process's number in its own PID namespace, else the number shifted by 8 bits over a
-    /// type.
+    /// For `get`, the PID in the container's namespace; otherwise that number shifted left by 8 bits, plus a type.
     package var owner: UInt64
 
     package init(
@@ -55,7 +53,7 @@ package struct PageServerMessage: Sendable, Equatable {
         self.owner = owner
     }
 
-    /// The answer to a `get` of which these pages follow.
+    /// The reply to this `get`, announcing `pageCount` pages.
     package func answer(pageCount: Int) -> PageServerMessage {
         PageServerMessage(
             .addWithFlags,
@@ -77,9 +75,7 @@ package struct PageServerMessage: Sendable, Equatable {
         return writer.bytes
     }
 
-    /// Reads the 32 bytes of a message.
-    /// - Throws: ``CRIUImageError`` when they are not one that a program may act on: another length, an unknown
-    ///   command, pages that no address space has.
+    /// Decodes a message, and throws for a wrong length, an unknown command or an impossible page range.
     package static func decode(_ bytes: Span<UInt8>) throws(CRIUImageError) -> PageServerMessage {
         let place = "message of the page server"
         func refuse(_ problem: String) -> CRIUImageError { CRIUImageError(place: place, problem: problem) }
@@ -102,7 +98,7 @@ package struct PageServerMessage: Sendable, Equatable {
         )
         switch command {
         case .add, .hole, .addWithFlags, .get:
-            // Larger ones are multiples of the smallest.
+            // Every page size is a multiple of this one.
             let page: UInt64 = 4096
             guard (1...pageLimit).contains(message.pageCount) else {
                 throw refuse("\(message.pageCount) pages, where 1 to \(pageLimit) can be")
@@ -116,14 +112,14 @@ package struct PageServerMessage: Sendable, Equatable {
     }
 }
 
-/// What CRIU notes about pages (`PE_PARENT`, `PE_LAZY`, `PE_PRESENT`).
+/// CRIU's page map flags (`PE_PARENT`, `PE_LAZY`, `PE_PRESENT`).
 package struct PageFlags: OptionSet, Sendable, Hashable {
     package let rawValue: UInt32
     package init(rawValue: UInt32) { self.rawValue = rawValue }
-    /// They are in an earlier dump.
+    /// The pages are in a parent dump.
     package static let parent = PageFlags(rawValue: 1)
-    /// They can arrive after the process runs.
+    /// The pages may be fetched after the process has resumed.
     package static let lazy = PageFlags(rawValue: 2)
-    /// They are in the file of pages.
+    /// The pages are in the pages file.
     package static let present = PageFlags(rawValue: 4)
 }

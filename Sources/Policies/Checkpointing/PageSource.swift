@@ -1,18 +1,17 @@
 package import ClusterModel
 
-/// Pages of processes as they were at a checkpoint, wherever they are: in the image store, or with a container that
-/// stands still on another node.
+/// Supplies memory pages for a lazy restore, from the image store or from a frozen container on another node.
 ///
-/// Called by one thread, which may be held up.
+/// It is called from a single thread, and may block.
 package protocol PageSource: Sendable {
-    /// How much there is.
+    /// The total size of the pages.
     var byteCount: ByteCount { get }
-    /// Appends pages of a process from an address on, at least one and at most as many as asked for, and says how many.
+    /// Appends between one and `pageCount` pages of a process, starting at `address`, and returns their number.
     ///
-    /// What it throws ends the container: no page may ever be wrong.
+    /// An error kills the container, since it must never see a wrong page.
     func read(process: UInt64, address: UInt64, pageCount: UInt64, into output: inout [UInt8]) throws -> Int
-    /// Makes the next read at this address quick.
+    /// Hints that this address will be read soon.
     func prefetch(process: UInt64, address: UInt64)
-    /// Lets go of everything, when no page is needed any more; it may be called again.
+    /// Releases all resources once no more pages are needed; idempotent.
     func close()
 }

@@ -1,9 +1,9 @@
 package import ClusterModel
 
-/// What a restore is asked to do.
+/// The parameters of a restore.
 package struct RestoreRequest: Sendable, Equatable {
     package var job: JobID
-    /// What may be tried, best first; normally all complete generations, newest first.
+    /// The checkpoints to try, in order; normally all complete generations, newest first.
     package var candidates: [CheckpointRecord]
     /// Whether the job starts from the beginning when no candidate can be restored; otherwise the restore fails.
     package var startsOver: Bool
@@ -25,9 +25,9 @@ package struct RestoreRequest: Sendable, Equatable {
     }
 }
 
-/// How long each phase of a restore may take, and how often it is tried.
+/// The timeouts and retries of a restore.
 package struct RestoreLimits: Sendable, Equatable {
-    /// Looking at index and sizes; default 30 s.
+    /// For checking the index and the file sizes.
     package var verify: Duration = .seconds(30)
     /// The part of the extraction that does not depend on size; default 60 s.
     package var extract: Duration = .seconds(60)
@@ -37,34 +37,31 @@ package struct RestoreLimits: Sendable, Equatable {
     package var restore: Duration = .seconds(30)
     /// Added to `restore` for each GiB; default 20 s.
     package var restorePerGibibyte: Duration = .seconds(20)
-    /// One attempt to delete what a failed restore left; default 5 s.
-    ///
-    /// There is no limit to the number of attempts.
+    /// For one attempt to clean up after a failed restore, which is retried indefinitely.
     package var cleanupAttempt: Duration = .seconds(5)
-    /// How often CRIU may try one generation; default 2, since a process identity or a port may be taken for a moment.
+    /// The attempts per generation; more than one, because a PID or a port may be in use briefly.
     package var attemptsPerGeneration: Int = 2
     package init() {}
 }
 
-/// Where a restore is.
+/// The phase of a restore.
 package enum RestorePhase: String, Sendable, Codable, CaseIterable {
     case verifying, extracting, restoring
-    /// What a failed attempt left is being deleted, so that two copies never run.
+    /// The remains of a failed attempt are being deleted, so that two copies never run.
     case cleaningUp
     case running, startingOver, failed
 }
 
-/// What is wrong when a step of a restore fails; it decides what comes next.
+/// The class of a failed step, which determines what is tried next.
 package enum RestoreProblem: Sendable, Codable, Equatable {
-    /// The stored images are not what was written: mark them and take the generation before.
+    /// The images are corrupt: mark them, and fall back to the previous generation.
     case damaged(reason: String)
-    /// CRIU or the runtime could not make a container of them: try again, then take the generation before.
+    /// CRIU or the runtime failed: retry, and then fall back to the previous generation.
     case refused(reason: String)
-    /// Nothing is known against the images, there is no room or no right: stop, so that no work is thrown away for a
-    /// passing lack.
+    /// The node lacks space or permission: stop, so that a transient problem discards no work.
     case unavailable(reason: String)
 
-    /// The sentence of whichever problem it is, for people.
+    /// The problem as a message.
     package var reason: String {
         switch self {
         case .damaged(let reason), .refused(let reason), .unavailable(let reason): reason
@@ -72,42 +69,41 @@ package enum RestoreProblem: Sendable, Codable, Equatable {
     }
 }
 
-/// What a restore asks its shell to do, in the order in which it must be done.
+/// An I/O step that the caller of a ``RestoreOperation`` must execute, and the event that answers it.
 package enum RestoreEffect: Sendable, Equatable {
-    /// Look whether index and data are there and fit each other. Answer: `verified`.
+    /// Check that the index and the data exist and match; answered by `verified`.
     case verify(CheckpointGeneration)
-    /// Bring the images back to memory and the layer to the container, checking every byte. Answer: `extracted`.
+    /// Extract and verify the images and the writable layer; answered by `extracted`.
     case extract(CheckpointGeneration)
-    /// Run CRIU with no quota in its way. Answer: `restored`.
+    /// Run CRIU without a CPU limit; answered by `restored`.
     case restore(CheckpointGeneration)
     /// Put the CPU limit of the job on the new container.
     case restoreQuota
-    /// Write into store and catalog that this generation is damaged.
+    /// Mark the generation as damaged in the store and the catalog.
     case markDamaged(CheckpointGeneration, reason: String)
-    /// End runtime, CRIU, extraction and every process of the attempt, delete its container and images. Answer:
-    /// `cleanedUp`.
+    /// Kill the attempt's processes, and delete its container and extracted images; answered by `cleanedUp`.
     case cleanUp
     /// Delete the extracted images from memory.
     case removeWorkFiles
-    /// Something a person should look at while we keep trying.
+    /// Warn the operator; the operation continues.
     case warn(String)
-    /// It is over; nothing follows.
+    /// The final effect, which reports the outcome.
     case finished(RestoreOutcome)
 }
 
 /// How a restore ended.
 package enum RestoreOutcome: Sendable, Equatable {
-    /// The container runs from this checkpoint; the ledger is to be rolled back to its `ledger`.
+    /// The container runs from this checkpoint, and the job's CPU time must be rolled back to its `ledger`.
     case running(CheckpointRecord, passedOver: [PassedOver])
     /// No generation could be restored; the job starts from the beginning.
     case startOver(passedOver: [PassedOver])
-    /// The job stays as it is; the sentence says what to do.
+    /// The job is unchanged, and the reason names the remedy.
     case failed(reason: String, passedOver: [PassedOver])
 
     /// A generation that was not restored, and why.
     package struct PassedOver: Sendable, Codable, Equatable {
         package var generation: CheckpointGeneration
-        /// The last problem of its last attempt, a sentence.
+        /// The error of the generation's last attempt.
         package var reason: String
         package init(generation: CheckpointGeneration, reason: String) {
             self.generation = generation
@@ -116,7 +112,7 @@ package enum RestoreOutcome: Sendable, Equatable {
     }
 }
 
-/// What the shell tells a restore.
+/// An input to a ``RestoreOperation``.
 package enum RestoreEvent: Sendable, Equatable {
     case verified
     case extracted
@@ -124,14 +120,14 @@ package enum RestoreEvent: Sendable, Equatable {
     /// The step of this phase failed.
     case failed(during: RestorePhase, RestoreProblem)
     case cleanedUp
-    /// Give it up if that is still possible.
+    /// A request to abort, which is ignored if it comes too late.
     case cancelled(reason: String)
 }
 
-/// One restore of one job: from the newest generation that can be restored, else from the one before, else from the
-/// beginning.
+/// The state machine of a restore, which falls back from the newest generation to older ones, and then to a fresh
+/// start.
 ///
-/// No generation is tried before the container of the attempt before it is known to be gone.
+/// The invariant is that no attempt begins until the previous attempt's container is known to be gone.
 package struct RestoreOperation: Sendable {
     private enum State: Sendable {
         case verifying(at: Int)
@@ -150,7 +146,7 @@ package struct RestoreOperation: Sendable {
     }
 
     package let request: RestoreRequest
-    /// When `tick` must be called next; nil once it is over.
+    /// When `tick` must be called next, or nil once the operation has finished.
     package private(set) var deadline: ContinuousClock.Instant?
     private let limits: RestoreLimits
     private var state: State
@@ -158,7 +154,6 @@ package struct RestoreOperation: Sendable {
     private var passedOver: [RestoreOutcome.PassedOver] = []
     private var effects: [RestoreEffect] = []
 
-    /// Begins with the first candidate.
     package init(_ request: RestoreRequest, limits: RestoreLimits = RestoreLimits(), now: ContinuousClock.Instant) {
         self.request = request
         self.limits = limits
@@ -166,7 +161,7 @@ package struct RestoreOperation: Sendable {
         begin(at: 0, attempt: 1, now: now)
     }
 
-    /// Where it is.
+    /// The current phase.
     package var phase: RestorePhase {
         switch state {
         case .verifying: .verifying
@@ -187,16 +182,16 @@ package struct RestoreOperation: Sendable {
         }
     }
 
-    /// Whether nothing more will happen.
+    /// Whether the operation has reached a final state.
     package var isFinished: Bool { phase == .running || phase == .startingOver || phase == .failed }
 
-    /// What is to be done now, in order; each effect is handed out once.
+    /// Removes and returns the pending effects, in the order in which to execute them.
     package mutating func drainEffects() -> [RestoreEffect] {
         defer { effects = [] }
         return effects
     }
 
-    /// Takes an answer of the shell.
+    /// Advances the state machine with an event.
     package mutating func receive(_ event: RestoreEvent, now: ContinuousClock.Instant) {
         switch (state, event) {
         case (.verifying(let at), .verified):
@@ -227,7 +222,7 @@ package struct RestoreOperation: Sendable {
         }
     }
 
-    /// Acts on a limit that has passed.
+    /// Handles the current phase's timeout, if it has expired.
     package mutating func tick(now: ContinuousClock.Instant) {
         guard let deadline, now >= deadline else { return }
         switch state {
@@ -236,7 +231,7 @@ package struct RestoreOperation: Sendable {
         case .extracting:
             stepFailed(.unavailable(reason: "extracting the images took too long; is the disk busy?"), now: now)
         case .restoring:
-            // Time alone says nothing against the images: a busy machine needs more of it.
+            // A timeout may only mean a busy machine, so it never causes a fallback to an older generation.
             let reason = "CRIU did not end within its limit; is the machine busy?"
             let isLast = attempt >= limits.attemptsPerGeneration
             stepFailed(isLast ? .unavailable(reason: reason) : .refused(reason: reason), now: now)

@@ -1,13 +1,13 @@
 package import ClusterModel
 
-/// Which generations of a job's checkpoints stay.
+/// Decides which checkpoint generations to delete.
 ///
-/// One rule is above the others: the newest good generation of a job is never retired, whatever the bounds say. A bound
-/// that cannot be kept without that is exceeded, and the store's own space check speaks before the disk is full.
+/// A job's newest good generation is never deleted, even if that exceeds a limit. The store's own space check then
+/// keeps the disk from filling up.
 package struct RetentionPolicy: Sendable, Equatable {
-    /// Complete generations kept of each job; at least 1.
+    /// The number of complete generations to keep per job, at least 1.
     package var generations: Int
-    /// What all jobs' checkpoints together may occupy; nil means only the disk bounds them.
+    /// The space limit for all jobs' checkpoints together, or nil for none.
     package var totalLimit: ByteCount?
 
     /// Makes a policy; a count below 1 is taken as 1.
@@ -16,10 +16,10 @@ package struct RetentionPolicy: Sendable, Equatable {
         self.totalLimit = totalLimit
     }
 
-    /// What to remove of one job's checkpoints, oldest first.
+    /// The generations of one job to delete, oldest first.
     ///
-    /// Complete generations beyond `generations` go. A damaged one goes once a newer good one exists; until then it
-    /// stays listed, so that its owner sees that the latest checkpoint was lost, and why.
+    /// A damaged generation is deleted only once a newer good one exists, so that its owner sees that the latest
+    /// checkpoint was lost, and why.
     package func retired(among records: [CheckpointRecord]) -> [CheckpointGeneration] {
         let good = records.filter { $0.state == .complete }.map(\.generation).sorted()
         let kept = good.suffix(generations)
@@ -31,10 +31,9 @@ package struct RetentionPolicy: Sendable, Equatable {
         }.map(\.generation).sorted()
     }
 
-    /// What to remove so that all checkpoints together keep `totalLimit` when `arriving` more bytes come, in the order
-    /// of removal.
+    /// The checkpoints to delete, in order, so that `arriving` more bytes fit within `totalLimit`.
     ///
-    /// First what each job's own rule retires, then the oldest checkpoints of any job, never a job's newest good one.
+    /// Each job's excess generations go first, and then the oldest checkpoints of any job.
     package func retired(
         amongAll records: [CheckpointRecord],
         arriving: ByteCount = .zero

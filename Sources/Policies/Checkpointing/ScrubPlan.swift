@@ -1,14 +1,12 @@
-/// When which checkpoint is to be read, so that each is read once in a period and never all at once.
+/// Schedules the background verification (scrubbing) of checkpoints, each once per period and spread over it.
 package struct ScrubPlan: Sendable, Equatable {
-    /// Nil: nothing is ever due.
+    /// The period, or nil to disable scrubbing.
     package let period: Duration?
     private var due: [String: ContinuousClock.Instant] = [:]
 
-    /// Knows of no checkpoint yet.
     package init(period: Duration?) { self.period = period }
 
-    /// Takes note of what there is now, by names; a new one is due at some moment of the next period that its name
-    /// decides.
+    /// Updates the set of checkpoints; a new one is due within the next period, at an offset hashed from its name.
     package mutating func follow(_ names: [String], now: ContinuousClock.Instant) {
         guard let period else { return }
         let known = Set(names)
@@ -19,7 +17,7 @@ package struct ScrubPlan: Sendable, Equatable {
         }
     }
 
-    /// The one that is due for longest, which then is due again after a period; nil when none is.
+    /// Returns the most overdue checkpoint and reschedules it, or nil if none is due.
     package mutating func next(now: ContinuousClock.Instant) -> String? {
         guard let period, let first = due.min(by: { ($0.value, $0.key) < ($1.value, $1.key) }), first.value <= now
         else {

@@ -31,17 +31,16 @@ package struct TCPSocket: Sendable, Hashable {
     package var local: Endpoint
     package var remote: Endpoint
 
-    /// Nil unless the socket is connected; `state` is the kernel's number.
+    /// Fails unless the socket is connected; `state` is the kernel's TCP state.
     package init?(local: Endpoint?, remote: Endpoint?, state: UInt64) {
-        // 7 is closed, and 10 listening.
         guard let local, let remote, state != 7, state != 10 else { return nil }
         self.local = local
         self.remote = remote
     }
 
-    /// The sockets whose connection can be restored on any node, because the container holds the other end too.
+    /// The sockets whose connection can be restored on any node, because the container holds both ends.
     ///
-    /// On the node's network that holds only for loopback addresses: the others stay with the node.
+    /// On the host network this applies only to loopback addresses, since the others stay with the node.
     package static func inner(of sockets: [TCPSocket], hasOwnNetwork: Bool) -> Set<TCPSocket> {
         let ends = Set(sockets.map { [$0.local, $0.remote] })
         return Set(sockets).filter {

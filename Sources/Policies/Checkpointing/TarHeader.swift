@@ -1,6 +1,6 @@
-/// Why bytes are not the tar that they should be.
+/// An error in the format of a tar archive.
 package struct TarProblem: Error, Sendable, Equatable, CustomStringConvertible {
-    /// What is wrong, as the middle of a sentence.
+    /// The defect, as a clause for a message.
     package var description: String
     package init(_ description: String) { self.description = description }
 }
@@ -25,7 +25,7 @@ package struct TarHeader: Sendable, Equatable {
         self.modified = modified
     }
 
-    /// Zeros after content of this size.
+    /// The number of zero bytes that pad content of this size to a whole block.
     package static func padding(after size: UInt64) -> Int {
         Int((UInt64(blockBytes) - size % UInt64(blockBytes)) % UInt64(blockBytes))
     }
@@ -87,7 +87,7 @@ package struct TarHeader: Sendable, Equatable {
         return TarHeader(name: text, size: size, modified: modified)
     }
 
-    /// The sum of the block's bytes with spaces where the sum itself stands.
+    /// The header checksum: the sum of all bytes, with the checksum field counted as spaces.
     private static func sum(_ block: [UInt8]) -> UInt64 {
         block.indices.reduce(0) { $0 + UInt64((148..<156).contains($1) ? 0x20 : block[$1]) }
     }
@@ -103,19 +103,18 @@ package struct TarHeader: Sendable, Equatable {
 
 /// The files of an exported checkpoint, in their order.
 package enum ArchiveEntry: String, Sendable, CaseIterable {
-    /// What it is and where it is from, for programs; first, so that a foreign tar is known at once.
+    /// The checkpoint's metadata, which comes first so that an unrelated archive is rejected at once.
     case description = "godwit-checkpoint.json"
-    /// The job's document.
+    /// The job specification.
     case job = "job.json"
-    /// The regions, compressed and unsealed, behind the header that every data file has.
+    /// The data file, compressed but not encrypted.
     case data
-    /// What lies where in `data`.
+    /// The index of the data file.
     case index
-    /// SHA-256 of each of the files before, as `sha256sum --check` reads it; last, so that a tar that was cut off has
-    /// none.
+    /// The SHA-256 of the other files in `sha256sum` format, which comes last so that truncation is detected.
     case sums = "SHA256SUMS"
 
-    /// The most bytes that are taken of one; nil: as much as there is room.
+    /// The largest accepted size of the entry, or nil if only disk space limits it.
     package var byteLimit: UInt64? {
         switch self {
         case .description, .sums: 64 << 10

@@ -1,4 +1,4 @@
-/// The 64-bit xxHash: a checksum that finds accidents, not forgeries.
+/// The 64-bit xxHash, a checksum against accidental corruption but not tampering.
 ///
 /// Written from its specification (Y. Collet, "xxHash fast digest algorithm", section XXH64). It runs at several times
 /// the speed of LZ4, so that a checksum over every stored byte costs little beside compression.

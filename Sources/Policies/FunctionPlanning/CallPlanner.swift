@@ -1,13 +1,16 @@
 package import ClusterState
 package import JobModel
 
-/// Chooses the next calls of one function.
+/// Turns the objects that a function's trigger has listed into calls.
+///
+/// Due retries come first, and then the oldest objects in batches. The trigger has at most twice `atOnce` unfinished
+/// calls, and never two for the same object name.
 package struct CallPlanner: Sendable {
     /// A call that is to be made.
     package enum Step: Sendable, Equatable {
-        /// For these objects; its deadline counts from `arrived`, and about `backlog` calls are to follow.
+        /// A call for these objects, whose deadline counts from `arrived`; about `backlog` more calls will follow.
         case call([Listing.Item], arrived: Timestamp, backlog: Int)
-        /// In place of this failed one.
+        /// A retry of this failed call.
         case retry(JobRecord)
     }
 
@@ -17,12 +20,11 @@ package struct CallPlanner: Sendable {
     /// When a batch that is not full is due; nil when none waits.
     package private(set) var deadline: Timestamp?
     private var backlog: ArraySlice<Listing.Item> = []
-    /// Objects that the last listing found and did not keep.
+    /// The number of objects that the last listing found beyond its limit.
     private var overflow = 0
     /// Bounds the wait of a batch when the source's clock is ahead.
     private var batchBegan: Timestamp?
 
-    /// Knows no object.
     package init() {}
 
     /// How many objects are known to need a call.
@@ -40,7 +42,7 @@ package struct CallPlanner: Sendable {
         return isLow && hasEvent || overflow > 0 && backlog.count < settings.batchFiles
     }
 
-    /// The calls that the function has room for.
+    /// The calls to create now, within the function's concurrency limit.
     package mutating func steps(for function: JobRecord, in state: ClusterState, now: Timestamp) -> [Step] {
         let handled = state.handledObjects(of: function.id)
         backlog = backlog.drop { handled.contains($0.key) }
@@ -68,7 +70,7 @@ package struct CallPlanner: Sendable {
             guard let first = batch.first else { break }
             let arrived = min(max(first.object.arrived, status.triggerSince), now)
             if batch.count < settings.batchFiles {
-                // The next listing fills it.
+                // With an overflow, the next listing fills the batch.
                 guard overflow == 0 else { break }
                 let due = min(arrived, batchBegan ?? now) + settings.batchWait
                 guard due <= now else {

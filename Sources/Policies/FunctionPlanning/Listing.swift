@@ -1,7 +1,7 @@
 package import ClusterState
 package import JobModel
 
-/// Gathers the objects of one listing that still need a call.
+/// Collects the oldest unhandled objects from the pages of one folder or bucket listing, in bounded memory.
 package struct Listing: Sendable {
     /// An object that needs a call.
     package struct Item: Sendable, Equatable {
@@ -35,7 +35,7 @@ package struct Listing: Sendable {
         self.since = since
     }
 
-    /// Takes one page.
+    /// Adds one page of the listing.
     package mutating func add(_ objects: [SourceObject]) {
         for object in objects {
             if let cause = objection(to: object.name) {

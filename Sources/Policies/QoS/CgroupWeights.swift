@@ -1,14 +1,13 @@
 package import JobModel
 
-/// Allocations as cgroup weights: how a guarantee under contention is carried out without taking idle cycles away.
+/// Converts CPU allocations to cgroup weights, which guarantee a share under contention and leave idle CPU usable.
 ///
-/// Sibling cgroups share CPU in proportion to their weights while they compete. The whole node stands for the largest
-/// weight, so a job's weight follows from its own allocation alone (nobody else's must be written when it changes), and
-/// the scale is used in full: steps of 0.0002 vCPUs on two vCPUs in version 2, finer in version 1.
+/// The whole node maps to the largest weight. A job's weight thus depends only on its own allocation, so a change needs
+/// no writes for other jobs. On two vCPUs the resolution is 0.0002 vCPUs with cgroup v2, and finer with v1.
 package enum CgroupWeights {
-    /// `cpu.shares` of version 1.
+    /// The range of `cpu.shares` in cgroup v1.
     package static let sharesRange = 2...262_144
-    /// `cpu.weight` of version 2.
+    /// The range of `cpu.weight` in cgroup v2.
     package static let weightRange = 1...10_000
 
     /// The value of `cpu.shares` for an allocation on a node of this capacity; `capacity` is greater than 0.

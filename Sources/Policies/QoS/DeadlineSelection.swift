@@ -36,7 +36,7 @@ enum DeadlineSelection {
         var best = [Bool](repeating: false, count: count)
         var bestWeight = -1.0
         var chosen = [Bool](repeating: false, count: count)
-        // Heavier ones first, so that good sets come early and bound the rest.
+        // Branch and bound. Trying heavy demands first finds good sets early, which prunes the rest.
         let order = candidates.sorted { (weights[$0], $1) > (weights[$1], $0) }
         var suffix = [Double](repeating: 0, count: order.count + 1)
         for position in order.indices.reversed() { suffix[position] = suffix[position + 1] + weights[order[position]] }

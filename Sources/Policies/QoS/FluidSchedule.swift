@@ -1,13 +1,12 @@
-/// Work that must be done by a deadline, by a job that can use only so many vCPUs at once.
+/// CPU work that is due by a deadline, from a job with limited parallelism.
 package struct FluidDemand: Sendable, Equatable {
-    /// CPU seconds.
+    /// The remaining CPU seconds.
     package var work: Double
-    /// Seconds from now.
+    /// The deadline in seconds from now.
     package var deadline: Double
-    /// vCPUs; greater than 0.
+    /// The most vCPUs that the job can use at once; positive.
     package var limit: Double
 
-    /// Takes the values as they are.
     package init(work: Double, deadline: Double, limit: Double) {
         self.work = work
         self.deadline = deadline
@@ -15,26 +14,28 @@ package struct FluidDemand: Sendable, Equatable {
     }
 }
 
-/// Processor sharing without quanta: every job runs at some rate, rates add up to at most the capacity.
+/// Scheduling in the fluid model, where each job runs at a fractional rate and the rates add up to at most the
+/// capacity.
 package enum FluidSchedule {
-    /// The schedule that does everything as late as it can.
+    /// The schedule that does all work as late as possible.
     package struct Latest: Sendable, Equatable {
-        /// vCPUs that each demand must have until the first deadline; with less of them, some deadline is lost.
+        /// The vCPUs that each demand needs until the first deadline, below which some deadline is missed.
         package var rates: [Double]
-        /// CPU seconds for which there is no room; 0 when every deadline can be kept.
+        /// The CPU seconds that cannot be done in time, or 0 if the schedule is feasible.
         package var excess: Double
-        /// Whether every deadline can be kept, errors of rounding aside; `excess` is 0 then.
+        /// Whether every deadline can be met, ignoring rounding errors.
         package var isFeasible: Bool
     }
 
-    /// Whether all demands fit, and the least that each must be given now.
+    /// Tests exactly whether all demands, sorted by deadline, can be met, and finds the rates that they need now.
     ///
-    /// Exact, in O(n^2 log n). Demands are sorted by deadline. Between two deadlines the jobs that are still due differ
-    /// only in how long they would need at full width, `work / limit`, so, going backwards in time, each interval takes
-    /// as much work as it can hold and levels those lengths from the top: what is left for the earlier intervals is
-    /// then the least possible, in sum and in its longest part (the fluid form of Horvath, Lam and Sethi's level
-    /// algorithm, J. ACM 24 (1977), run backwards). What remains before the first interval has no room. For demands
-    /// without parallel limits this is the test of processor demand: the work due by `d` is at most `capacity * d`.
+    /// This is the level algorithm of Horvath, Lam and Sethi (J. ACM 24, 1977) in fluid form, run backwards in O(n^2
+    /// log n). A job's level is its run time at full parallelism, `work / limit`. From the last interval between
+    /// deadlines to the first, each interval takes as much work as it can, always from the highest levels.
+    ///
+    /// The invariant is that the work left for earlier intervals is minimal, both in total and in its highest level.
+    /// Whatever remains at the end is excess. Without parallelism limits this reduces to the processor demand test: the
+    /// work due by `d` is at most `capacity * d`.
     package static func latest(_ demands: [FluidDemand], capacity: Double) -> Latest {
         let count = demands.count
         var levels = demands.map { max(0, $0.work) / $0.limit }
@@ -99,8 +100,7 @@ package enum FluidSchedule {
         return 0
     }
 
-    /// Divides an amount by weight among jobs with limits; nobody gets more than his limit, and what one cannot take
-    /// goes to the others.
+    /// Divides an amount by weighted max-min fairness: no job exceeds its limit, and the surplus goes to the others.
     ///
     /// This is what a kernel's fair scheduler does with cgroup weights, in the long run. Entries with zero weight get
     /// nothing.
@@ -127,7 +127,7 @@ package enum FluidSchedule {
         return shares
     }
 
-    /// Rates in the order of the demands: first what each must have, then the rest to the earliest deadline.
+    /// Gives each demand its floor, and the remaining capacity earliest deadline first.
     ///
     /// `demands` are sorted by deadline; `limits` may be below the demands' own, for jobs that cannot use more at the
     /// moment.
@@ -149,7 +149,7 @@ package enum FluidSchedule {
         return rates
     }
 
-    /// When each demand ends, in seconds from now, if nothing else comes: the policy run forward on expected work.
+    /// Predicts when each demand ends, in seconds from now, by simulating the policy without new arrivals.
     ///
     /// `demands` are sorted by deadline; those in `last` run only on what the others leave. A demand that never ends
     /// within a year is `infinity`.

@@ -3,11 +3,11 @@ package import JobModel
 /// What the policy decided for one job, and what it expects of it.
 package struct JobAllocation: Sendable, Codable, Equatable {
     package var job: JobID
-    /// vCPUs guaranteed under contention.
+    /// The vCPUs guaranteed under contention.
     ///
-    /// Not a ceiling: idle cycles of the node stay usable.
+    /// This is not a limit: the job may also use idle CPU.
     package var allocation: VCPUCount
-    /// nil for best effort.
+    /// The job's status relative to its deadline; nil for best effort.
     package var condition: JobCondition?
     /// CPU time that a job on a straight line to its deadline would have consumed by now; nil for best effort.
     package var desired: Duration?
@@ -18,13 +18,13 @@ package struct JobAllocation: Sendable, Codable, Equatable {
     /// Allocation that reaches the deadline when nothing else changes; nil for best effort and for a deadline that has
     /// passed.
     package var required: VCPUCount?
-    /// What the job's own iterations have taught; nil for other kinds of job.
+    /// The speed model fitted to an iterative job's measurements; nil for other jobs.
     package var speed: SpeedModel?
-    /// What is worth telling, in order; mostly empty.
+    /// New entries for the job's history, in order; usually empty.
     package var decisions: [Decision]
 }
 
-/// How a job stands against its deadline.
+/// A job's status relative to its deadline.
 package enum JobCondition: String, Sendable, Codable, CaseIterable {
     case ontime
     /// More than its `maxOverprogress` ahead.
@@ -34,13 +34,13 @@ package enum JobCondition: String, Sendable, Codable, CaseIterable {
     /// No allocation that the node has left is expected to reach the deadline.
     case atRisk = "atrisk"
     case missed
-    /// Ended in time; set by whoever sees the job end.
+    /// The job ended in time; set when its end is recorded.
     case met
 }
 
-/// The answer to a submission: whether the deadline can be kept beside those already promised.
+/// The result of admission control: whether a deadline can be met beside those already admitted.
 package struct Admission: Sendable, Codable, Equatable {
-    /// The answer in one word.
+    /// The outcome of the check.
     package enum Verdict: String, Sendable, Codable, CaseIterable {
         case feasible
         /// Not on the present nodes, but on a node that can be powered on in time.
@@ -50,14 +50,13 @@ package struct Admission: Sendable, Codable, Equatable {
     }
 
     package var verdict: Verdict
-    /// One plain sentence with its numbers.
+    /// A message that explains the verdict with numbers.
     package var reason: String
     /// When the job would end if it were started now; nil where its work is unknown.
     package var predictedEnd: Timestamp?
     package var deadline: Timestamp?
     /// Mean vCPUs from now to the deadline that the declared work needs; zero for best effort.
     package var required: VCPUCount
-    /// Mean vCPUs from now to the deadline that the promises already made leave for this job; for best effort, what
-    /// they leave now.
+    /// The mean vCPUs that admitted jobs leave until this deadline; for best effort, what they leave now.
     package var available: VCPUCount
 }

@@ -1,7 +1,7 @@
 import JobModel
 
-// How a job stands with its deadline. `predicted` is in seconds from now, and `withheld` is the CPU time that programs
-// outside Godwit took from the job.
+// History events about a job's deadline. `predicted` is in seconds from now, and `withheld` is the CPU time that
+// programs outside Godwit took from the job.
 extension JobEvent {
     static func ended(slack: Duration, consumed: Duration) -> Self {
         let isMet = slack >= .zero
@@ -107,7 +107,7 @@ extension JobEvent {
         } else {
             verb = "Starts with \(amount) vCPUs"
         }
-        // The number before tells a change by the policy from one by a user.
+        // `previousVCPUs` distinguishes a change by the policy from one by a user.
         var numbers: [Decision.Number] = [
             .init(name: "previousVCPUs", value: told ?? 0), .init(name: "allocationVCPUs", value: outcome.allocation),
         ]

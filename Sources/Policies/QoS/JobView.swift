@@ -1,8 +1,8 @@
 package import JobModel
 
-/// What the policy is told about one job: its objective, what it has had, and what was measured last.
+/// The QoS policy's input for one job: its objective, its progress and its latest measurements.
 ///
-/// The policy never sees a container or a cgroup; whoever calls it fills this in from the ledger and the newest sample.
+/// The policy never sees a container or a cgroup. The caller fills this in from the job's record and latest sample.
 package struct JobView: Sendable, Codable, Equatable {
     package var id: JobID
     /// nil means best effort.
@@ -16,20 +16,20 @@ package struct JobView: Sendable, Codable, Equatable {
     package var parallelism: VCPUCount
     /// Its cgroup quota; nil means none.
     package var cpuLimit: VCPUCount?
-    /// An allocation set from outside; the policy carries it out and decides nothing for this job.
+    /// A fixed allocation, which the policy applies without deciding anything for the job.
     package var pinnedAllocation: VCPUCount?
-    /// Whether that allocation is held for the deadline of its array, and not by hand.
+    /// Whether the pinned allocation serves an array's admitted deadline, rather than being set by a user.
     package var isHeldForArray: Bool?
     /// Whether it is a member of a gang or a GPU job with a run time, whose allocation is fixed.
     package var isMember: Bool?
-    /// What an instance of a service gets after admitted deadlines and before everything else; nil for other jobs.
+    /// The vCPUs that a service instance gets, after admitted deadlines and before all other jobs; nil for other jobs.
     package var guarantee: VCPUCount?
     /// Whether it is an instance that is not ready yet, and is therefore guaranteed all that it can use.
     package var isStarting: Bool?
     package var submitted: Timestamp
     /// When its first container ran; nil before that.
     package var started: Timestamp?
-    /// CPU time of the ledger: user and system, over all incarnations.
+    /// The user and system CPU time over all incarnations.
     package var consumed: Duration
     /// Iterations done, of an iterative job; may exceed the number of measurements, since old ones are dropped.
     package var completedIterations: Int
@@ -41,15 +41,13 @@ package struct JobView: Sendable, Codable, Equatable {
     package var iterationConsumed: Duration
     /// vCPUs in use since the sample before; nil before the second sample.
     package var recentUsage: VCPUCount?
-    /// vCPUs that it can use over the long run, as an earlier controller has learned, ``QoSController/width(of:)``; nil
-    /// when none has.
+    /// The sustained parallelism that an earlier controller measured (``QoSController/width(of:)``), if any.
     package var width: VCPUCount?
-    /// Share of the last seconds in which a task of the job waited for CPU (PSI `some`), 0...1; nil where the kernel
-    /// does not tell.
+    /// The recent fraction of time in which a task waited for CPU (PSI `some`); nil if the kernel does not report it.
     package var cpuPressure: Double?
     /// What the job is guaranteed now; nil before the first decision.
     package var allocation: VCPUCount?
-    /// Whether its deadline was not admitted: no other one is put at risk for it.
+    /// Whether the deadline was not admitted, so that it must not endanger any that was.
     package var hasNoPromise: Bool?
     /// Whether its container can use CPU now: not queued, frozen, suspended or between two containers.
     package var isRunning: Bool
@@ -85,16 +83,14 @@ package struct JobView: Sendable, Codable, Equatable {
 package struct MeasuredIteration: Sendable, Codable, Equatable {
     /// From its container running to its end; the start overhead is not in it.
     package var duration: Duration
-    /// Mean of the vCPUs that it could have run on, at most its parallelism.
+    /// The mean vCPUs available to the iteration, at most the job's parallelism.
     ///
-    /// Each second the larger of its allocation and of its
-    /// usage plus what the node left idle. Usage alone would hide the part of an iteration that cannot use more than
-    /// one vCPU.
+    /// Each second counts the larger of its allocation and its usage plus the node's idle CPU. Usage alone would hide
+    /// the serial part of the iteration.
     package var vcpus: VCPUCount
     /// CPU time that it consumed.
     package var consumed: Duration
 
-    /// Takes the values as they are.
     package init(duration: Duration, vcpus: VCPUCount, consumed: Duration) {
         self.duration = duration
         self.vcpus = vcpus
@@ -103,7 +99,7 @@ package struct MeasuredIteration: Sendable, Codable, Equatable {
 }
 
 extension JobView {
-    /// The most vCPUs that the job can be made to use: its parallelism, its quota, its node.
+    /// The most vCPUs that the job can use: the least of its parallelism, its CPU limit and the node's capacity.
     func limit(capacity: Double) -> Double {
         max(0.01, min(parallelism.rawValue, cpuLimit?.rawValue ?? .infinity, capacity))
     }

@@ -5,7 +5,7 @@ struct Overrun {
     private let needed: Double
     private let left: Double
 
-    /// Takes seconds.
+    /// Rounds two times, given in seconds.
     init(needed: Double, left: Double) {
         // The smallest unit that `Duration.text` shows of the longer one.
         let longer = max(needed, left)

@@ -1,9 +1,9 @@
 package import JobModel
 
-/// The published rules, as printed.
+/// The QoS rules exactly as published, which serve as a baseline.
 ///
-/// López-Huguet et al., J. Parallel Distrib. Comput. 133 (2019), section 2.
-/// They are kept to be compared with, so nothing here is improved; `QoS.docc` lists what is wrong with them.
+/// López-Huguet et al., J. Parallel Distrib. Comput. 133 (2019), section 2. They are kept to be compared with, so
+/// nothing here is improved; `QoS.docc` lists what is wrong with them.
 package enum PaperPolicy {
     /// CPU time that should have been consumed by `now` (equation 2.5): a straight line from the start to the end of
     /// the frame.

@@ -1,46 +1,45 @@
-/// Every number that the two policies use, with the reason for its default.
+/// The tuning parameters of the published policy and of the deadline policy.
 package struct QoSConfiguration: Sendable, Codable, Equatable {
     // MARK: The published policy
 
     /// Time between two evaluations of a `cputime` job; the published prototype used 120 s.
     package var paperInterval: Duration = .seconds(120)
-    /// vCPUs added or taken away at once.
+    /// The vCPUs added or removed in one step.
     package var paperStep = 0.4
     /// Performance below this is underprogress.
     package var paperUnder = 0.9
-    /// vCPUs below which no share falls.
+    /// The smallest allocation in vCPUs.
     package var paperMinimum = 0.1
-    /// vCPUs above which no share rises; the published nodes had two.
+    /// The largest allocation in vCPUs; the published nodes had two.
     package var paperMaximum = 2.0
     /// vCPUs of a job that was not evaluated yet.
     package var paperStart = 1.0
-    /// Part of the time frame that the window of an iterative job ends before its deadline.
+    /// How far before its deadline an iterative job's target window ends, as a fraction of its total time.
     package var paperWindowEnd = 0.05
 
     // MARK: The deadline policy
 
-    /// How wrong declared work may be: 0.5 means that 100 CPU seconds may turn out to be anything from 50 to 150.
+    /// The relative error of declared work: at 0.5, a job that declares 100 CPU seconds may need 50 to 150.
     package var workUncertainty = 0.5
-    /// Once a job has consumed more than was thought possible, this fraction of its declared work is assumed to remain,
-    /// again and again.
+    /// The fraction of its declared work that a job is assumed to have left for as long as it exceeds the error range.
     package var overrunReserve = 0.1
-    /// Deadlines are aimed at this much early: one sample, one decision, and one scheduling delay fit into it.
+    /// The safety margin before a deadline, which covers one sample, one decision and one scheduling delay.
     package var deadlineGuard: Duration = .seconds(2)
-    /// Every running job is guaranteed this much, so that it can answer, flush and end.
+    /// The vCPUs that every running job gets, so that it can respond, flush and exit.
     package var minimumAllocation = 0.01
-    /// Allocations that would change by less than this many vCPUs stay as they are.
+    /// The hysteresis in vCPUs: smaller changes of allocation are not applied.
     package var holdBand = 0.05
-    /// A change of allocation is told only when it is at least this many vCPUs.
+    /// The smallest change in vCPUs that is reported in a job's history.
     package var toldChange = 0.1
-    /// It must also be at least this part of what was told last.
+    /// The smallest reported change, as a fraction of the last reported allocation.
     package var toldFraction = 0.2
-    /// It is not told sooner than this after the last time, unless jobs came or went.
+    /// The least time between such reports, unless the set of jobs has changed.
     package var toldInterval: Duration = .seconds(15)
-    /// Predicted ends are computed anew this often, and whenever jobs come or go; allocations at every call.
+    /// How often end times are predicted while the set of jobs is unchanged; allocations are computed at every call.
     package var predictionInterval: Duration = .seconds(5)
-    /// How long a deadline must look lost, or safe again, before that is said.
+    /// How long a deadline must appear at risk before that is reported; a recovery takes twice as long.
     package var riskDelay: Duration = .seconds(5)
-    /// The set of deadlines that are given up is computed anew this often while not all can be kept.
+    /// How often an overloaded node chooses again which deadlines to give up.
     package var selectionInterval: Duration = .seconds(5)
     /// Deadlines are given up only when not even this quantile of the remaining work fits.
     package var surrenderQuantile = 0.0
@@ -53,6 +52,5 @@ package struct QoSConfiguration: Sendable, Codable, Equatable {
     /// at 1.
     package var aheadFactor = 3.0
 
-    /// The defaults.
     package init() {}
 }

@@ -1,17 +1,10 @@
 package import JobModel
 
 extension QoSController {
-    /// Whether a job's deadline can be kept beside those already promised, on the declared work.
+    /// Admission control for one node: whether a job's declared work fits before its deadline beside the other jobs.
     ///
-    /// The answer is a forecast, not a contract: declared work may be wrong. An `infeasible` job is not refused here;
-    /// whoever asks decides.
-    ///
-    /// - Parameters:
-    ///   - candidate: the job as it would be submitted.
-    ///   - jobs: every job that runs on the node or is about to, without the candidate.
-    ///   - capacity: vCPUs of the node that jobs may use; greater than 0.
-    ///   - now: the present moment.
-    /// - Returns: the verdict with its sentence and numbers.
+    /// `jobs` are those that run on the node or are about to, and `capacity` is its vCPUs for jobs. The verdict is only
+    /// as good as the declared work, and the caller decides whether to refuse an `infeasible` job.
     package func admit(
         _ candidate: JobView,
         among jobs: [JobView],
@@ -61,7 +54,7 @@ extension QoSController {
         )
     }
 
-    /// What services leave of a capacity: they keep their guarantees, except against deadlines that are admitted.
+    /// The capacity left after the services' guarantees, which yield only to admitted deadlines.
     static func capacity(
         _ capacity: Double,
         besideServicesAmong jobs: [JobView],
@@ -102,11 +95,11 @@ extension QoSController {
     }
 }
 
-/// What the deadlines already promised leave.
+/// The CPU of a node that remains beside its existing deadlines.
 private struct Room {
     let promised: [FluidDemand]
     let capacity: Double
-    /// vCPUs that nobody must have now.
+    /// The vCPUs that no job needs at the moment.
     let leftNow: Double
 
     init(_ jobs: [JobView], capacity total: Double, now: Timestamp, controller: QoSController) {
@@ -127,7 +120,7 @@ private struct Room {
         }
         capacity = max(capacity, 0.05 * total)
         demands.sort { $0.demand.deadline < $1.demand.deadline }
-        // Deadlines that are lost already do not count against a newcomer.
+        // Deadlines that are already infeasible do not count against a new job.
         let kept = DeadlineSelection.keep(
             demands.map(\.demand),
             weights: demands.map(\.weight),
@@ -165,7 +158,7 @@ private struct Room {
         return high
     }
 
-    /// Mean vCPUs that a job could have until then without breaking a promise.
+    /// The mean vCPUs that a job could have until `deadline` without making another late.
     func meanRate(until deadline: Double, limit: Double) -> Double {
         var low = 0.0
         var high = limit

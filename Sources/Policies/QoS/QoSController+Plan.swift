@@ -1,21 +1,25 @@
 import JobModel
 
 extension QoSController {
-    /// A job with a deadline that is still ahead, as the plan sees it.
+    /// A job whose deadline has not passed.
     private struct Candidate {
-        /// Into the jobs of the situation.
+        /// An index into `Situation.jobs`.
         let index: Int
         let work: RemainingWork
         var isKept: Bool
     }
 
-    /// Sets the allocations of the jobs that follow the deadline policy.
+    /// Allocates the `free` vCPUs among the jobs that follow the deadline policy.
     ///
-    /// 1. Find the largest quantile of remaining work at which all deadlines fit together: the reserve against work
-    ///    that was declared too small is then the same for everybody, and as large as the node can afford.
-    /// 2. Give everybody what the latest schedule of that work says he must have now.
-    /// 3. Give the instances of services their guarantees.
-    /// 4. Give the rest to the earliest deadline; then to deadlines that are lost; then to best-effort jobs by weight.
+    /// 1. If not all deadlines fit, give up those with the least total weight.
+    /// 2. Find the largest quantile of remaining work at which the others fit. Every job then has the same reserve
+    ///    against underestimated work, and the largest that the node can afford.
+    /// 3. Give each job the rate that it needs now if all work is done as late as possible.
+    /// 4. Give service instances their guarantees.
+    /// 5. Give the rest to admitted deadlines that were given up, then earliest deadline first, then to overdue and
+    ///    unadmitted deadlines, and finally to best-effort jobs by weight.
+    ///
+    /// The allocations never add up to more than `free`, and a later step never reduces an earlier one's.
     mutating func plan(_ indices: [Int], free: Double, _ situation: Situation, _ outcomes: inout [Outcome]) {
         let jobs = situation.jobs
         var candidates: [Candidate] = []
@@ -88,8 +92,8 @@ extension QoSController {
         }
         share(left, among: services, limits: guarantees, jobs, &given, &left)
 
-        // Those that are kept have their reserve; what is spare does most good where it may still avert a miss.
-        // Not so of a miss that was announced before the job began.
+        // The kept deadlines have their reserve, so spare CPU helps most where it may still avert a miss. That does not
+        // apply to a deadline that was never admitted.
         func isAnnounced(_ index: Int) -> Bool { jobs[index].hasNoPromise ?? false }
         for index in surrendered.map(\.index) where jobs[index].isRunning && !isAnnounced(index) {
             give(usable(index) - given[index], to: index)
@@ -112,7 +116,7 @@ extension QoSController {
         }
         let sharers = (ahead + bestEffort).filter { jobs[$0].isRunning }
         share(left, among: sharers, limits: sharers.map { usable($0) - given[$0] }, jobs, &given, &left)
-        // What nobody seems able to use is still better promised than not: the next second may be different.
+        // Also hand out the CPU that no job appears able to use, since usage may rise in the next second.
         let everybody = indices.filter { jobs[$0].isRunning }
         share(left, among: everybody, limits: everybody.map { limit($0) - given[$0] }, jobs, &given, &left)
 
@@ -147,17 +151,17 @@ extension QoSController {
         }
     }
 
-    /// Whether a job has so much more time than it needs that it can let best-effort jobs have some of what is spare.
+    /// Whether a job is far enough ahead to share spare CPU with best-effort jobs.
     ///
-    /// Measured in time, so that it means the same for every kind of job: the time that is left over the time that the
-    /// worst case takes at full width. Unexpected arrivals are what makes sharing dear, so the bound is far above 1.
+    /// The measure is the time left divided by the worst-case run time, which works for every kind of job. The
+    /// threshold is well above 1, because an unexpected arrival can make earlier sharing costly.
     private func isAhead(_ job: JobView, _ work: RemainingWork, wasAhead: Bool) -> Bool {
         let ratio = work.left * work.limit(1) / work.work(1)
         let bound = configuration.aheadFactor * (1 + job.maxOverprogress)
         return ratio > (wasAhead ? 0.7 * bound : bound)
     }
 
-    /// The largest quantile of remaining work at which all of them fit, to 1/64; 0 when none does.
+    /// The largest quantile of remaining work at which all candidates fit, by bisection to 1/64; 0 if none does.
     private func largestQuantile(_ kept: [Candidate], capacity: Double) -> Double {
         func fits(_ quantile: Double) -> Bool {
             FluidSchedule.latest(kept.map { $0.work.demand(quantile) }, capacity: capacity).isFeasible
@@ -172,8 +176,7 @@ extension QoSController {
         return low
     }
 
-    /// Gives up deadlines when not all can be kept, as few as possible by weight, and takes them back when there is
-    /// room again.
+    /// Gives up the deadlines of least total weight under overload, and reinstates them when capacity returns.
     private mutating func select(_ candidates: inout [Candidate], capacity: Double, _ situation: Situation) {
         let jobs = situation.jobs
         func fits(_ chosen: [Candidate], _ quantile: Double) -> Bool {
@@ -181,12 +184,12 @@ extension QoSController {
         }
         func hasNoPromise(_ candidate: Candidate) -> Bool { jobs[candidate.index].hasNoPromise ?? false }
         func isRoomForAll() -> Bool {
-            // The reserve of what was promised is not for the others.
+            // Unadmitted deadlines may not use the reserve of admitted ones.
             let demands = candidates.map { $0.work.demand(hasNoPromise($0) ? 0.5 : 1) }
             return FluidSchedule.latest(demands, capacity: capacity).isFeasible
         }
         if candidates.contains(where: hasNoPromise), !isRoomForAll() {
-            // They come after all that was promised, and get what is spare.
+            // Select among the admitted deadlines alone; the others get only spare CPU.
             var promised = candidates.filter { !hasNoPromise($0) }
             select(&promised, capacity: capacity, situation)
             let kept = Set(promised.filter(\.isKept).map(\.index))
@@ -211,8 +214,7 @@ extension QoSController {
         } else {
             let kept = DeadlineSelection.keep(
                 candidates.map { $0.work.demand(configuration.keepQuantile) },
-                // A deadline that was given up needs a little more to be taken back, so that two jobs do not change
-                // places for ever.
+                // A 5 % bonus for kept deadlines stops two jobs from swapping places repeatedly.
                 weights: candidates.map { jobs[$0.index].weight * ($0.isKept ? 1.05 : 1) },
                 capacity: capacity
             )
@@ -221,7 +223,7 @@ extension QoSController {
         for candidate in candidates { memories[jobs[candidate.index].id]?.isSurrendered = !candidate.isKept }
     }
 
-    /// Takes the new allocations over, unless they hardly differ from the present ones.
+    /// Applies the new allocations, unless all changes are within the hysteresis.
     private func apply(
         _ given: [Double],
         to indices: [Int],

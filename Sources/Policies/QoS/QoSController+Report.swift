@@ -1,7 +1,7 @@
 package import JobModel
 
 extension QoSController {
-    /// Conditions, predictions and what is worth telling, for every job.
+    /// Computes each job's condition, predicted end and history events.
     mutating func report(_ situation: Situation, _ outcomes: inout [Outcome], isGoverned: [Bool]) {
         for index in situation.jobs.indices {
             let job = situation.jobs[index]
@@ -68,7 +68,7 @@ extension QoSController {
         }
     }
 
-    /// The end of a job that does not follow the plan: at the rate it has.
+    /// Predicts the end of a pinned job or one under the published policy, from its current rate.
     private func prediction(_ job: JobView, _ outcome: Outcome, _ situation: Situation) -> Timestamp? {
         if job.policy == .paper, case .iterations(let count, let expected, let startOverhead, _) = job.objective {
             return PaperPolicy.predictedEnd(
@@ -83,7 +83,7 @@ extension QoSController {
         return rate > 0.001 ? situation.now + .seconds(saturating: work.work(0.5) / rate) : nil
     }
 
-    /// Sets the condition, and says when a deadline comes into danger, is safe again, or has passed.
+    /// Sets the condition, and reports when a deadline becomes at risk, is safe again, or has passed.
     private func judge(
         _ job: JobView,
         _ work: RemainingWork,
@@ -139,7 +139,7 @@ extension QoSController {
         }
     }
 
-    /// Remaining times are compared, not timestamps: the quotient of two dates is 1 whatever they are.
+    /// Classifies progress by the ratio of remaining times; the ratio of two timestamps would always be about 1.
     private func pace(_ job: JobView, _ work: RemainingWork, _ memory: Memory, _ now: Timestamp) -> JobCondition {
         guard let end = memory.predictedEnd else { return .ontime }
         let ratio = work.left / max((end - now).inSeconds, 1e-3)
@@ -147,12 +147,12 @@ extension QoSController {
         return ratio < 1 ? .underprogress : .ontime
     }
 
-    /// What programs outside have to do with a late job, after a space; empty when that is less than a second.
+    /// A sentence, with a leading space, on the CPU time that outside programs took from a job; empty below a second.
     package func outsideText(_ job: JobID) -> String { JobEvent.outsideText(withheld(from: job)) }
 
     // MARK: Changes of allocation
 
-    /// Tells a change of allocation when it is large, and not too soon after the last one.
+    /// Reports a change of allocation if it is large, and not too soon after the last report.
     private func tell(_ job: JobView, _ situation: Situation, _ memory: inout Memory, _ outcome: inout Outcome) {
         if case .paper = outcome.cause { return }
         guard job.isRunning else { return }

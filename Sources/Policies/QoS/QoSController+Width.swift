@@ -1,11 +1,9 @@
 package import JobModel
 
 extension QoSController {
-    /// vCPUs that a job can use over the long run, where its usage has shown that these are fewer than it may use here;
-    /// else nil.
+    /// A job's measured sustained parallelism, or nil unless that is clearly below its limit on this node.
     ///
-    /// It is nil, too, for one that this does not know. Whoever decides about the job next may have a larger node: what
-    /// this one has bounds nothing there.
+    /// A job that reaches its limit might use more on a larger node, so the limit is not passed on.
     package func width(of job: JobID) -> VCPUCount? {
         guard let memory = memories[job], let limit = memory.limit, memory.width < 0.85 * limit else { return nil }
         return VCPUCount(memory.width)
@@ -13,8 +11,7 @@ extension QoSController {
 }
 
 extension JobView {
-    /// vCPUs that the job can use over the long run on a node of this size, as long as its usage here has shown nothing
-    /// else.
+    /// The initial estimate of the job's sustained parallelism on a node with `capacity` vCPUs.
     func firstWidth(capacity: Double) -> Double {
         let limit = limit(capacity: capacity)
         return min(limit, width?.rawValue ?? limit)

@@ -1,37 +1,36 @@
 package import JobModel
 
-/// Decides what each job of one node is guaranteed, so that as many deadlines as possible are kept.
+/// Allocates the CPU of one node among its jobs, so that as many deadlines as possible are met.
 ///
-/// Values in, values out: `decide` is called once a second with everything that is known, `admit` once per submission.
-/// What the controller remembers between calls only makes it calmer (what was told, how a job answered to its
-/// allocation); losing it costs a few seconds, but for what a job can use over the long run, which takes minutes to
-/// learn: ``JobView/width`` brings it along.
+/// The agent calls `decide` once a second with the current measurements, and `admit` for each submission. The state
+/// between calls only smooths decisions and reports, so losing it costs a few seconds. The exception is a job's
+/// sustained parallelism (its width), which takes minutes to learn and is passed on in ``JobView/width``.
 package struct QoSController: Sendable, Codable, Equatable {
     package var configuration: QoSConfiguration
     var memories: [JobID: Memory] = [:]
-    /// Jobs, limits and running states at the last call: a change makes everything be computed anew at once.
+    /// The jobs, limits and running states at the last call; any change triggers a full recomputation.
     var signature: [Signature] = []
     var predicted: Timestamp?
     var selected: Timestamp?
     /// When the last call was.
     var decided: Timestamp?
 
-    /// A controller that remembers nothing.
     package init(configuration: QoSConfiguration = QoSConfiguration()) { self.configuration = configuration }
 
-    /// What is remembered about one job.
+    /// The controller's state for one job.
     struct Memory: Sendable, Codable, Equatable {
         var paperEvaluated: Timestamp?
         var paperCompleted = 0
         var paperCondition: JobCondition?
-        /// vCPUs that the job can use at the moment, and over the long run, as far as its usage shows.
+        /// The vCPUs that the job's usage shows it can use now; `width` is the long-term value.
         var usable: Double
         var width: Double
-        /// As `width`, but learned faster the shorter its frame is, so that predictions come in time; nil: the same.
+        /// Like `width`, but adapting faster for short deadlines, so that predictions are timely; nil means equal to
+        /// `width`.
         var pace: Double?
-        /// Its own limit at the last look: when that rises, nothing is known of what it can use.
+        /// The job's limit at the last call; an increase resets what was learned.
         var limit: Double?
-        /// How much more than intended must be given so that the intended arrives.
+        /// The factor by which the allocation is raised so that the job really gets the intended CPU.
         var boost = 1.0
         /// Since when an iterative job is between two iterations.
         var startingSince: Timestamp?
@@ -45,7 +44,7 @@ package struct QoSController: Sendable, Codable, Equatable {
         var isOverrunTold = false
         var told: Double?
         var toldAt: Timestamp?
-        /// CPU seconds that it was guaranteed and wanted while programs outside took them; nil: none.
+        /// The guaranteed CPU seconds that the job lost to programs outside Godwit.
         var withheld: Double?
     }
 
@@ -58,30 +57,28 @@ package struct QoSController: Sendable, Codable, Equatable {
         var isOverdue: Bool
     }
 
-    /// What one call is about.
+    /// The inputs of one call.
     struct Situation {
         let jobs: [JobView]
         let capacity: Double
         let now: Timestamp
         /// Whether jobs came, went, stopped or started since the call before.
         let isChanged: Bool
-        /// vCPUs that programs outside take, and seconds since the call before.
+        /// The vCPUs used by programs outside Godwit.
         let outside: Double
         let elapsed: Double
-        /// vCPUs that jobs can have at the moment; less than `capacity` while programs outside keep some from them.
+        /// The vCPUs that jobs can really get, which is below `capacity` while outside programs compete.
         var reach: Double
     }
 
-    /// What every job is guaranteed from now on, in the order of `jobs`.
+    /// Returns each job's guaranteed allocation, in the order of `jobs`.
     ///
-    /// - Parameters:
-    ///   - jobs: every job that runs on the node or is about to; identities differ.
-    ///   - capacity: vCPUs of the node that jobs may use; greater than 0.
-    ///   - outside: vCPUs that programs take which are no jobs.
-    ///   - now: the present moment; never before that of the call before.
-    /// - Returns: one allocation per job. Those of running jobs add up to the capacity whenever jobs could use it all
-    ///   (pinned jobs get what they were given whatever the sum, and so do those under the `paper` policy while no job
-    ///   of another policy has an admitted deadline there).
+    /// `jobs` are all that run on the node or are about to. `capacity` is the node's vCPUs for jobs, `outside` is what
+    /// other programs use, and `now` must not go backwards.
+    ///
+    /// The allocations of running jobs add up to the capacity if the jobs can use it all. Pinned allocations are
+    /// granted regardless of the sum. So are those of the `paper` policy, unless a job with another policy has an
+    /// admitted deadline.
     package mutating func decide(
         jobs: [JobView],
         capacity: VCPUCount,
@@ -103,7 +100,7 @@ package struct QoSController: Sendable, Codable, Equatable {
         var reserved = 0.0
         for (index, job) in jobs.enumerated() where isGoverned[index] {
             let limit = job.limit(capacity: situation.capacity)
-            // What was asked for by hand is kept for the job, whether or not it says that it can use so much.
+            // A pinned allocation is reserved in full, even above the job's own limit.
             let share = outcomes[index].allocation
             if job.isRunning { reserved += job.pinnedAllocation != nil ? share : min(share, limit) }
         }
@@ -115,7 +112,7 @@ package struct QoSController: Sendable, Codable, Equatable {
         return jobs.indices.map { finish(jobs[$0], situation, outcomes[$0]) }
     }
 
-    /// What is being put together for one job.
+    /// The result for one job while it is being computed.
     struct Outcome {
         var allocation: Double
         let job: JobID
@@ -129,10 +126,10 @@ package struct QoSController: Sendable, Codable, Equatable {
 
     /// Why a job has the allocation that it has.
     enum Cause {
-        /// Told by the published rule itself.
+        /// The published policy, which reports its own changes.
         case paper
         case pinned
-        /// It must have `needed` now; the reserve in this stands for quantile `quantile` of its remaining work.
+        /// The deadline needs `needed` vCPUs now, planned at this quantile of the remaining work.
         case kept(needed: Double, quantile: Double)
         case surrendered
         case overdue
@@ -141,7 +138,7 @@ package struct QoSController: Sendable, Codable, Equatable {
         case bestEffort(held: Double)
     }
 
-    /// CPU time that a job was guaranteed and wanted while programs outside took it.
+    /// The guaranteed CPU time that a job lost to programs outside Godwit.
     package func withheld(from job: JobID) -> Duration { .seconds(saturating: memories[job]?.withheld ?? 0) }
 
     /// The guarantee that a job had at the last call.
@@ -173,7 +170,7 @@ package struct QoSController: Sendable, Codable, Equatable {
             now: now,
             isChanged: isChanged,
             outside: outside,
-            // One who calls after a long pause says nothing about that time.
+            // Capped, because a sample after a long gap says nothing about the gap.
             elapsed: min(5, max(0, decided.map { (now - $0).inSeconds } ?? 0)),
             reach: capacity
         )
@@ -186,11 +183,11 @@ package struct QoSController: Sendable, Codable, Equatable {
         return situation
     }
 
-    /// Learns from what a job made of its allocation.
+    /// Adapts to how much of its allocation a job has used.
     ///
-    /// Weights guarantee only approximately. A job that gets less than its allocation although its tasks wait for CPU
-    /// is given more until the intended arrives. A job that does not want what it has (it waits for a disk, or runs one
-    /// thread) is believed, and the others get it; it is believed again as soon as it uses what it has.
+    /// Cgroup weights are only approximate. A job that gets less than its allocation while its tasks wait for CPU is
+    /// boosted. If a job leaves CPU unused, for example because it waits for I/O or has one thread, its usable estimate
+    /// decays and other jobs get the difference. The estimate recovers as soon as the job uses what it has.
     private mutating func observe(_ job: JobView, _ situation: Situation, isSaturated: Bool) {
         let limit = job.limit(capacity: situation.capacity)
         var memory =
@@ -226,17 +223,16 @@ package struct QoSController: Sendable, Codable, Equatable {
             }
             return
         }
-        // Without pressure figures a full node leaves open why the job got less: believe it more slowly.
+        // Without PSI, low usage on a saturated node may be starvation, so decay more slowly.
         let kept = job.cpuPressure == nil && isSaturated ? 0.95 : 0.85
         memory.usable = max(0.05, min(memory.usable, max(1.2 * usage, kept * memory.usable)))
-        // The speed model knows better how wide an iteration is than a second of it does.
+        // For iterative jobs, the speed model estimates parallelism better than one sample can.
         if case .iterations = job.objective { return }
-        /// After one more second; half-lives are in seconds.
+        /// The width after one second of decay.
         func fallen(_ width: Double, halfLife: Double) -> Double {
             max(0.05, min(width, max(1.1 * usage, width * (1 - 0.69 / halfLife))))
         }
-        // A job that begins with reading its input is not to be given up for that, so what decides about it learns
-        // slowly.
+        // Decay slowly, so that a deadline is not given up because its job starts by reading input.
         let halfLife = 46.0
         if case .cpuTime(_, let frame) = job.objective {
             memory.pace = fallen(memory.pace ?? memory.width, halfLife: min(halfLife, max(3, frame.inSeconds / 10)))
@@ -244,7 +240,7 @@ package struct QoSController: Sendable, Codable, Equatable {
         memory.width = fallen(memory.width, halfLife: halfLife)
     }
 
-    /// Cuts the shares of the published rule, which knows nothing of other jobs, to what admitted deadlines leave.
+    /// Caps the published policy's allocations, which ignore other jobs, at what admitted deadlines leave.
     private func confinePaperShares(_ situation: Situation, _ outcomes: inout [Outcome], isGoverned: [Bool]) {
         let jobs = situation.jobs
         let running = jobs.indices.filter { jobs[$0].isRunning }
@@ -267,12 +263,12 @@ package struct QoSController: Sendable, Codable, Equatable {
         guard wanted > left else { return }
         for (place, index) in paper.enumerated() {
             outcomes[index].allocation = floors[place] + extras[place] * left / wanted
-            // They tell of a share that it does not get.
+            // Drop the events, which describe an allocation that the job does not get.
             outcomes[index].decisions = []
         }
     }
 
-    /// What a deadline keeps beside shares of the published rule, as a multiple of its mean rate.
+    /// The multiple of its mean rate that an admitted deadline keeps beside jobs under the published policy.
     private static let paperReserve = 1.1
 
     private mutating func paper(_ job: JobView, _ situation: Situation, _ outcome: inout Outcome) {

@@ -1,12 +1,11 @@
 import JobModel
 
-/// What is believed about the work that a job with a deadline still has before it.
+/// The estimated distribution of a job's remaining CPU work.
 ///
-/// Declared work is a guess. A batch job that was declared with `D` CPU seconds may need anything from `(1 - u) D` to
-/// `(1 + u) D`; having consumed `x` without ending, it needs more than `x`. Quantile `q` of what remains is therefore
-/// taken between `max(x, (1 - u) D)` and `(1 + u) D`, and a job that outruns even that is assumed to need a little
-/// more, again and again. Iterative jobs count iterations, so their doubt is that of the speed model and shrinks with
-/// each iteration.
+/// A batch job that declares `D` CPU seconds with uncertainty `u`, and has consumed `x`, is assumed to need between
+/// `max(x, (1 - u) D)` and `(1 + u) D` in total. Quantiles interpolate between those bounds. A job that exceeds the
+/// upper bound is always assumed to need a little more. For an iterative job the uncertainty is that of its speed
+/// model, which shrinks with each iteration.
 struct RemainingWork {
     /// CPU seconds at quantile 0.
     let least: Double
@@ -14,7 +13,7 @@ struct RemainingWork {
     let most: Double
     /// vCPUs that the job can use at once.
     let width: Double
-    /// Seconds from now to the moment that is aimed at.
+    /// Seconds until the deadline, less the safety margin.
     let due: Double
     /// Seconds from now to the deadline itself.
     let left: Double
@@ -29,14 +28,13 @@ struct RemainingWork {
         /// Starts that are still to come; one that is under way counts for the part that remains.
         var starts: Double
         var overhead: Double
-        /// How far the parts that more vCPUs do not shorten may be from what is believed of them, as a fraction.
+        /// The relative uncertainty of the serial part.
         var doubt: Double
     }
 
-    /// Puts together what is known; nil for a job without objective.
+    /// Estimates the remaining work, or fails for a job without an objective.
     ///
-    /// `width` is what the job can use at once as far as is known, `startingSince` when its last
-    /// iteration ended.
+    /// `width` is the job's estimated parallelism, and `startingSince` is when its last iteration ended.
     init?(
         _ view: JobView,
         width: Double,
@@ -75,7 +73,7 @@ struct RemainingWork {
             var high = model.cpu * (1 + model.uncertainty)
             let present = (low: max(0, low - used), high: max(high - used, configuration.overrunReserve * model.cpu))
             if model.observations == 0 {
-                // All iterations are alike: what this one has used already, each of them needs at least.
+                // Iterations are alike, so each needs at least what this one has already used.
                 low = max(low, used)
                 high = max(high, used * (1 + configuration.overrunReserve))
             }
@@ -98,17 +96,17 @@ struct RemainingWork {
         }
     }
 
-    /// CPU seconds at a quantile, 0...1; never quite nothing, since the job has not ended.
+    /// The CPU seconds at a quantile in 0...1; always positive, since the job has not ended.
     func work(_ quantile: Double) -> Double { max(0.25, least + quantile * (most - least)) }
 
     func demand(_ quantile: Double) -> FluidDemand {
         FluidDemand(work: work(quantile), deadline: due, limit: limit(quantile))
     }
 
-    /// Mean vCPUs at full width: for an iterative job below its width, because of starts and of what cannot be divided.
+    /// The highest mean rate, which start overheads and serial work keep below `width` for an iterative job.
     ///
-    /// The start overhead is declared as an upper bound, so at quantile 0 half of it is thought to be enough; what
-    /// cannot be divided is as doubtful as the whole model.
+    /// The declared start overhead is an upper bound, so quantile 0 assumes half of it. The serial part has the
+    /// uncertainty of the whole model.
     func limit(_ quantile: Double) -> Double {
         guard let iterations, let speed, iterations.count > 0 else { return width }
         let work = work(quantile)
@@ -117,7 +115,7 @@ struct RemainingWork {
         return max(0.01, min(width, work / (fixed + (work - fixed) / width + starts)))
     }
 
-    /// The allocation with which a job comes to a mean rate of CPU use.
+    /// The allocation that a job needs to reach a mean rate of CPU use.
     ///
     /// For a batch job the two are the same. An iterative job uses little while it starts, so while it computes it
     /// needs more than its mean.

@@ -1,27 +1,27 @@
 import JobModel
 
-/// How long one iteration takes on `c` vCPUs: `t(c) = fixed + divisible / c`, learned from the job's own iterations.
+/// Amdahl's law fitted to a job's iterations: one takes `t(c) = fixed + divisible / c` on `c` vCPUs.
 ///
-/// `fixed` is what more vCPUs do not shorten, `divisible` what they share (Amdahl's law with measured constants). The
-/// CPU time of an iteration bounds it from below: `t(c) >= cpu / c`, which matters under one vCPU, where the part that
-/// cannot be divided slows down too.
+/// The iteration's CPU time gives the lower bound `t(c) >= cpu / c`. That matters below one vCPU, where the serial part
+/// slows down too.
 package struct SpeedModel: Sendable, Codable, Equatable {
-    /// Seconds.
+    /// The serial part, in seconds.
     package var fixed: Double
-    /// CPU seconds.
+    /// The parallel part, in CPU seconds.
     package var divisible: Double
     /// CPU seconds of one iteration.
     package var cpu: Double
     /// Iterations that the model has learned from; 0 means that it is the user's guess.
     package var observations: Int
-    /// How far an iteration may be from the model, as a fraction.
+    /// The relative error of the model.
     package var uncertainty: Double
 
-    /// Seconds of one iteration on so many vCPUs; `vcpus` is greater than 0.
+    /// The duration of one iteration on a positive number of vCPUs.
     package func seconds(on vcpus: Double) -> Double { max(fixed + divisible / vcpus, cpu / vcpus) }
 
-    /// Part of a declared iteration that is taken as not divisible until measurements tell: the six published LINPACK
-    /// applications have 0.39 to 0.51, programs that the user calls parallel tend to less.
+    /// The serial fraction assumed before there are measurements.
+    ///
+    /// The six published LINPACK applications have 0.39 to 0.51; programs that users call parallel tend to have less.
     static let assumedFixedFraction = 0.3
 
     /// The user's guess: `expected` on one vCPU.

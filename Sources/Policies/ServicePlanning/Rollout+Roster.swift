@@ -2,12 +2,13 @@ import JobModel
 import ClusterState
 import Placement
 
-// Which instances a service should have, and which of those that it has they are.
+// Compares a service's desired instances (slots) with its actual ones. Instances claim the slots of their version and
+// node in order of preference, one each. Instances without a slot are surplus, and unclaimed slots are missing.
 extension Rollout {
     /// An instance that should exist.
     struct Slot: Hashable {
         var version: Int
-        /// Only with `everyNode`.
+        /// The node, which is set only with `everyNode`.
         var node: NodeID?
     }
 
@@ -15,13 +16,13 @@ extension Rollout {
     struct Roster {
         /// How many instances should be available; canaries come on top.
         var required = 0
-        /// Those that fill a slot, some perhaps asleep.
+        /// The instances that fill a slot, including sleeping ones.
         var kept: [JobRecord] = []
-        /// Those that fill none and are not retired yet, in the order in which they should go.
+        /// The unretired instances without a slot, in the order in which to remove them.
         var surplus: [JobRecord] = []
-        /// With `everyNode`, those on nodes that should have none.
+        /// With `everyNode`, the instances on nodes that should have none.
         var misplaced: [JobRecord] = []
-        /// In the order in which they should be filled.
+        /// The empty slots, in the order in which to fill them.
         var missing: [Slot] = []
         fileprivate var keptIDs: Set<JobID> = []
 
@@ -50,7 +51,8 @@ extension Rollout {
         }
         roster.surplus.reverse()
         guard service.bounds == .everyNode else { return roster }
-        // Each node keeps an instance: one goes first where its successor is, and comes first where there is none.
+        // Keep every node served: remove first where a successor is available, and add first where there is no
+        // instance.
         let served = Set(roster.kept.filter(isAvailable).map(place))
         let wanted = Set(places)
         let occupied = Set((roster.kept + roster.surplus).map(place))
@@ -110,7 +112,7 @@ extension Rollout {
     /// The version that an update can fall back to.
     var fallback: Int? { status.stable == status.target ? nil : status.stable }
 
-    /// The instances from the one most worth keeping to the least.
+    /// Sorts instances by how much they are worth keeping.
     ///
     /// Healthy ones come first; then those that keep the service spread, and that hold no autoscaled machine.
     private func byValue(_ jobs: [JobRecord]) -> [JobRecord] {

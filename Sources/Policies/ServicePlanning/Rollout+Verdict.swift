@@ -1,7 +1,7 @@
 import JobModel
 import ClusterState
 
-// When an update is promoted, finished, failed or begun.
+// Decides when an update is promoted, finished, failed or started.
 extension Rollout {
     /// Restarts of one new instance after which its version has failed.
     static let restartLimit = 3
@@ -25,7 +25,7 @@ extension Rollout {
             guard let wait = policy.promoteAfter, new.allSatisfy({ now - ($0.instance?.readySince ?? now) >= wait })
             else { return nil }
             return .promoteService(service: id, version: version, by: nil, time: now)
-        // With nothing to fall back to, a version that comes up after all is the best there is.
+        // Without a fallback, a paused update still finishes if its instances become available after all.
         case .paused where fallback != nil || new.isEmpty: return nil
         case .rolling, .paused:
             let isReplaced = service.instances.allSatisfy {
@@ -78,7 +78,7 @@ extension Rollout {
         return new.isClearlyWorse(than: old) ? .errors(new: new.errorRate, old: old.errorRate) : nil
     }
 
-    /// Starts an update when a secret is newer than every version; so a version that fails is not tried again.
+    /// Starts an update when a secret is newer than every version, so that a failed version is not retried.
     func restartForSecret() -> ServiceCommand? {
         guard policy.followsSecrets, status.update == nil, let newest = status.versions.last?.created else {
             return nil
@@ -111,7 +111,7 @@ extension ServiceLoad.Counts {
 extension JobRecord {
     /// Why an instance is not ready.
     var trouble: String {
-        // One that waits for a node says so, unless it only pauses after a failure.
+        // A queued instance reports its wait reason, unless it is in backoff after a failure.
         let cause = state == .queued && notBefore == nil ? message : instance?.lastFailure ?? message
         return state == .running && instance?.lastFailure == nil ? "Its readiness check has not passed." : cause
     }

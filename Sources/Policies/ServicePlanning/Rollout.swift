@@ -2,9 +2,13 @@ import JobModel
 import ClusterState
 import Placement
 
-/// Decides which instances of a service are added, retired, stopped and woken, and how its update goes on.
+/// Reconciles a service's instances with its desired version and count, like a Kubernetes Deployment controller.
 ///
-/// It keeps no memory, so a new leader continues where the last one stopped.
+/// Each pass matches instances to slots, adds missing instances within `surge`, and retires surplus ones. An available
+/// instance is retired only if enough others remain for `unavailable`, and is stopped only after its requests have
+/// drained or timed out. Rolling updates, canaries and scale to zero differ only in their slots.
+///
+/// The rollout is stateless, so a new leader continues where the last one stopped.
 struct Rollout {
     /// How long clients that have looked an instance up by name may still connect to it.
     private static let nameGrace = Duration.seconds(2)
@@ -35,7 +39,7 @@ struct Rollout {
     func steps() -> [ServiceCommand] {
         if service.record.lock != nil, !service.isRemoving { return service.instances.compactMap(stepWhileLocked) }
         let roster = roster()
-        // The roster is of no use once the target or the phase has changed.
+        // A change of target or phase invalidates the matching, so it is the only step of its pass.
         if !service.isRemoving, let verdict = verdict(roster) ?? restartForSecret() { return [verdict] }
         let retired = retirements(roster)
         let sleeper = retired.first { shouldSleep($0) }?.id
@@ -74,17 +78,17 @@ struct Rollout {
         // Outside of an update, an instance is replaced before it goes if there may be a surge.
         let floor = roster.required - (status.update != nil || policy.surge == 0 ? policy.unavailable : 0)
         var available = (roster.kept + roster.surplus).count(where: isAvailable)
-        // Those that are available, or that an update or a replacement has yet to outdo.
+        // Counts the surplus instances even if they are unavailable, since they may recover before their replacements.
         var standing = roster.kept.count(where: isAvailable) + roster.surplus.count
         return roster.misplaced
             + roster.surplus.filter { job in
-                // One that is being restored, migrated or checkpointed goes to sleep afterwards.
+                // An instance that is being restored, migrated or checkpointed goes to sleep afterwards.
                 if mustKeepMemory(job) { return job.state == .running && job.request == nil }
                 if isAvailable(job) {
                     guard available > floor else { return false }
                     available -= 1
                 } else if job.isServing && job.node.map(nodes.doubted.contains) != true {
-                    // It has only just become ready, and may be all that there is.
+                    // The instance has only just become ready, and may be the only one that serves.
                     guard available >= floor else { return false }
                 } else if mayRecover(job) {
                     guard standing > floor else { return false }
@@ -94,12 +98,12 @@ struct Rollout {
             }
     }
 
-    /// Whether an instance that is not available may well be so again before its replacement is.
+    /// Whether an unavailable instance may recover before its replacement is ready.
     private func mayRecover(_ job: JobRecord) -> Bool {
         isDisplaced(job) || job.instance?.version == status.stable && status.stable != status.target
     }
 
-    /// Whether it is the instance of a work space that is to sleep, and holds what its owner has done.
+    /// Whether the instance belongs to an idle work space, whose memory holds its owner's work.
     private func mustKeepMemory(_ job: JobRecord) -> Bool {
         isIdle && !job.isReplaceable && job.instance?.wasReady == true && job.instance?.version == status.target
     }
@@ -122,7 +126,7 @@ struct Rollout {
     private func disposal(of job: JobRecord) -> ServiceCommand? {
         guard let instance = job.instance, !instance.isStopping else { return nil }
         let discard = ServiceCommand.retireInstance(job: job.id, purpose: .stop, time: now)
-        // One that a user has stopped with a checkpoint cannot be woken.
+        // An instance that a user has stopped with a checkpoint cannot be woken.
         guard job.isDormant else { return job.isAsleep ? discard : stop(job) }
         // While an update is open, the stable version's checkpoint is what answers the next request, unless it
         // must not overlap with the new version, or that may change its files.
@@ -150,7 +154,7 @@ struct Rollout {
         // A proxy that has not confirmed may still send requests, and could not wake the instance again.
         if job.isDormant, !isDrained { return nil }
         let isUnused = load.hasNoConnections(job.id, since: job.isDormant ? since : since + Self.nameGrace)
-        // Only HTTP tells a request from an idle connection.
+        // Only with HTTP can a request be told from an idle connection.
         let hasRequests = !isDrained && service.settings.routes.contains { if case .http = $0 { true } else { false } }
         let timeout = isDownUntilStop && !hasRequests ? Self.outageDrainTimeout : policy.drainTimeout
         return isDrained && isUnused || now - since >= timeout ? command : nil
@@ -176,8 +180,8 @@ struct Rollout {
         let leaving = service.instances.count { $0.instance?.retirement?.purpose == .stop } + retired.count
         let staying = roster.kept + roster.surplus.filter { job in !retired.contains { $0.id == job.id } }
         let limit = roster.kept.count + roster.missing.count + policy.surge
-        // Without a surge two instances may not overlap at all, as when they share a volume. With one, those that are
-        // ending or out of reach do not hold up their successors, up to as many again.
+        // Without a surge, instances may not overlap at all, as when they share a volume. With one, terminating and
+        // unreachable instances do not block their successors, up to twice the limit in total.
         let room =
             policy.surge == 0
             ? limit - service.instances.count
@@ -193,10 +197,10 @@ struct Rollout {
         }
     }
 
-    /// Instances of one service that one pass adds.
+    /// The most instances of one service that a pass adds.
     private static let batchLimit = 64
 
-    // MARK: Nodes in trouble
+    // MARK: Unresponsive, draining and reserved nodes
 
     private func isOnSilentNode(_ job: JobRecord) -> Bool {
         job.state.mayHaveContainer && job.node.map(nodes.silent.contains) == true

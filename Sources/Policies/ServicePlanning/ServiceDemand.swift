@@ -8,7 +8,7 @@ struct ServiceReading {
 
     let desired: Int
     let guarantee: Double
-    /// The vCPUs that one instance may be guaranteed.
+    /// The largest guarantee that one instance may have, in vCPUs.
     let width: Double
     /// Why the target was last found to be out of reach.
     let limit: ScalingLimit?
@@ -66,7 +66,7 @@ struct ServiceReading {
         }
     }
 
-    /// Other nodes wrote these numbers.
+    /// Clamps a reported usage, since it comes from another node and is not trusted.
     private func bounded(_ usage: InstanceUsage) -> Double { min(max(0, usage.used.rawValue), 4096) }
 }
 
@@ -79,11 +79,14 @@ struct LatencyModel {
     /// Whether busy instances have been too slow with their full guarantee.
     var wasOverloaded = false
 
-    /// The vCPUs that an instance can use, which may be far below its width (a global lock).
+    /// The vCPUs that an instance can really use, which a global lock may keep far below its limit.
     var ceiling: Double { wasOverloaded ? peak : .infinity }
 }
 
-/// What a service's load asks for at one moment, before delays and bounds.
+/// The instance count and CPU guarantee that a service's current load calls for, before stabilization and bounds.
+///
+/// For CPU and concurrency targets the count is the total load divided by the target, as in Kubernetes's horizontal
+/// autoscaler. For a latency target, a queueing model gives the CPU headroom that each instance needs.
 struct ServiceDemand {
     /// The CPU use that a service without a target is scaled to.
     private static let defaultCPUUse = 0.7
@@ -96,9 +99,9 @@ struct ServiceDemand {
     private(set) var instances = 1
     /// Whether the target is missed.
     private(set) var isShort = false
-    /// Why it is missed, whatever the bounds are.
+    /// Why the target is missed regardless of the instance bounds.
     private(set) var limit: ScalingLimit?
-    /// Why it is missed if no instance may be added.
+    /// Why the target is missed if no instance may be added.
     private(set) var limitAtMaximum = ScalingLimit.maximumInstances
 
     init(_ reading: ServiceReading, target: ScalingTarget?, model: inout LatencyModel) {
@@ -112,7 +115,7 @@ struct ServiceDemand {
 
     private static func count(_ instances: Double) -> Int { Int(min(max(1, instances.rounded(.up)), 1e6)) }
 
-    /// Divides a total among as many instances as keep each at the target.
+    /// Sets the instance count that keeps each instance's part of a total load at the target.
     private mutating func follow(_ total: Double, target: Double, _ reading: ServiceReading) {
         let present = max(1, reading.serving)
         value = total / Double(present)

@@ -63,10 +63,10 @@ package struct ServiceLoad: Sendable {
     private var usages: [JobID: [(time: Timestamp, usage: InstanceUsage)]] = [:]
     private var activity: [JobID: Timestamp] = [:]
 
-    /// Knows nothing yet.
     package init(since: Timestamp) { self.since = since }
 
-    /// Takes a report; true if a request has begun to wait or a server has drained, which should be acted on at once.
+    /// Adds a report, and returns true if it needs an immediate pass: a request has begun to wait or a server has
+    /// drained.
     @discardableResult
     package mutating func receive(_ report: ServiceReport, from node: NodeID, now: Timestamp) -> Bool {
         for (instance, usage) in report.usage {
@@ -110,7 +110,7 @@ package struct ServiceLoad: Sendable {
     /// Restarts the idle time of a service, as a request does.
     package mutating func noteActivity(of service: JobID, now: Timestamp) { activity[service] = now }
 
-    /// Drops what is too old to count, and what is known of services other than these.
+    /// Drops expired reports, and all data of services that are not listed.
     package mutating func prune(keeping services: Set<JobID>, now: Timestamp) {
         func recent<Entry>(_ entries: [Entry], _ time: (Entry) -> Timestamp) -> [Entry]? {
             guard let first = entries.firstIndex(where: { now - time($0) <= Self.retention }) else { return nil }
@@ -122,7 +122,7 @@ package struct ServiceLoad: Sendable {
         proxies = proxies.filter { now - $0.value.time <= Self.staleAfter }
     }
 
-    // MARK: Questions
+    // MARK: Queries
 
     /// The traffic of a service in the last `window`, which is at most ``retention``.
     package func traffic(of service: JobID, within window: Duration, now: Timestamp) -> Traffic {

@@ -2,18 +2,17 @@ package import JobModel
 package import ClusterState
 import Placement
 
-/// What one leader decides about all services: first their size, then the steps that bring them to it.
+/// The leader's reconcile pass for all services, which scales each and then plans its rollout.
 package struct ServicePlanner: Sendable {
-    /// How long a node must be doubted before its instances are replaced; most doubts end sooner.
+    /// How long a node must be suspect before its instances are replaced; most suspicions clear sooner.
     private static let silenceLimit = Duration.seconds(3)
 
     private var scaler = ServiceScaler()
     private var doubtedSince: [NodeID: Timestamp] = [:]
 
-    /// Remembers nothing yet.
     package init() {}
 
-    /// The commands to propose now, in order; `doubted` are the nodes that do not answer at the moment.
+    /// The commands to propose, in order; `suspects` are the nodes that currently do not respond.
     package mutating func commands(
         _ state: ClusterState,
         load: ServiceLoad,
@@ -47,17 +46,17 @@ package struct ServicePlanner: Sendable {
     }
 }
 
-/// What rollouts need to know of the nodes, found once for all services.
+/// The node status that rollouts need, computed once for all services.
 struct ServiceNodes {
-    /// Their instances do not count as available.
+    /// Unresponsive nodes, whose instances do not count as available.
     let doubted: Set<NodeID>
-    /// Their instances are replaced.
+    /// Nodes that have been suspect for so long that their instances are replaced.
     let silent: Set<NodeID>
-    /// Those whose proxies must have drained an instance before it is stopped.
+    /// The nodes whose proxies must drain an instance before it is stopped.
     let ingress: [NodeID]
-    /// Whether a proxy may be serving requests that its agent does not report; that of a lost node can too.
+    /// Whether an ingress node is suspect or lost, so that its proxy may serve requests that are not reported.
     let hasSilentIngress: Bool
-    /// Instances that are in the way of a reservation and cannot migrate.
+    /// The instances that conflict with a reservation and cannot migrate.
     let reservedInstances: Set<JobID>
     /// Where instances could migrate to; empty unless a node is being drained.
     let views: [NodeView]

@@ -6,11 +6,11 @@ package import JobModel
 /// CPU comes first, because raising a weight costs nothing and takes effect at once. Both go up quickly and down
 /// slowly. A new scaler remembers nothing, so after a change of leader every step down waits its full time again.
 package struct ServiceScaler: Sendable {
-    /// How long instances must be too few before more are added.
+    /// The stabilization window for adding instances.
     static let upDelay = Duration.seconds(2)
-    /// How long a guarantee must be too large before it is lowered.
+    /// The stabilization window for lowering a guarantee.
     static let guaranteeDelay = Duration.seconds(30)
-    /// How long instances must be too many before some are removed.
+    /// The stabilization window for removing instances.
     static let instanceDelay = Duration.seconds(60)
     /// The least time for which a ``ScalingLimit`` is shown, so that it does not flood the history.
     private static let limitDelay = Duration.seconds(10)
@@ -28,7 +28,7 @@ package struct ServiceScaler: Sendable {
         var lastBusy: Timestamp?
     }
 
-    /// Tracks for how long less has been needed than there is.
+    /// Tracks how long supply has exceeded need.
     private struct Surplus {
         private var since: Timestamp?
         private var peak = 0.0
@@ -52,7 +52,6 @@ package struct ServiceScaler: Sendable {
 
     private var memories: [JobID: Memory] = [:]
 
-    /// Remembers nothing.
     package init() {}
 
     /// The `scaleService` command for a service; nil while nothing is to change.
@@ -155,7 +154,7 @@ package struct ServiceScaler: Sendable {
         }
         let mayChangeLimit = status.limit == nil || now - memory.limitChanged >= limitDelay
         guard let since = memory.shortSince else { return (desired, mayChangeLimit ? nil : status.limit) }
-        // Instances that were just added must first show what they change.
+        // Wait until the instances that were just added have had an effect.
         let isComplete = reading.serving >= max(1, status.desired - reading.stuck)
         guard isComplete, now - max(since, reading.lastReady ?? since) >= upDelay else {
             return (desired, status.limit)
@@ -165,7 +164,7 @@ package struct ServiceScaler: Sendable {
         return (min(most, wanted), mayChangeLimit ? limit : status.limit)
     }
 
-    /// Whether an instance is a work space that computes; to answer an open but unused tab takes far less CPU.
+    /// Whether an instance is a work space that is computing; an open but unused browser tab needs far less CPU.
     private static func isWorking(_ job: JobRecord, load: ServiceLoad, now: Timestamp) -> Bool {
         guard !job.isReplaceable, let usage = load.usage(of: job.id, within: .seconds(10), now: now) else {
             return false

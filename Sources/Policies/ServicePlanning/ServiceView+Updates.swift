@@ -4,7 +4,7 @@ import Placement
 
 // How the volumes and the size of a service affect its updates.
 extension ServiceView {
-    /// The policy of the file, except that the only writer of a volume stops before its successor starts.
+    /// The configured update policy, except that the sole writer of a volume stops before its successor starts.
     package var updatePolicy: UpdatePolicy {
         // The first condition also covers versions that were applied before the state knew exclusive volumes.
         let hasOneWriter =

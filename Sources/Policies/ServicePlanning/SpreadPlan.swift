@@ -2,7 +2,7 @@ package import ClusterState
 package import JobModel
 import Placement
 
-/// Migrates instances that failures or drains have left together to nodes that have fewer.
+/// Rebalances service instances that failures or drains have concentrated on few nodes.
 ///
 /// A migration needs a difference of two instances, so no instance moves back and forth.
 package struct SpreadPlan: Sendable {
@@ -11,12 +11,11 @@ package struct SpreadPlan: Sendable {
 
     private var unevenSince: [JobID: Timestamp] = [:]
 
-    /// Remembers nothing yet.
     package init() {}
 
-    /// At most one migration; `doubted` are the nodes that do not answer at the moment.
+    /// Returns at most one migration; `suspects` are the nodes that currently do not respond.
     package mutating func command(_ state: ClusterState, doubted: Set<NodeID>, now: Timestamp) -> Command? {
-        // An instance would keep an autoscaled machine running.
+        // Autoscaled machines are no destinations, because an instance would keep them running.
         let open = state.members.filter {
             $0.acceptsAssignments && $0.takesJobs && $0.machineRank == nil && !doubted.contains($0.node)
         }
