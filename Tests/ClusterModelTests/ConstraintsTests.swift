@@ -19,7 +19,7 @@ private func problems(_ sketch: Sketch) -> [String] {
 }
 
 struct ConstraintsTests {
-    @Test func aJobMayRunEverywhereAndStopsWhenCutOff() throws {
+    @Test func byDefaultAJobRunsAnywhereAndStopsOnAPartition() throws {
         let job = try parse(minimal)
         #expect(job.constraints == JobSpecification.Constraints())
         #expect(job.spread == .nodes)
@@ -63,7 +63,7 @@ struct ConstraintsTests {
         (["labels": ["a"]], "constraints.labels: expected a mapping"),
     ]
 
-    @Test func whatIsWrongIsNamedWithItsPlace() {
+    @Test func problemsAreReportedWithTheirPosition() {
         for (constraints, expected) in Self.wrong {
             let found = problems(minimal.with("constraints", constraints))
             #expect(found.count == 1, "\(expected): \(found)")

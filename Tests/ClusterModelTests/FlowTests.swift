@@ -25,7 +25,7 @@ struct FlowTests {
         "R3/2027-01-01T00:00Z/2027-01-03T00:00Z|UTC|2027-01-04T00:00|01-05T00:00",
         "R//P4000000000W|Europe/Berlin|2027-01-01T00:00|01-01T00:00",
     ])
-    func turnsAreWhereTheClocksSay(line: String) throws {
+    func runsFollowLocalTime(line: String) throws {
         let parts = line.split(separator: "|", omittingEmptySubsequences: false).map(String.init)
         let (recurrence, zone) = (try Recurrence(text: parts[0]), try Self.zone(parts[1]))
         let now = try #require(Timestamp(text: parts[2] + "Z"))
@@ -50,7 +50,7 @@ struct FlowTests {
         }
     }
 
-    @Test func whatIsNoneIsRefused() {
+    @Test func malformedTextIsRefused() {
         let schedules = "|* * * *|60 * * * *|5-1 * * * *|*/0 * * * *|*/90 * * * *|R|R0//P1D|R//PT0S|R//P1H|R/soon/P1D"
         for text in schedules.components(separatedBy: "|") { #expect((try? Recurrence(text: text)) == nil, "\(text)") }
         for text in ["", "5-1", "1-5:0", "1:2", "1-5,3", "0-100000", "-1", "1,,2", "10,000", "1 000"] {
@@ -92,7 +92,7 @@ struct FlowTests {
         for (after, words) in cases { #expect(read(after).contains(words), "\(read(after))") }
     }
 
-    @Test func aDocumentSaysItAllAgain() throws {
+    @Test func flowKeysAreReadAndWrittenBack() throws {
         for document in JobKeyTests.documents {
             let job = try JobSpecificationParser.parse(document.node, folder: "/", now: .epoch)
             #expect(try JobSpecificationParser.parse(job.document, folder: "/", now: .epoch) == job)

@@ -66,7 +66,7 @@ struct JobFilesTests {
         }
     }
 
-    @Test func whatWasSentIsTakenIn() throws {
+    @Test func attachmentsAreMergedIntoTheJob() throws {
         var job = try parse(Self.whole.node)
         #expect(job.missingAttachment == "/home/ada/tool")
         job.attach { need, path in

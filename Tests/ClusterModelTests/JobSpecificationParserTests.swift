@@ -145,7 +145,7 @@ struct JobSpecificationParserTests {
         #expect(try JobSpecificationParser.parse(specification.document, folder: "/", now: now) == specification)
     }
 
-    @Test func everyProblemIsToldAtOnce() {
+    @Test func allProblemsAreReportedAtOnce() {
         let found = problems([
             "nmae": "x", "image": "Alpine:3.20", "command": "echo hi", "workingDirectory": "work",
             "resources": ["cpus": 0, "memmory": "1GiB"], "policy": "deadlin", "retries": ["limit": -1],
@@ -172,7 +172,7 @@ struct JobSpecificationParserTests {
         #expect(found[0].description.hasPrefix("line 5, column 1: resources.cpus: 'many' is not a number of vCPUs"))
     }
 
-    @Test func aKeyOnTheWrongLevelIsToldItsPlace() {
+    @Test func aMisplacedKeyGetsItsCorrectPath() {
         expectProblem(minimal.with("memory", "1GiB"), at: "memory", "write resources: {memory: 1GiB}")
         expectProblem(
             minimal.with("resources", ["cpus": 1]).with("memory", "1GiB"),
@@ -360,7 +360,7 @@ struct JobObjectiveTests {
         minimal.with("resources", ["cpus": cpus]).with("objective", sketch)
     }
 
-    @Test func cpuTimeWithinAFrame() throws {
+    @Test func cpuTimeWithADeadline() throws {
         #expect(
             try parse(objective(["cpuTime": 400, "frame": "8m"])).objective
                 == .cpuTime(amount: .seconds(400), frame: .seconds(480))
@@ -418,7 +418,7 @@ struct JobObjectiveTests {
         }
     }
 
-    @Test func whatCanNeverBeGrantedIsRefused() {
+    @Test func anImpossibleObjectiveIsRefused() {
         expectProblem(
             objective(["cpuTime": "12h", "frame": "1h"], cpus: 4),
             at: "objective.cpuTime",
@@ -432,7 +432,7 @@ struct JobObjectiveTests {
         #expect(problems(objective(["cpuTime": 120, "frame": 60])) == [])
     }
 
-    @Test func halvesAndMixturesAreRefused() {
+    @Test func incompleteAndMixedObjectivesAreRefused() {
         expectProblem(objective([:]), at: "objective", "write cpuTime and deadline")
         expectProblem(objective(["cpuTime": 1]), at: "objective.deadline", "add deadline: 10s")
         expectProblem(objective(["cpuTime": "20h"]), at: "objective.deadline", "add deadline: 20h")

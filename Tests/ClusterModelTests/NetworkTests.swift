@@ -42,16 +42,16 @@ struct NetworkTests {
     @Test(arguments: [
         "10.42.0", "10.42.0.256", "10.042.0.1", "10.42.0.1/33", "10.42.0.1/", "fe80::1", "auto", "10.42.0.1/16/2",
     ])
-    func whatIsNoAddressIsTold(text: String) {
+    func aMalformedAddressIsRefused(text: String) {
         #expect(problem(text)?.hasPrefix("network.address: '\(text)' is not an address; write automatic, or") == true)
     }
 
     @Test(arguments: ["127.0.0.1", "0.0.0.0", "224.0.0.1", "255.255.255.255", "10.42.0.0/16", "10.42.255.255/16"])
-    func whatNoContainerCanHaveIsTold(text: String) {
+    func aReservedAddressIsRefused(text: String) {
         #expect(problem(text)?.contains("take one of a node's network.subnet") == true)
     }
 
-    @Test func theAddressMustBeSaid() {
+    @Test func theAddressIsRequired() {
         do throws(DocumentProblems) {
             let empty = minimal.with("network", ["adress": "automatic"])
             _ = try JobSpecificationParser.parse(empty.node, folder: "/", now: .epoch)

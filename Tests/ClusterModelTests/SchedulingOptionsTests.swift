@@ -13,7 +13,7 @@ struct SchedulingOptionsTests {
         try JobSpecificationParser.parse(node, folder: "/", now: .epoch)
     }
 
-    @Test func termsAreReadAndWrittenBack() throws {
+    @Test func schedulingOptionsAreReadAndWrittenBack() throws {
         let runs: [(Sketch, SchedulingOptions.Warning?)] = [
             ("20s", nil), (["time": "20s"], nil),
             (["time": "20s", "grace": "5s"], .init(signal: 15, grace: .seconds(5))),

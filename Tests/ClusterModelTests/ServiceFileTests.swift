@@ -60,7 +60,7 @@ struct ServiceFileTests {
         }
     }
 
-    @Test func whatCannotWorkIsRefused() {
+    @Test func invalidSettingsAreRefused() {
         let injected = Sketch.scalar("/a\r\nHost: b", isQuoted: true)
         let cases: [(String, Sketch, String)] = [
             ("name", "other", "`service` names it"), ("array", 3, "use `instances`"),
