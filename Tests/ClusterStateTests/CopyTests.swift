@@ -48,7 +48,7 @@ extension Bench {
 }
 
 struct CopyTests {
-    @Test("of a job that uses little CPU it is told as well what is done again")
+    @Test("lost run time is reported for a job that uses little CPU")
     func lostTime() throws {
         var bench = Bench.onNodeOne()
         let generation = bench.sealed(on: 1, consumed: .seconds(1), at: 10)
@@ -61,7 +61,7 @@ struct CopyTests {
         #expect(story.sentence.hasSuffix("Up to \(since.text) of its work is repeated."))
     }
 
-    @Test("a job whose node is lost goes on from a copy, on any node that is there")
+    @Test("a job whose node is lost resumes from a copy, on any live node")
     func lostNode() throws {
         var bench = Bench.onNodeOne()
         let generation = bench.sealed(on: 1, consumed: .seconds(50), at: 10)
@@ -85,7 +85,7 @@ struct CopyTests {
         #expect(bench.job.task == .restore(bench.job.incarnation, from: generation))
     }
 
-    @Test("who declined a copy is known with the time and how often, until it has one")
+    @Test("declines of a copy are recorded until the node holds one")
     func declined() throws {
         var bench = Bench.onNodeOne()
         let generation = bench.sealed(on: 1, at: 10)
@@ -121,14 +121,14 @@ struct CopyTests {
         #expect(bench.job.checkpoint(generation)?.copies?.declines == nil)
     }
 
-    @Test("what was stored before declines had a time is read")
+    @Test("declines without a time, from older states, are read")
     func declinedBefore() throws {
         let text = #"{"holders": ["n1"], "wanted": [], "declined": ["n2"]}"#
         let copies = try JSONDecoder().decode(CheckpointCopies.self, from: Data(text.utf8))
         #expect(copies.declined == [Bench.nodeID(2)] && copies.decline(of: Bench.nodeID(2)) == nil)
     }
 
-    @Test("a checkpoint that is not sealed stays on its node")
+    @Test("an unencrypted checkpoint stays on its node")
     func unsealed() {
         var bench = Bench.onNodeOne()
         bench.checkpoint(on: 1, consumed: .seconds(5), at: 10)
@@ -191,7 +191,7 @@ struct CopyTests {
         #expect(bench.refusal(only)?.message.contains("the only copy") == true)
     }
 
-    @Test("a damaged copy costs its node's copy; the last damaged one costs the generation")
+    @Test("a damaged copy is dropped, and damage to the last one marks the generation")
     func damaged() {
         var bench = Bench.onNodeOne()
         let generation = bench.sealed(on: 1, at: 10)
@@ -216,7 +216,7 @@ struct CopyTests {
         #expect(bench.job.checkpoint(generation)?.state == .damaged)
     }
 
-    @Test("a node that leaves takes its copies with it, but not the last one unasked")
+    @Test("a departing node drops its copies, but the last copy only by force")
     func leaving() {
         var bench = Bench.onNodeOne()
         let generation = bench.sealed(on: 1, at: 10)
@@ -241,7 +241,7 @@ struct CopyTests {
         #expect(bench.job.ledger.total == .seconds(30))
     }
 
-    @Test("a drain that breaks a restore off leaves the checkpoint as good as it was")
+    @Test("a drain that interrupts a restore keeps the checkpoint usable")
     func drainedWhileItWasRestored() {
         var bench = Bench.onNodeOne()
         let generation = bench.sealed(on: 1, consumed: .seconds(30), at: 10)
@@ -263,7 +263,7 @@ struct CopyTests {
         #expect(bench.job.ledger.total == .seconds(30))
     }
 
-    @Test("a drain that breaks off what a user asked for leaves that to be done elsewhere")
+    @Test("a requested restore that a drain interrupts continues elsewhere")
     func drainedWhileAUserHadItRestored() {
         var bench = Bench.onNodeOne()
         let first = bench.sealed(on: 1, consumed: .seconds(10), at: 10)
@@ -281,7 +281,7 @@ struct CopyTests {
         #expect(bench.job.ledger.total == .seconds(10))
     }
 
-    @Test("a job that leaves a drained node with a last checkpoint loses nothing, and goes on without being asked")
+    @Test("a job that is evicted with a checkpoint resumes automatically, without loss")
     func evicted() throws {
         var bench = Bench.onNodeOne()
         let away = Command.migration(.moveAway(job: Bench.id(1), time: Bench.at(20)))
@@ -306,7 +306,7 @@ struct CopyTests {
         #expect(bench.job.task == .restore(bench.job.incarnation, from: generation))
     }
 
-    @Test("a job that yields its place ends with a checkpoint and goes on from it when there is room")
+    @Test("a preempted job stops with a checkpoint, and resumes from it")
     func preempted() throws {
         var bench = Bench.onNodeOne()
         let yield = Command.migration(
@@ -333,7 +333,7 @@ struct CopyTests {
         #expect(bench.job.task == .restore(bench.job.incarnation, from: generation))
     }
 
-    @Test("whoever asked for a stop with a checkpoint gets that, also of a job that was to yield")
+    @Test("a user's stopping checkpoint overrides a preemption")
     func preemptedAndSuspended() {
         var bench = Bench.onNodeOne()
         bench.apply(.migration(.preempt(job: Bench.id(1), yieldsTo: Bench.id(9), reason: "Room.", time: Bench.at(20))))
@@ -366,7 +366,7 @@ struct CopyTests {
         #expect(bench.job.canEvictWithCheckpoint(at: Bench.at(42)))
     }
 
-    @Test("keys follow each other, and one that a checkpoint needs is not destroyed")
+    @Test("key rotation keeps the keys that checkpoints need")
     func keys() {
         var bench = Bench.onNodeOne { $0.checkpoint.generations = 1 }
         func key(_ number: UInt64, at seconds: Double, byteCount: Int = 32) -> Command {

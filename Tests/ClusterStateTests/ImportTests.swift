@@ -70,7 +70,7 @@ struct ImportTests {
         #expect(bench.refusal(Self.importing(3, Self.entry(1), makes: true))?.code == .conflict)
     }
 
-    @Test("an agent alone takes one in and gives one up, and whoever joins it then knows the same")
+    @Test("a single node imports and removes checkpoints, and requires that version of joining nodes")
     func alone() throws {
         var bench = Bench()
         bench.apply(Self.importing(1, Self.entry(1), makes: true))
@@ -88,7 +88,7 @@ struct ImportTests {
         #expect(bench.refusal(Self.importing(2, Self.entry(1, iterations: 4), makes: true))?.code == .invalid)
     }
 
-    @Test("a job takes an imported checkpoint as its newest, and only as that")
+    @Test("an imported checkpoint must be the newest generation of its job")
     func added() throws {
         var bench = Bench.onNodeOne()
         let own = bench.sealed(on: 1, consumed: .seconds(50), at: 10)
@@ -98,7 +98,7 @@ struct ImportTests {
         #expect(bench.job.state == .running)
     }
 
-    @Test("a checkpoint goes when a user wants it, but not what a job waits for")
+    @Test("a user can remove a checkpoint, unless a job waits for it")
     func removed() throws {
         var bench = Bench.onNodeOne()
         let first = bench.sealed(on: 1, consumed: .seconds(50), at: 10)
@@ -117,7 +117,7 @@ struct ImportTests {
         #expect(bench.job.checkpoint(second)?.state == .retiring)
     }
 
-    @Test("nodes of an earlier release never hear of it")
+    @Test("an import is refused while a node runs an earlier release")
     func version() {
         #expect(Self.removal(1).requiredVersion == 6)
         #expect(Self.importing(1, Self.entry(1), makes: false).requiredVersion == 6)

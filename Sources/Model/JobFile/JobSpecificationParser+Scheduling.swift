@@ -46,7 +46,7 @@ extension JobSpecificationParser {
         options.warning = warning
     }
 
-    /// `names` are the only ones that are taken; nil takes all.
+    /// Reads a signal, which must be one of `names` unless that is nil.
     mutating func signal(_ node: DocumentNode, _ path: String, among names: [String]? = nil) -> Int32? {
         guard let text = reader.text(node, path: path) else { return nil }
         if let number = SignalName.number(text), names?.contains(SignalName.text(number)) ?? true { return number }

@@ -87,6 +87,7 @@ extension JobTable {
             if !blocks.contains(where: { $0.first == block.first }) { blocks.append(block) }
             var change = JobChange(task, at: min(run.started ?? run.end?.time ?? time, time), in: cluster)
             change.beginLeased()
+            // A start or exit that is refused was recorded from an earlier report.
             if run.started != nil { try? change.started(run.incarnation) }
             if let end = run.end {
                 // Storing a record is most of a short task's cost, so its start and its end are stored as one.
