@@ -188,7 +188,7 @@ extension ProxyConfiguration {
         core.register_action("hold", {"http-req", "tcp-req"}, function(txn)
           local backend = txn:get_var("txn.backend")
           if count(backend) >= 512 then return end
-          last += 1
+          last = last + 1
           local id, own, began = last, waiters[backend] or {}, core.now().sec
           local now = began
           waiters[backend], own[id] = own, now
