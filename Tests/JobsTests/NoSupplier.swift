@@ -11,10 +11,14 @@ struct NoSupplier: JobSupplier, DatasetSupplier {
     func leftoverWarning(for job: JobRecord, beside folder: String) -> String? { nil }
     func requireSpace(for job: JobID, keeping folder: String?) {}
 
-    func supplies(of job: JobID, environment: [JobSpecification.EnvironmentVariable]) throws -> JobSupplies { throw UnexpectedCall() }
+    func supplies(of job: JobID, environment: [JobSpecification.EnvironmentVariable]) throws -> JobSupplies {
+        throw UnexpectedCall()
+    }
     func sharedFiles(of job: JobID) throws -> [ContainerFile] { throw UnexpectedCall() }
     func store(_ folder: String, at place: StoragePlace, for job: JobID) throws -> [String] { throw UnexpectedCall() }
-    func stageOut(_ matches: [OutputPlan.Match], from folder: String, for job: JobID) throws -> StagingReport { throw UnexpectedCall() }
+    func stageOut(_ matches: [OutputPlan.Match], from folder: String, for job: JobID) throws -> StagingReport {
+        throw UnexpectedCall()
+    }
     func storeResult(_ folder: String, of call: JobID) throws -> [String] { throw UnexpectedCall() }
     func callService(for call: JobID) throws -> [String] { throw UnexpectedCall() }
     func fetchDatasets(of job: JobID) throws { throw UnexpectedCall() }

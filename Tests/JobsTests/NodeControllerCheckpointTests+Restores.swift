@@ -105,7 +105,9 @@ extension NodeControllerCheckpointTests {
     }
 
     @Test(arguments: JobSpecification.CheckpointRules.Recovery.allCases)
-    func `A lost container follows the job's recovery rule`(rule: JobSpecification.CheckpointRules.Recovery) async throws {
+    func `A lost container follows the job's recovery rule`(
+        rule: JobSpecification.CheckpointRules.Recovery
+    ) async throws {
         let bench = try await Bench.started()
         let id = try await bench.running(Bench.specification { $0.checkpoint.recovery = rule })
         if rule != .restore { try await bench.checkpoint(id) }

@@ -129,7 +129,10 @@ struct SystemContainerHostTests {
             criu: nil,
             capacity: 1,
             inventory: GPUInventory(),
-            nodeFiles: NodeFiles(SystemContainerHost.containersConfiguration(configuration), logger: Logger(label: "test")),
+            nodeFiles: NodeFiles(
+                SystemContainerHost.containersConfiguration(configuration),
+                logger: Logger(label: "test")
+            ),
             supplier: NoSupplier(),
             datasets: NoSupplier(),
             mirroring: nil,

@@ -12,7 +12,8 @@ struct UnknownOutcomeTests {
     private struct StartHook: JobHook {
         let gate: Gate
 
-        func running(_ key: ContainerKey, of record: JobRecord, since start: Timestamp?, in context: HookContext) async {
+        func running(_ key: ContainerKey, of record: JobRecord, since start: Timestamp?, in context: HookContext) async
+        {
             try? await gate.pass()
         }
     }

@@ -45,7 +45,9 @@ extension NodeController {
                 "checkpoint.stray.removed",
                 metadata: ["job": "\(one.job)", "generation": "\(one.generation)"]
             )
-            await bestEffort("remove a deleted checkpoint", of: one.job) { try await images.remove(job: one.job, generation: one.generation) }
+            await bestEffort("remove a deleted checkpoint", of: one.job) {
+                try await images.remove(job: one.job, generation: one.generation)
+            }
         }
         for record in state.jobs(in: .checkpointed) {
             for entry in record.catalog where entry.state == .complete && entry.holders.contains(node) {

@@ -133,7 +133,9 @@ extension NodeController {
         memoryLimit: ByteCount?,
         gpus: GPUAllocation? = nil
     ) -> String? {
-        if let obstacle = resourceShortage(specification, memoryLimit: memoryLimit, gpus: gpus) { return obstacle.message }
+        if let obstacle = resourceShortage(specification, memoryLimit: memoryLimit, gpus: gpus) {
+            return obstacle.message
+        }
         claim(job, specification, memoryLimit: memoryLimit, gpus: gpus)
         return nil
     }

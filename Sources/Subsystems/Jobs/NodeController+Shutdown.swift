@@ -25,12 +25,17 @@ extension NodeController {
                 guard let runner = runners[status.key.job], runner.operation == nil,
                     let record = state.job(status.key.job), record.state == .running
                 else { continue }
-                if !record.role.hasOwnLifecycle { runner.stopGangForShutdown(record) } else { runner.checkpoint(record, status.key) }
+                if !record.role.hasOwnLifecycle {
+                    runner.stopGangForShutdown(record)
+                } else {
+                    runner.checkpoint(record, status.key)
+                }
                 if runner.operation != nil { tried.insert(record.id) }
             }
             let isBusy = tried.contains { job in
                 runners[job]?.operation != nil || runners[job]?.container?.isStoppedForShutdown == true
-                    || awaitsCopies(job, state) || state.job(job).map { !$0.role.hasOwnLifecycle && $0.request != nil } == true
+                    || awaitsCopies(job, state)
+                    || state.job(job).map { !$0.role.hasOwnLifecycle && $0.request != nil } == true
             }
             // Without a lease there is no leader to record a checkpoint.
             if waiting.isEmpty && !isBusy || fence.hasExpired { break }

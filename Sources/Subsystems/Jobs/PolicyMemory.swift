@@ -21,7 +21,9 @@ package struct PolicyMemory: Sendable {
 
     func save(_ policy: QoSController) {
         guard let path, let bytes = try? StateCoding.encode(policy), bytes.count <= Self.limit else { return }
-        bestEffort("save the CPU policy's state") { try FileSystem.replace(path, with: String(decoding: bytes, as: UTF8.self)) }
+        bestEffort("save the CPU policy's state") {
+            try FileSystem.replace(path, with: String(decoding: bytes, as: UTF8.self))
+        }
     }
 
     /// The saved policy with the current configuration; nil if the file is missing or unreadable.

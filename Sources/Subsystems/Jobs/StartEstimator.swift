@@ -118,7 +118,9 @@ package actor StartEstimator: Service {
     /// and end the refusal's message.
     package func requireDeadlinesKept(by commands: [Command], outcome: String, remedy: String) async throws {
         await syncScheduler()
-        guard let broken = await Self.inBackground({ [scheduler] in scheduler.admittedJob(brokenBy: commands) }) else { return }
+        guard let broken = await Self.inBackground({ [scheduler] in scheduler.admittedJob(brokenBy: commands) }) else {
+            return
+        }
         guard await replica.visibility.includes(broken.promise) else {
             throw Refusal(
                 .conflict,
@@ -139,7 +141,9 @@ package actor StartEstimator: Service {
     }
 
     /// Records the estimate that a submitter was given, so that a later delay can be reported.
-    package func note(_ estimate: Estimate, for job: JobID) { if submissionEstimates.count < 100_000 { submissionEstimates[job] = estimate } }
+    package func note(_ estimate: Estimate, for job: JobID) {
+        if submissionEstimates.count < 100_000 { submissionEstimates[job] = estimate }
+    }
 
     /// The estimates of jobs or arrays; nil for those that are not queued.
     package func estimates(of jobs: [JobID]) async -> [Estimate?] {

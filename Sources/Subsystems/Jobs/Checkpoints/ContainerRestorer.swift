@@ -40,9 +40,11 @@ import Telemetry
                 case .failed(let reason, _) where code == .mountUnavailable || code == .mountMissing:
                     if await runner.driver(ofContainer: key).declineStart(key, code, because: reason) { return }
                     return await restoreFailed(key, generation, Self.sentence(reason), outside: .restoreBlocked)
-                case .startOver(let passedOver) where await canRetryWithAnotherCopy(key, generation, passedOver, tries: otherCopies):
+                case .startOver(let passedOver)
+                where await canRetryWithAnotherCopy(key, generation, passedOver, tries: otherCopies):
                     otherCopies -= 1
-                case .failed(_, let passedOver) where await canRetryWithAnotherCopy(key, generation, passedOver, tries: otherCopies):
+                case .failed(_, let passedOver)
+                where await canRetryWithAnotherCopy(key, generation, passedOver, tries: otherCopies):
                     otherCopies -= 1
                 case .running:
                     metrics.restores.increment()
@@ -155,7 +157,9 @@ import Telemetry
         of record: JobRecord,
         on host: any CheckpointHost
     ) async -> (RestoreOutcome, Reason.Code)? {
-        guard let entry = record.checkpoint(generation), let recovery = FileRecovery(plan, of: record, host: self.host, images: images, in: runner.hookContext) else {
+        guard let entry = record.checkpoint(generation),
+            let recovery = FileRecovery(plan, of: record, host: self.host, images: images, in: runner.hookContext)
+        else {
             return nil
         }
         do {
@@ -165,7 +169,9 @@ import Telemetry
             case .wait(let reason): return (.failed(reason: reason, passedOver: []), .filesChanged)
             }
         } catch RestoreProblem.damaged(let reason) {
-            await bestEffort("mark a checkpoint as damaged", of: job) { try await images.markDamaged(job: job, generation: generation, reason: reason) }
+            await bestEffort("mark a checkpoint as damaged", of: job) {
+                try await images.markDamaged(job: job, generation: generation, reason: reason)
+            }
             await noteDamage(generation, reason)
             return (
                 .failed(reason: reason, passedOver: [.init(generation: generation, reason: reason)]), .restoreBlocked
@@ -303,7 +309,9 @@ import Telemetry
             )
             await note(.memoryLost(from: "checkpoint \(checkpoint.generation)", problem.reason))
             if case .damaged(let reason) = problem {
-                await bestEffort("mark a checkpoint as damaged", of: job) { try await images.markDamaged(job: key.job, generation: checkpoint.generation, reason: reason) }
+                await bestEffort("mark a checkpoint as damaged", of: job) {
+                    try await images.markDamaged(job: key.job, generation: checkpoint.generation, reason: reason)
+                }
                 await noteDamage(checkpoint.generation, reason)
             }
             runner.postCopy = nil

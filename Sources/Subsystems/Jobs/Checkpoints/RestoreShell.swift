@@ -93,7 +93,9 @@ actor RestoreShell {
                 logger.warning("restore.quota.failed", metadata: ["job": "\(job)", "error": "\(error)"])
             }
         case .markDamaged(let generation, let reason):
-            await bestEffort("mark a checkpoint as damaged", of: job) { try await images.markDamaged(job: job, generation: generation, reason: reason) }
+            await bestEffort("mark a checkpoint as damaged", of: job) {
+                try await images.markDamaged(job: job, generation: generation, reason: reason)
+            }
             await onDamage(generation, reason)
         case .cleanUp:
             step?.cancel()

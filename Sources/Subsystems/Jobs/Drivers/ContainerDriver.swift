@@ -33,7 +33,9 @@ import Waiting
             runner.watch(plan.key, allocation: plan.allocation, cpuLimit: cpuLimit, memoryLimit: memoryLimit)
             let moment = now()
             // The hooks run before the report, which may wait long for a leader.
-            for hook in controller.hooks { await hook.running(plan.key, of: record, since: moment, in: runner.hookContext) }
+            for hook in controller.hooks {
+                await hook.running(plan.key, of: record, since: moment, in: runner.hookContext)
+            }
             return await report([.job(.started(job: job, incarnation: plan.key.incarnation, time: moment))])
         }
         if let refusal = outcomes?.last?.refusal, await !isStartRecorded(plan.key) {
@@ -51,7 +53,8 @@ import Waiting
     }
 
     func reportFailedStart(_ key: ContainerKey, _ exit: ContainerExit) async {
-        await report([.job(.exited(job: key.job, incarnation: key.incarnation, exit: exit, consumed: nil, time: now()))])
+        await report([.job(.exited(job: key.job, incarnation: key.incarnation, exit: exit, consumed: nil, time: now()))]
+        )
     }
 
     func declineStart(_ key: ContainerKey, _ code: Reason.Code, because reason: String) async -> Bool {

@@ -24,7 +24,10 @@ import class Containers.WritePermit
             let host = host as? any CallHost
             let calling = Task(name: "call.warm") {
                 guard let host else { throw WarmCallFailure(description: "this node cannot call services") }
-                guard let warnings = try await runner.writePermit(for: key).run({ try await host.callService(for: record) })
+                guard
+                    let warnings = try await runner.writePermit(for: key).run({
+                        try await host.callService(for: record)
+                    })
                 else {
                     throw WarmCallFailure(description: "the call no longer belongs to this node")
                 }

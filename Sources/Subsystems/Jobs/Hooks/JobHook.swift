@@ -33,8 +33,12 @@ extension JobHook {
     /// Does nothing.
     package func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: HookContext) async throws {}
     /// Does nothing.
-    package func running(_ key: ContainerKey, of record: JobRecord, since start: Timestamp?, in context: HookContext) async
-    {}
+    package func running(
+        _ key: ContainerKey,
+        of record: JobRecord,
+        since start: Timestamp?,
+        in context: HookContext
+    ) async {}
     /// Does nothing.
     package func update(_ record: JobRecord, in context: HookContext) {}
     /// Reports nothing.

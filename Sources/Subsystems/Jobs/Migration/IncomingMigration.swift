@@ -34,7 +34,8 @@ import Telemetry
                 let facts = try await factsOfSource(migration, host)
                 runner.width = facts.width
                 // The host names a missing folder itself.
-                do { try await runner.checkMounts(of: record) } catch let fault as MountFault where fault.code == .mountMissing
+                do { try await runner.checkMounts(of: record) } catch let fault as MountFault
+                    where fault.code == .mountMissing
                 {}
                 try await host.prepareDestination(
                     record.specification,

@@ -159,7 +159,9 @@ actor MigrationDestinationShell {
             }
         case .stop:
             begin(.stopping, then: .stopped) { [self] in
-                await bestEffort("disconnect a container", of: plan.key) { try await host.network?.cutNetwork(plan.key) }
+                await bestEffort("disconnect a container", of: plan.key) {
+                    try await host.network?.cutNetwork(plan.key)
+                }
                 try await host.stop(plan.key, grace: .zero)
             }
         case .removeWorkFiles: await removeFiles()

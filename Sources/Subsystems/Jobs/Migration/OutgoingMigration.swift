@@ -139,7 +139,11 @@ import ResourceSamples
     }
 
     /// Proposes commands until the state says which node owns the job.
-    private func proposeUntilDecided(_ commands: [Command], _ key: ContainerKey, migration number: UInt64) async -> MigrationVerdict {
+    private func proposeUntilDecided(
+        _ commands: [Command],
+        _ key: ContainerKey,
+        migration number: UInt64
+    ) async -> MigrationVerdict {
         var commands = commands
         while true {
             let outcomes = await report(commands)

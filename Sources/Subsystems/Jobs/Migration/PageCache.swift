@@ -124,7 +124,9 @@ struct PageCache: Sendable {
 
     private mutating func retireIfRead(_ batch: Int) {
         let count = batches[batch].pageCount
-        guard batches[batch].isReserved, batches[batch].inFlight == nil, batches[batch].readCount == count else { return }
+        guard batches[batch].isReserved, batches[batch].inFlight == nil, batches[batch].readCount == count else {
+            return
+        }
         batches[batch].isReserved = false
         unreadPages -= count
         consumed.append(batch)

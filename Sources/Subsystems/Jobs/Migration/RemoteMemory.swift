@@ -180,7 +180,9 @@ final class RemoteMemory: PageSource {
 
     /// Prefetches the next batches of a process; all processes together read about 48 batches ahead.
     private func readAhead(in process: UInt64, _ state: inout State) {
-        guard state.failure == nil, let first = locations[process]?.first, let last = locations[process]?.last else { return }
+        guard state.failure == nil, let first = locations[process]?.first, let last = locations[process]?.last else {
+            return
+        }
         let front = state.readPositions[process] ?? first.batch
         let end = min(last.batch + 1, front + max(2, min(16, 48 / locations.count)))
         for fetch in state.cache?.readAhead(front..<end) ?? [] { start(fetch, &state) }

@@ -56,7 +56,9 @@ import Waiting
                 await problem(failure)
             }
             // Only the count of attempts must be durable; the rest can mostly be learned again.
-            if core.journal != before { await bestEffort("store a mirrored job's journal", of: key) { try await store(core.journal) } }
+            if core.journal != before {
+                await bestEffort("store a mirrored job's journal", of: key) { try await store(core.journal) }
+            }
             guard core.journal.end == nil else { break }
             if core.journal.progress?.started != nil { await copyLog(isLast: false) }
             if let known = core.journal.progress { await progress(known) }

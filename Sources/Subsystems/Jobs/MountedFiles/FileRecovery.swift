@@ -23,7 +23,13 @@ import LinuxSystem
     private let record: JobRecord
 
     /// Nil if the job's mounts are not compared, or the host cannot roll them back.
-    init?(_ plan: ContainerPlan, of record: JobRecord, host: any ContainerHost, images: any CheckpointStore, in context: HookContext) {
+    init?(
+        _ plan: ContainerPlan,
+        of record: JobRecord,
+        host: any ContainerHost,
+        images: any CheckpointStore,
+        in context: HookContext
+    ) {
         guard plan.specification.comparesFiles, let host = host.fileRollback else { return nil }
         self.context = context
         self.host = host

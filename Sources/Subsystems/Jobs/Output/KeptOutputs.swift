@@ -69,7 +69,9 @@ package struct KeptOutputs: Sendable {
         let path = try folder(of: kept.id)
         try FileSystem.createFolder(FileSystem.parent(of: path), mode: 0o700)
         // On a full disk the description may fail, but the output must still be kept.
-        bestEffort("describe kept output", of: kept.id) { try FileSystem.writeAtomically(kept.jsonString(), to: path + ".json", mode: 0o600) }
+        bestEffort("describe kept output", of: kept.id) {
+            try FileSystem.writeAtomically(kept.jsonString(), to: path + ".json", mode: 0o600)
+        }
         try FileSystem.move(source, to: path)
     }
 
@@ -105,7 +107,9 @@ package struct KeptOutputs: Sendable {
     package func expireResults(now: Timestamp) async {
         for id in resultIDs where !Task.isCancelled {
             let kept = Timestamp(seconds: (try? description(of: id))?.keptUnixSeconds ?? 0)
-            if now - kept > Self.resultRetention { await bestEffort("remove an expired result", of: id) { try await discard(id) } }
+            if now - kept > Self.resultRetention {
+                await bestEffort("remove an expired result", of: id) { try await discard(id) }
+            }
         }
     }
 

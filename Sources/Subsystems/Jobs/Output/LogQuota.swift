@@ -81,6 +81,8 @@ final class LogQuota: Sendable {
         for name in (try? FileSystem.list(folder)) ?? [] { try FileSystem.removeAll("\(folder)/\(name)") }
         let text =
             "godwit: this log was removed, since its owner's logs took more than \(limit) (containerLogs.userLimit)"
-        bestEffort("note the removal of a log") { try FileSystem.replace(folder + "/0000000002.log", with: "\(WallClock.now().rawValue) stderr F \(text)\n") }
+        bestEffort("note the removal of a log") {
+            try FileSystem.replace(folder + "/0000000002.log", with: "\(WallClock.now().rawValue) stderr F \(text)\n")
+        }
     }
 }

@@ -28,7 +28,9 @@ extension JobRunner {
             // A container must not run again after a completed stopping checkpoint.
             guard await newestState.job(key.job)?.state.mayHaveContainer == true else { return }
             // The previous agent's operation is over, so only a paused container stays frozen.
-            if !host.isPaused(key) { await bestEffort("thaw a container", of: key) { try await host.checkpoints?.thaw(key) } }
+            if !host.isPaused(key) {
+                await bestEffort("thaw a container", of: key) { try await host.checkpoints?.thaw(key) }
+            }
             bestEffort("set the CPU limit", of: key) { try host.setCPULimit(record.cpuLimit, of: key) }
             for hook in controller.hooks { await hook.running(key, of: record, since: nil, in: hookContext) }
             await report([.job(.adopted(job: key.job, incarnation: key.incarnation, time: now()))])

@@ -35,7 +35,8 @@ extension JobRunner {
             plan.volumes = await newestState.volumeFolders(of: record, on: node)
         }
         plan.storesStreams =
-            record.specification.files.output != nil && record.specification.outputDataset == nil && !record.role.returnsResult
+            record.specification.files.output != nil && record.specification.outputDataset == nil
+            && !record.role.returnsResult
         plan.completedIterations = record.completedIterations
         if record.specification.tracksFiles, !settings.missingFeatures.contains(record.specification.checkpointFeature)
         {

@@ -29,7 +29,11 @@ extension JobRunner {
     ///
     /// The count covers the container's whole life, so a kill that was reported over a minute ago does not explain the
     /// exit. Nor does it explain another signal than SIGKILL.
-    private func applyingOOMKills(_ exit: ContainerExit, _ last: CgroupSample?, _ status: ContainerStatus?) -> ContainerExit {
+    private func applyingOOMKills(
+        _ exit: ContainerExit,
+        _ last: CgroupSample?,
+        _ status: ContainerStatus?
+    ) -> ContainerExit {
         let isRecent =
             if let last, let status {
                 last.memoryKills > status.reportedOOMKills || now() - status.lastOOMReport < .seconds(60)

@@ -156,7 +156,9 @@ extension JobRunner {
         if isLost {
             await note(.gpuStateLost("\(error)"))
             // A kill counts as a loss, so the job's recovery rule applies.
-            await bestEffort("kill a container that lost its GPU state", of: key) { try await host.stop(key, grace: .zero) }
+            await bestEffort("kill a container that lost its GPU state", of: key) {
+                try await host.stop(key, grace: .zero)
+            }
         }
         try? await Task.sleep(for: settings.stopRetry)
     }

@@ -55,6 +55,8 @@ extension JobRunner {
         logger.notice("container.thawed", metadata: ["container": "\(key)"])
         let event = JobEvent.thawed(on: node, after: status.leaseExpired.map { now() - $0 })
         let command = Command.note(event, of: key.job, at: now())
-        Task(name: "job.note") { await bestEffort("report a thaw", of: key) { _ = try await controller.replica.propose(command) } }
+        Task(name: "job.note") {
+            await bestEffort("report a thaw", of: key) { _ = try await controller.replica.propose(command) }
+        }
     }
 }

@@ -21,7 +21,11 @@ extension NodeController {
         // Reports have their own task, so that the quota also holds without a leader.
         let reports = AsyncStream<VolumeCommand>.makeStream(bufferingPolicy: .bufferingNewest(1))
         Task.detached(name: "volume.report") { [replica] in
-            for await report in reports.stream { await bestEffort("report a volume's usage", of: id) { _ = try await replica.propose(Command.volume(report)) } }
+            for await report in reports.stream {
+                await bestEffort("report a volume's usage", of: id) {
+                    _ = try await replica.propose(Command.volume(report))
+                }
+            }
         }
         Task(name: "volume.quota") {
             await enforceQuota(of: id) { reports.continuation.yield($0) }
@@ -87,7 +91,11 @@ extension NodeController {
             for runner in writers(of: id) {
                 guard let key = runner.container?.key else { continue }
                 runner.container?.killCause = exit
-                group.addTask(name: "volume.kill") { [host] in await bestEffort("kill the writer of a full volume", of: key) { try await host.stop(key, grace: .zero) } }
+                group.addTask(name: "volume.kill") { [host] in
+                    await bestEffort("kill the writer of a full volume", of: key) {
+                        try await host.stop(key, grace: .zero)
+                    }
+                }
             }
         }
     }

@@ -31,5 +31,4 @@ extension SystemContainerHost: CallHost {
     }
 
     package func discardInputs(of call: JobID) async { await nodeFiles.discardInputs(of: call) }
-
 }

@@ -132,5 +132,7 @@ extension SystemContainerHost: CheckpointHost {
         await runtime.takeMovedDatabases(of: id(key))
     }
 
-    package func removeFolders(_ folders: CheckpointFolders) async { bestEffort("remove a dump folder") { try FileSystem.removeAll(folders.root) } }
+    package func removeFolders(_ folders: CheckpointFolders) async {
+        bestEffort("remove a dump folder") { try FileSystem.removeAll(folders.root) }
+    }
 }

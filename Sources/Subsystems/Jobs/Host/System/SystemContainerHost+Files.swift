@@ -99,7 +99,9 @@ extension SystemContainerHost {
                         for: key.job
                     )
                 }
-                if let warning = await supplier.leftoverWarning(for: job, beside: folder) { report.warnings.append(warning) }
+                if let warning = await supplier.leftoverWarning(for: job, beside: folder) {
+                    report.warnings.append(warning)
+                }
             } else {
                 report.staging = try await supplier.stageOut(plan?.staged ?? [], from: folder, for: key.job)
                 links = report.staging.skippedLinks

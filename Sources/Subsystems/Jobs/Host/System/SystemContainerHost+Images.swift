@@ -11,7 +11,9 @@ extension SystemContainerHost {
         try plan.securityContext?.check(plan.specification)
         guard let image = plan.image else { return try await prepareImage(plan) }
         // The image was inherited from the block's previous task. A task that can be checkpointed needs its own pin.
-        if !plan.specification.reusesContainer { nodeFiles.pin(image.pin, of: plan.key.job, isStored: image.size > .zero) }
+        if !plan.specification.reusesContainer {
+            nodeFiles.pin(image.pin, of: plan.key.job, isStored: image.size > .zero)
+        }
         return image
     }
 

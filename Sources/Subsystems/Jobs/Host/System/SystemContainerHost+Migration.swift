@@ -161,7 +161,11 @@ extension SystemContainerHost: MigrationHost {
             under: securityContext,
             access: access
         )
-        nodeFiles.pin(facts.image?.completed(by: prepared.pin) ?? prepared.pin, of: job, isStored: prepared.size > .zero)
+        nodeFiles.pin(
+            facts.image?.completed(by: prepared.pin) ?? prepared.pin,
+            of: job,
+            isStored: prepared.size > .zero
+        )
     }
 }
 

@@ -139,7 +139,9 @@ extension SystemContainerHost {
     }
 
     /// Kills a shared container, even one that is frozen for an expired lease.
-    private func kill(_ id: ContainerID) async { await bestEffort("kill a reused container", of: id) { try await runtime.group(of: id).kill() } }
+    private func kill(_ id: ContainerID) async {
+        await bestEffort("kill a reused container", of: id) { try await runtime.group(of: id).kill() }
+    }
 
     /// Kills a container once it is retired, and removes it after all its tasks, whose exits and logs it holds.
     private func removeWhenSpent(_ id: ContainerID) {

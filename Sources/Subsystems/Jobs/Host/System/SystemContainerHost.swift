@@ -34,7 +34,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     /// When the CPUs were last divided among containers without a cgroup.
     let lastSharing = Mutex<Int64>(0)
     let isSweepingJournals = Mutex(false)
-    
+
     var images: ImageCache { nodeFiles.images }
     var jobImages: JobImages { nodeFiles.jobImages }
 
@@ -374,10 +374,14 @@ package final class SystemContainerHost: ContainerHost, LogSource {
                 _ = try await runtime.stop(id(key), grace: grace)
             } else {
                 // The job may have been restored elsewhere, and killing this container would reset its connections.
-                if frozenForLease().contains(key) { await bestEffort("disconnect a container", of: key) { try await runtime.cutNetwork(of: id(key)) } }
+                if frozenForLease().contains(key) {
+                    await bestEffort("disconnect a container", of: key) { try await runtime.cutNetwork(of: id(key)) }
+                }
                 try await runtime.kill(id(key))
                 // On cgroup v1 a process dies only when it is thawed, and without a lease the shim freezes it again.
-                if frozenForLease().contains(key) { await bestEffort("kill a fenced container", of: key) { try await runtime.group(of: id(key)).kill() } }
+                if frozenForLease().contains(key) {
+                    await bestEffort("kill a fenced container", of: key) { try await runtime.group(of: id(key)).kill() }
+                }
                 try? runtime.group(of: id(key)).thaw()
                 _ = try await runtime.exit(of: id(key))
             }
