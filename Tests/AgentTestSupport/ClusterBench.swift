@@ -299,7 +299,7 @@ final class ClusterAgent: Sendable {
     private func start() async throws {
         network.attach(handler, as: node, member: replica.member)
         assembly.cluster.isReached(at: try PeerAddress("\(node):7420"))
-        run("intake") { [assembly] in await assembly.cluster.takeIn() }
+        run("intake") { [assembly] in await assembly.cluster.receiveMessages() }
         if !base.isAlone { try await assembly.cluster.enter(within: .seconds(1)) }
         assembly.gate.open()
         // Gossip needs sockets, and an agent that is killed writes no last snapshot.

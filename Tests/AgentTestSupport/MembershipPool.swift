@@ -140,7 +140,7 @@ final class MembershipPool: Sendable {
             endpoint: endpoint ?? self.endpoint(index),
             incarnation: MemberIncarnation(rawValue: 100),
             keyring: key,
-            life: .init(salt: UInt32(index), firstCounter: 1),
+            session: .init(salt: UInt32(index), firstCounter: 1),
             seed: UInt64(index) + 1
         )
     }

@@ -116,7 +116,7 @@ extension RPCClientConfiguration {
         software: "godwit test",
         limits: .client.patient,
         connectTimeout: .minutes(4),
-        lifeCheckInterval: .minutes(4)
+        keepaliveInterval: .minutes(4)
     )
 }
 
@@ -124,7 +124,7 @@ extension PeerSettings {
     /// Takes a machine that is busy with other tests for no dead one.
     static var patient: PeerSettings {
         var settings = PeerSettings()
-        settings.lifeCheckInterval = .seconds(60)
+        settings.keepaliveInterval = .seconds(60)
         settings.connectTimeout = .seconds(30)
         return settings
     }
@@ -269,7 +269,7 @@ final class RecordingDelegate: PeerDelegate {
 
     func receive(_ messages: [[UInt8]], from member: RaftMemberID) { continuation.yield((messages, member)) }
 
-    func renewRightToRun(of node: NodeID, keeping revision: UInt64, pause: Duration) async -> LogIndex? {
+    func renewLease(of node: NodeID, keeping revision: UInt64, pause: Duration) async -> LogIndex? {
         node.rawValue == "a" ? 42 + LogIndex(pause.components.seconds) : nil
     }
 

@@ -37,7 +37,7 @@ struct OpenDoor: Authenticating {
         from sender: PeerIdentity,
         isForHolder: Bool
     ) -> (PeerIdentity, CallEvidence) {
-        (request.peer, .word(of: NodeID(rawValue: sender.commonName)))
+        (request.peer, .assertion(of: NodeID(rawValue: sender.commonName)))
     }
 
     func record(

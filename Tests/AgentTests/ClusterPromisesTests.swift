@@ -127,7 +127,7 @@ struct ClusterPromisesTests {
         }
     }
 
-    @Test func whatIsAskedOfAJobOnASilentNodeSaysWhatItWaitsFor() async throws {
+    @Test func requestForAJobOnASilentNodeReportsWhatItWaitsFor() async throws {
         try await ClusterBench.with(["a", "b", "c"], fencing: ClusterBench.shortFencing) { bench, agents in
             let leader = try await bench.leader(among: agents)
             let away = try #require(agents.last { $0.node != leader.node })
@@ -197,7 +197,7 @@ struct ClusterPromisesTests {
         }
     }
 
-    @Test func whoIsShutOutLosesItsVoteFirstAndKeepsOneThatIsNeeded() async throws {
+    @Test func revokedVoterIsDemotedFirstUnlessItsVoteIsNeeded() async throws {
         let bench = ClusterBench(voterPlan: VoterPlan(settle: .milliseconds(300)))
         do {
             var agents = [try await bench.agent("a")]
@@ -289,7 +289,7 @@ struct ClusterPromisesTests {
         }
     }
 
-    @Test func whoeverIsAskedNothingIsWrittenToAnyDisk() async throws {
+    @Test func nothingIsWrittenToDiskWhicheverAgentIsAsked() async throws {
         try await ClusterBench.with(["a", "b", "c"]) { bench, agents in
             let leader = try await bench.leader(among: agents)
             let follower = try #require(agents.first { $0.node != leader.node })

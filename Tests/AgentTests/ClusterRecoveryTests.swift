@@ -142,7 +142,7 @@ struct ClusterRecoveryTests {
         }
     }
 
-    @Test func whatTheLogHoldsBeyondTheCommittedIsTakenToo() async throws {
+    @Test func uncommittedEntriesAreRecoveredToo() async throws {
         let (store, _) = try await Self.threeVoters()
         var stored = try await store.load()
         let submission = Submission(
@@ -230,7 +230,7 @@ struct ClusterRecoveryTests {
         #expect(!later.isSettling)
     }
 
-    @Test func whatIsNoCaseForARecoveryIsRefusedWithTheReason() async throws {
+    @Test func unsuitableStateIsRefusedWithTheReason() async throws {
         func reason(_ stored: StoredState) -> String {
             do {
                 _ = try ClusterRecovery(stored)

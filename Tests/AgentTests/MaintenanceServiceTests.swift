@@ -83,7 +83,7 @@ struct MaintenanceServiceTests {
         await bench.stop()
     }
 
-    @Test func whatADeletionOrAnAgentLeftBehindIsDeletedLater() async throws {
+    @Test func leftoversAreDeletedLater() async throws {
         let bench = try await Bench.started()
         let (ended, running) = try await ended(bench)
         let stranger = JobID(rawValue: "strangeraaaa")

@@ -202,7 +202,7 @@ struct EC2ProviderTests {
         }
     }
 
-    @Test func whatIsNotListedYetIsDestroyedAllTheSame() async throws {
+    @Test func machineThatIsNotListedYetIsDestroyed() async throws {
         let steps = [
             listed(), made, listed(), listed(), failed("TerminateInstances", 400, "InvalidInstanceID.NotFound"),
             done("TerminateInstances", wanting: "InstanceId.1=i-1"),
@@ -214,7 +214,7 @@ struct EC2ProviderTests {
         }
     }
 
-    @Test func whatCannotHibernateIsStopped() async throws {
+    @Test func instanceThatCannotHibernateIsStopped() async throws {
         let running = item("running", more: "<hibernationOptions><configured>true</configured></hibernationOptions>")
         let steps = [
             listed(running), failed("Hibernate=true", 400, "UnsupportedOperation"), done("StopInstances"),

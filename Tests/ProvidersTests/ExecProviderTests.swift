@@ -108,7 +108,7 @@ final class ExecProviderTests: Sendable {
     }
 
     @Test(arguments: ["/program", ""])
-    func whatOthersCanWriteIsNotRun(part: String) async throws {
+    func programThatOthersCanWriteIsNotRun(part: String) async throws {
         let provider = try await provider("touch $bench/ran")
         try #require(unsafe chmod(bench.folder + part, 0o775) == 0)
         let error = try await failure { try await provider.start(mark("a"), launch) }

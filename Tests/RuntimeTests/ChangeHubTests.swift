@@ -30,7 +30,7 @@ struct ChangeHubTests {
         #expect(second.take() == [Self.job(1), Self.job(2), Self.job(3)])
     }
 
-    @Test func whoCameLaterHearsOnlyOfWhatIsNew() {
+    @Test func lateSubscriberGetsOnlyNewChanges() {
         let hub = ChangeHub()
         hub.publish([Self.job(1)])
         let subscription = hub.subscribe()
@@ -40,7 +40,7 @@ struct ChangeHubTests {
         #expect(subscription.take() == [Self.job(2)])
     }
 
-    @Test func whoHasEndedHearsNothingMore() async {
+    @Test func endedSubscriptionGetsNoChanges() async {
         let hub = ChangeHub()
         let subscription = hub.subscribe()
         subscription.end()
@@ -49,7 +49,7 @@ struct ChangeHubTests {
         for await _ in subscription.changes { Issue.record("woken after its end") }
     }
 
-    @Test func aChangeAfterTheLookWakesAgain() async {
+    @Test func changeAfterATakeWakesAgain() async {
         let hub = ChangeHub()
         let subscription = hub.subscribe()
         var iterator = subscription.changes.makeAsyncIterator()

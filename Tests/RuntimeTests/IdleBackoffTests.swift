@@ -26,13 +26,13 @@ struct IdleBackoffTests {
     @Test func `News of jobs wakes only who minds them, that of the cluster everybody`() async throws {
         let idleBackoff = idleBackoff()
         let first = await sleeper(idleBackoff, minding: .jobs)
-        idleBackoff.stir(.jobs)
+        idleBackoff.noteChange(.jobs)
         try await first.value
         let second = await sleeper(idleBackoff, minding: .cluster)
-        idleBackoff.stir(.jobs)
+        idleBackoff.noteChange(.jobs)
         try await idleBackoff.wait(.milliseconds(20), minding: nil)
         #expect(idleBackoff.hasSleepers)
-        idleBackoff.stir(.cluster)
+        idleBackoff.noteChange(.cluster)
         try await second.value
         #expect(!idleBackoff.hasSleepers)
     }

@@ -74,7 +74,7 @@ struct MetricsRegistryTests {
         #expect(registry.render().contains("c_total{n=\"0\"} 2.0\n"))
     }
 
-    @Test func whatIsDestroyedIsGoneAndLeavesRoom() {
+    @Test func destroyedMetricFreesItsSlot() {
         let registry = MetricsRegistry(seriesLimit: 1)
         let meter = Meter(label: "g", dimensions: [("job", "a")], factory: registry)
         meter.set(1)

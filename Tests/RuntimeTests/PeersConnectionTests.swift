@@ -69,11 +69,11 @@ struct PeersConnectionTests {
                 try await link.propose([[0]], to: other, timeout: Self.wait)
                     == .notLeader(leader: NodeID(rawValue: "elsewhere"), address: elsewhere)
             )
-            #expect(try await link.renewRightToRun(from: other, timeout: Self.wait) == 42)
+            #expect(try await link.renewLease(from: other, timeout: Self.wait) == 42)
             // The twin adds the seconds of the pause, which has a bound.
-            #expect(try await link.renewRightToRun(from: other, pause: .seconds(4), timeout: Self.wait) == 46)
-            #expect(try await link.renewRightToRun(from: other, pause: .seconds(60), timeout: Self.wait) == 47)
-            #expect(try await agents[1].link.renewRightToRun(from: agents[0].node, timeout: Self.wait) == nil)
+            #expect(try await link.renewLease(from: other, pause: .seconds(4), timeout: Self.wait) == 46)
+            #expect(try await link.renewLease(from: other, pause: .seconds(60), timeout: Self.wait) == 47)
+            #expect(try await agents[1].link.renewLease(from: agents[0].node, timeout: Self.wait) == nil)
             #expect(try await link.ping(other, timeout: Self.wait) == agents[1].delegate.runtimeStatus())
             #expect(link.statistics.connections == 1)
         }
@@ -223,7 +223,7 @@ struct PeersConnectionTests {
             }
             #expect(failure?.code == .conflict)
             agents[0].directory.lineage = 77
-            #expect(try await agents[0].link.renewRightToRun(from: agents[1].node, timeout: Self.wait) == 42)
+            #expect(try await agents[0].link.renewLease(from: agents[1].node, timeout: Self.wait) == 42)
         }
     }
 
@@ -264,7 +264,7 @@ struct PeersConnectionTests {
                 startedAt: .now
             )
             let others = OtherNodes(facts, link: agents[0].link, timeout: Self.wait)
-            let words = await others.words(of: agents[1...].map(\.node))
+            let words = await others.statuses(of: agents[1...].map(\.node))
             #expect(StatusHandler.Survey(words: words).expired == [agents[1].node])
         }
     }

@@ -81,7 +81,7 @@ struct PeersInMemoryNetworkTests {
             try await link.propose([[1]], to: agents[1].node, timeout: .seconds(60))
                 == .appended(term: 0x0102_0304, index: 1)
         )
-        #expect(try await link.renewRightToRun(from: agents[1].node, timeout: .seconds(60)) == 42)
+        #expect(try await link.renewLease(from: agents[1].node, timeout: .seconds(60)) == 42)
         agents[1].local.answer { call in
             call.reply(WireJobSubmitReply.with { $0.name = "\(call.peer)" })
         }

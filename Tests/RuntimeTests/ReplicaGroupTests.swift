@@ -149,7 +149,7 @@ struct ReplicaGroupTests {
     ///
     /// What the others say while it reads that belongs to the member that it
     /// was: once it made an agent with a full disk end, because it applied what its new self had not handed out.
-    @Test func whatComesInWhileAMemberBeginsAgainIsForgotten() async throws {
+    @Test func messagesDuringAReloadAreDropped() async throws {
         let network = Network()
         let disk = InMemoryStateStore()
         let store = HeldStateStore(disk)
@@ -180,7 +180,7 @@ struct ReplicaGroupTests {
     }
 
     /// The next leader may know better: it may have let a node run on that this one found lost.
-    @Test func whatALeaderDecidedIsNotHandedOnToTheNextOne() async throws {
+    @Test func decisionIsNotForwardedToTheNextLeader() async throws {
         let network = Network()
         let replicas = try await Self.group(of: 3, voters: 3, on: network)
         let term = try #require(await replicas[0].leadingTerm)
@@ -201,14 +201,14 @@ struct ReplicaGroupTests {
     }
 
     /// Whoever stops is not reached any more, so a change under way is not waited for as long as it may take.
-    @Test func whoStopsDoesNotWaitForChangesThatNobodyAnswers() async throws {
+    @Test func stoppingMemberDoesNotWaitForUnansweredProposals() async throws {
         let network = Network()
         let replicas = try await Self.group(of: 3, voters: 3, on: network)
         network.isolate(replicas[2].member)
         let began = network.clock.now
         let before = Task { try await replicas[2].propose(Self.submission(1)) }
         try await Self.until { await replicas[2].status.leader == nil }
-        await replicas[2].hurry()
+        await replicas[2].shortenTimeouts()
         await #expect(throws: ReplicationError.self) { try await before.value }
         await #expect(throws: ReplicationError.self) { try await replicas[2].propose(Self.submission(2)) }
         // The timeout is a minute here.
@@ -235,7 +235,7 @@ struct ReplicaGroupTests {
         await network.close()
     }
 
-    @Test func whatAnyMemberProposesAllHave() async throws {
+    @Test func proposalOfAnyMemberReachesAll() async throws {
         let network = Network()
         let replicas = try await Self.group(of: 4, voters: 3, on: network)
         for number in 0..<40 {
@@ -267,7 +267,7 @@ struct ReplicaGroupTests {
         await network.close()
     }
 
-    @Test func withoutAMajorityNothingIsAcknowledgedAndItIsSaidThatItIsNotKnown() async throws {
+    @Test func withoutAQuorumTheOutcomeIsUnknown() async throws {
         let network = Network()
         let replicas = try await Self.group(of: 3, voters: 3, on: network)
         for replica in replicas { network.isolate(replica.member) }

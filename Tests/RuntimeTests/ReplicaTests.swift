@@ -61,7 +61,7 @@ struct ReplicaTests {
         #expect(await replica.snapshotProblem == nil)
     }
 
-    @Test func whatIsNotDurableIsNeitherAcknowledgedNorVisible() async throws {
+    @Test func unwrittenChangeIsNeitherAcknowledgedNorVisible() async throws {
         let store = InMemoryStateStore()
         let replica = try await Self.replica(store)
         try await replica.propose(Self.submission(1))
@@ -186,7 +186,7 @@ struct ReplicaTests {
         #expect(decisions.map(\.sequence) == [1, 2])
     }
 
-    @Test func whoListensHearsBeforeTheProposer() async throws {
+    @Test func listenerIsCalledBeforeTheProposerResumes() async throws {
         let replica = try await Self.replica(InMemoryStateStore())
         let heard = Mutex<[JobID]>([])
         await replica.listen { jobs in heard.withLock { $0 += jobs } }

@@ -101,7 +101,7 @@ final class SiteBench {
         let server = RPCServer(configuration: configuration, tls: tls.0, group: group, handler: OnlyEcho())
         let port = try await server.start(host: "127.0.0.1", port: 0).port ?? 0
         var peerSettings = PeerSettings()
-        (peerSettings.lifeCheckInterval, peerSettings.connectTimeout) = (TimeAmount(Self.never), TimeAmount(Self.never))
+        (peerSettings.keepaliveInterval, peerSettings.connectTimeout) = (TimeAmount(Self.never), TimeAmount(Self.never))
         let peers = PeerConnections(
             node: own.node,
             member: RaftMemberID(rawValue: 1),
@@ -113,7 +113,7 @@ final class SiteBench {
             generator: SeededGenerator(seed: 1),
             tls: { tls.1 }
         )
-        await relay.start(server, at: []) { peers.foundWay(to: $0) }
+        await relay.start(server, at: []) { peers.routeAppeared(to: $0) }
         let following = Task { [roster] in
             _ = try? await until {
                 await relay.follow(roster)

@@ -40,7 +40,7 @@ struct LeaderFenceTests {
         return nanoseconds
     }
 
-    @Test func aNodeThatIsAloneNeedsNobodysWord() throws {
+    @Test func singleNodeHasAnUnlimitedLease() throws {
         try withLease { lease in
             let fence = Self.fence(lease, isAlone: true)
             #expect(fence.mayRun && !fence.hasExpired)
@@ -71,7 +71,7 @@ struct LeaderFenceTests {
         }
     }
 
-    @Test func whatTheAgentBeforePromisedStands() throws {
+    @Test func leaseOfThePreviousAgentStaysValid() throws {
         try withLease { lease in
             try LeaseFile(path: lease.path).extend(until: .now + .seconds(500))
             let promised = try Self.until(lease)
@@ -95,7 +95,7 @@ struct LeaderFenceTests {
         }
     }
 
-    @Test func whoeverIsNotAloneAnyMoreHasAWholeTimeoutToHearFromALeader() throws {
+    @Test func formerSingleNodeGetsAFullTimeoutToReachALeader() throws {
         try withLease { lease in
             let fence = Self.fence(lease, isAlone: true)
             fence.note(isAlone: false, applied: 1)

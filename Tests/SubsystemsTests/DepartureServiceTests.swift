@@ -142,13 +142,13 @@ struct DepartureServiceTests {
         let ended = Mutex(0)
         let service = Self.service(replica, network, directory)
         service.onEnd { ended.withLock { $0 += 1 } }
-        await service.look()
+        await service.reconcile()
         #expect(service.reason == nil && ended.withLock { $0 } == 0)
 
         let again = Self.service(replica, network, directory)
         again.onEnd { ended.withLock { $0 += 1 } }
         ruff.departed.withLock { $0[Self.knot] = replica.member }
-        await again.look()
+        await again.reconcile()
         #expect(again.reason?.contains("Removed by ada") == true && ended.withLock { $0 } == 1)
         again.end(because: "twice")
         #expect(ended.withLock { $0 } == 1)
@@ -181,13 +181,13 @@ struct DepartureServiceTests {
         directory.learn(ruff, member: RaftMemberID(rawValue: 9), from: .joined)
         let forgotten = Mutex<[NodeID]>([])
         let service = Self.service(replica, network, directory) { node in forgotten.withLock { $0.append(node) } }
-        await service.look()
+        await service.reconcile()
         #expect(directory.node(of: RaftMemberID(rawValue: 9)) == ruff)
         _ = try await replica.propose(.node(.nodeLeft(NodeDeparture(node: ruff, by: Self.ada, time: Self.start))))
         // What is under way with it may end first.
-        await service.look()
+        await service.reconcile()
         #expect(forgotten.withLock { $0 }.isEmpty)
-        for _ in 0..<100 { await service.look() }
+        for _ in 0..<100 { await service.reconcile() }
         #expect(forgotten.withLock { $0 } == [ruff])
         #expect(directory.node(of: RaftMemberID(rawValue: 9)) == nil)
         await replica.close()

@@ -117,7 +117,7 @@ struct GossipPoolsTests {
         }
     }
 
-    @Test func whoIsKilledAtOneSiteIsKnownAtTheOther() async throws {
+    @Test func crashAtOneSiteIsKnownAtTheOther() async throws {
         let streams = Streams()
         var agents = try await Self.start([5, 5], gateways: 1, streams: streams)
         let all = agents

@@ -80,7 +80,7 @@ struct LeaderLoopTests {
 
     private static let (b, c) = (NodeID(rawValue: "b"), NodeID(rawValue: "c"))
 
-    @Test func aNodeIsLostAfterItsRightToRunAndNotWhileItAsksForIt() async throws {
+    @Test func nodeIsLostOnlyAfterItsLeaseExpires() async throws {
         let rig = try await Self.rig(["b", "c"])
         await rig.leader.pass()
         let delay = FencingConfiguration().lossDelay
@@ -171,7 +171,7 @@ struct LeaderLoopTests {
     }
 
     @Test(arguments: [(0, ["1", "2"]), (1, ["1", "2", "3"])])
-    func aDutySeesWhatThoseBeforeItDidAndForgetsALookThatFailed(place: Int, told: [String]) async throws {
+    func controllerSeesEarlierStepsAndDiscardsAFailedPass(place: Int, told: [String]) async throws {
         var controllers: [any LeaderController] = [KeyringController()]
         controllers.insert(Counting(), at: place)
         let rig = try await Self.rig(["b"], controllers: controllers)
@@ -189,7 +189,7 @@ struct LeaderLoopTests {
         #expect(index >= lost)
     }
 
-    @Test func nothingIsPlacedOnANodeThatIsDoubtedOrSilent() async throws {
+    @Test func nothingIsPlacedOnASuspectOrSilentNode() async throws {
         for isDoubted in [true, false] {
             let rig = try await Self.rig(["b"], suspects: isDoubted ? [Self.b] : [])
             await rig.leader.pass()

@@ -56,7 +56,7 @@ struct MembershipFactsTests {
         #expect(NodeFactsSummary().encoded() == [])
     }
 
-    @Test func whatANewerAgentAddsIsPassedOver() throws {
+    @Test func fieldsOfANewerAgentAreSkipped() throws {
         var expected = NodeFactsSummary()
         expected.load = Self.load
         let bytes = try Self.vector("newer-agent")
@@ -105,7 +105,7 @@ struct MembershipFactsTests {
         #expect(throws: (any Error).self) { try NodeFactsSummary.decode(tooMany.span) }
     }
 
-    @Test func otherSitesAreToldWhatDoesNotChangeAllTheTime() throws {
+    @Test func otherSitesGetTheFactsWithoutTheLoad() throws {
         let short = try NodeFactsSummary.decode(NodeFactsSummary.shortened(Self.worker.encoded()).span)
         #expect(short.address == Self.worker.address && short.capabilities == Self.worker.capabilities)
         #expect(short.load.capacity == 7.5 && short.load.used == .zero && short.load.containerCount == 0)
@@ -125,17 +125,19 @@ struct MembershipFactsTests {
     private static func delay(members: Int = 10, _ change: (inout NodeFactsSummary, Int) -> Void) -> Double? {
         var pace = NodeFactsPace()
         var facts = worker
-        let isFirst = pace.mustTell(facts, memberCount: members, now: start)
+        let isFirst = pace.mustPublish(facts, memberCount: members, now: start)
         #expect(isFirst)
         for step in 1...14_400 {
             change(&facts, step)
-            guard pace.mustTell(facts, memberCount: members, now: start + .milliseconds(500) * step) else { continue }
+            guard pace.mustPublish(facts, memberCount: members, now: start + .milliseconds(500) * step) else {
+                continue
+            }
             return Double(step) / 2
         }
         return nil
     }
 
-    @Test func anythingButALoadIsToldAtOnce() {
+    @Test func changesOtherThanLoadAreSentAtOnce() {
         #expect(Self.delay { facts, _ in facts.capabilities = ["gpu"] } == 0.5)
         #expect(Self.delay { facts, _ in facts.devices[0].hasProblem = true } == 0.5)
         #expect(Self.delay { facts, _ in facts.devices = Array(facts.devices.prefix(1)) } == 0.5)
@@ -143,7 +145,7 @@ struct MembershipFactsTests {
         #expect(Self.delay { facts, _ in facts.address = "elsewhere:7420" } == 0.5)
     }
 
-    @Test func aLoadIsToldWhenItMovedAFifthAndStaysSo() {
+    @Test func lastingLoadChangeOfAFifthIsSent() {
         #expect(Self.delay { facts, _ in facts.load.used = 5 } == 20)
         #expect(Self.delay { facts, _ in facts.load.memoryUsed = .gibibytes(40) } == 20)
         #expect(Self.delay { facts, _ in facts.load.containerCount = 0 } == 20)

@@ -82,7 +82,7 @@ struct MembershipShellTests {
                 cluster: ClusterID(rawValue: cluster),
                 sender: datagram.sender.rawValue,
                 keyring: keyring,
-                life: .init(salt: 1, firstCounter: counter)
+                session: .init(salt: 1, firstCounter: counter)
             )
             let sealed = try seal.seal(bytes)
             pool.network.carry(sealed, from: .init(ipv4: 1, port: 1), to: MembershipPool.endpoint(0))
@@ -133,7 +133,7 @@ struct MembershipShellTests {
         await pool.close()
     }
 
-    @Test func whatTheNetworkDoublesCountsOnce() async throws {
+    @Test func duplicateDatagramCountsOnce() async throws {
         let pool = try await MembershipPool(of: 4)
         pool.network.conduct { $0.doubles = true }
         _ = try await pool.joined()

@@ -12,7 +12,7 @@ import Transport
 
 struct RelayedGossipTests {
     /// Both the port and the links; all but `far` have a way.
-    private final class Recorder: PeerWays, GossipLink {
+    private final class Recorder: PeerRoutes, GossipLink {
         typealias Attempt = @Sendable (PeerApproach) async throws -> RPCClient
         let sent = Mutex<[String]>([])
         let ownedLinks = OwnedLinks()

@@ -76,7 +76,7 @@ extension RPCClientConfiguration {
         software: "godwit test",
         limits: .client.deferred,
         connectTimeout: .minutes(4),
-        lifeCheckInterval: .minutes(4)
+        keepaliveInterval: .minutes(4)
     )
 }
 

@@ -29,7 +29,7 @@ struct GossipSealTests {
             tag: tag,
             sender: sender,
             keyring: keyring,
-            life: .init(salt: salt, firstCounter: counter),
+            session: .init(salt: salt, firstCounter: counter),
             senderLimit: senderLimit
         )
     }
@@ -78,11 +78,11 @@ struct GossipSealTests {
     }
 
     @Test func livesBeginWhereNoEarlierOneWas() throws {
-        let first = try GossipSeal.Life.random(now: Timestamp(rawValue: 1_763_735_619_000_000_000))
-        let second = try GossipSeal.Life.random(now: Timestamp(rawValue: 1_763_735_620_000_000_000))
+        let first = try GossipSeal.Session.random(now: Timestamp(rawValue: 1_763_735_619_000_000_000))
+        let second = try GossipSeal.Session.random(now: Timestamp(rawValue: 1_763_735_620_000_000_000))
         #expect(first.firstCounter == 1_763_735_619_000_000)
         #expect(second.firstCounter - first.firstCounter == 1_000_000)
-        #expect(try GossipSeal.Life.random(now: .epoch).firstCounter > 0)
+        #expect(try GossipSeal.Session.random(now: .epoch).firstCounter > 0)
     }
 
     // MARK: Refusals
@@ -213,7 +213,7 @@ struct GossipSealTests {
         }
     }
 
-    @Test func anEarlierLifeDoesNotComeBack() throws {
+    @Test func earlierSessionCannotBeReplayed() throws {
         let receiver = try Self.seal(8)
         let (first, second) = (try Self.seal(7, salt: 1, from: 1_000), try Self.seal(7, salt: 2, from: 9_000))
         let old = try (0..<3).map { _ in try first.seal(Self.datagram(7, [])) }
@@ -229,10 +229,10 @@ struct GossipSealTests {
         let later = try Self.seal(7, salt: 2, from: 1_000)
         let soon = Self.start + .seconds(299)
         #expect(refusal { _ = try receiver.open(try later.seal(Self.datagram(7, [])), now: soon) } == .replayed)
-        _ = try receiver.open(try later.seal(Self.datagram(7, [])), now: Self.start + GossipSeal.lifeTimeout)
+        _ = try receiver.open(try later.seal(Self.datagram(7, [])), now: Self.start + GossipSeal.sessionTimeout)
     }
 
-    @Test func whatIsRememberedOfSendersIsBounded() throws {
+    @Test func senderCacheIsBounded() throws {
         let receiver = try Self.seal(8, senderLimit: 64)
         let busy = try Self.seal(7)
         let first = try busy.seal(Self.datagram(7, []))

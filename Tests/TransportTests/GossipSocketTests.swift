@@ -71,7 +71,7 @@ struct GossipSocketTests {
         await four.close()
     }
 
-    @Test func whatCannotBeSentIsCountedAndDoesNotStopTheRest() async throws {
+    @Test func failedSendIsCountedAndDoesNotStopOthers() async throws {
         let complaints = Mutex<[String]>([])
         let (one, _) = try await Self.open(Self.loopback()) { sentence, _ in complaints.withLock { $0.append(sentence) }
         }

@@ -54,7 +54,7 @@ struct GossipVectorTests {
                 tag: meaning.pool.isEmpty ? 0 : 0xF808_B448,
                 sender: name,
                 keyring: GossipKeyring(key: Self.bytes(meaning.key), number: meaning.number),
-                life: .init(salt: meaning.salt, firstCounter: meaning.counter)
+                session: .init(salt: meaning.salt, firstCounter: meaning.counter)
             )
         }
         #expect(try seal(sender).seal(datagram) == Self.vector(name))

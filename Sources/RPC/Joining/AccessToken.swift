@@ -26,7 +26,8 @@ package struct AccessToken: Sendable {
 
     /// The token for a key that the cluster has registered.
     package init(_ key: TokenKey, registered token: WireToken) {
-        (self.key, user) = (key, token.kind == "link" ? nil : UserID(rawValue: token.user))
+        self.key = key
+        user = token.kind == "link" ? nil : UserID(rawValue: token.user)
     }
 
     /// Reads a token's text.

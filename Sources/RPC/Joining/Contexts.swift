@@ -18,7 +18,8 @@ package struct Contexts: Sendable {
     package init?(environment: (String) -> String?) {
         func value(_ name: String) -> String? { environment(name).flatMap { $0.isEmpty ? nil : $0 } }
         guard let base = value("XDG_CONFIG_HOME") ?? value("HOME").map({ $0 + "/.config" }) else { return nil }
-        (folder, override) = (base + "/godwit", value("GODWIT_CONTEXT"))
+        folder = base + "/godwit"
+        override = value("GODWIT_CONTEXT")
     }
 
     private var choiceFile: String { folder + "/context" }

@@ -6,7 +6,7 @@ import Transport
 
 /// A method of `proto/`, declared once: clients, the router, the server and the network of the tests all read this.
 package struct Method<Request: Message, Reply: Message>: Sendable {
-    /// The field of a request that names the caller's history of the cluster.
+    /// The field of a request that names the caller's cluster lineage.
     package struct LineageField: Sendable {
         /// Reads and writes it.
         package let path: any WritableKeyPath<Request, UInt64> & Sendable
@@ -34,7 +34,7 @@ package struct Method<Request: Message, Reply: Message>: Sendable {
     ///   - lane: the connection that carries it between agents.
     ///   - since: the version of the state that all nodes must know before it is answered; nil when only the agent that
     ///     answers must know it.
-    ///   - lineage: the field that keeps out other histories of the cluster.
+    ///   - lineage: the field that keeps out other cluster lineages.
     ///   - subject: what a request names, for places that depend on it.
     ///   - repeated: the request as it may be asked twice with the effect of once; nil when twice could do harm.
     ///   - isEndless: whether a request is answered for as long as somebody listens. A stopping agent does not wait for

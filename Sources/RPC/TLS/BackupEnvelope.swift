@@ -8,8 +8,10 @@ package enum BackupEnvelope {
     package static let byteLimit = 1 << 30
 
     private static let header = Array("godwit backup 1\n".utf8)
-    private static let (plain, encrypted): (UInt8, UInt8) = (0, 1)
-    private static let (saltByteCount, digestByteCount) = (16, 32)
+    private static let plain: UInt8 = 0
+    private static let encrypted: UInt8 = 1
+    private static let saltByteCount = 16
+    private static let digestByteCount = 32
     private static let roundCount: Int32 = 600_000
     private static let purpose = "godwit backup"
 

@@ -184,7 +184,7 @@ struct PEMContents {
     var key: PrivateKey?
     var certificates: [Certificate]
 
-    /// Reads all blocks of the text; other kinds of blocks are passed over.
+    /// Reads all blocks of the text; other kinds of blocks are skipped.
     ///
     /// An encrypted key is refused like a missing one: an agent starts without anybody to type a passphrase.
     init(_ text: [UInt8]) throws {

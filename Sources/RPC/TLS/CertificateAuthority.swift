@@ -30,7 +30,7 @@ package struct CertificateAuthority: Sendable {
     /// Its scope; nil if it may issue for any identity of its cluster.
     package var delegation: Delegation? { above.isEmpty ? nil : certificate.delegation }
 
-    /// Makes a new authority for a cluster.
+    /// Makes a new CA for a cluster.
     package static func create(
         cluster: ClusterID,
         now: Timestamp,
@@ -122,7 +122,7 @@ package struct CertificateAuthority: Sendable {
     /// Creates `ca.key` (mode 0600) and `ca.crt` in a folder, which is made with mode 0700 when missing, as are those
     /// above it.
     ///
-    /// An existing authority is never overwritten: its key cannot be had again.
+    /// An existing CA is never overwritten: its key cannot be had again.
     package func save(to folder: String) throws {
         try SecretFile.makeFolder(folder, mode: 0o700)
         let hint = "a CA already exists there; name another folder, or issue with the existing one"
@@ -171,7 +171,7 @@ package struct CertificateAuthority: Sendable {
     /// Issues the same identity again: a new certificate with a new end.
     ///
     /// The key stays unless `hasNewKey`. It lives as long as the old certificate did, unless told otherwise. The
-    /// bundle's other authorities are kept, so that a renewal does not end the trust in another site's.
+    /// bundle's other CAs are kept, so that a renewal does not end the trust in another site's.
     ///
     /// - Throws: `TLSError` when the bundle is of another cluster.
     package func renew(
@@ -203,7 +203,7 @@ package struct CertificateAuthority: Sendable {
     /// `identity` is who asks, as a handshake has shown it. Gives the certificate and those above it in PEM: no secret.
     /// `allowsUsers` is for invitations: the certificate of a user is never renewed by an agent.
     ///
-    /// - Throws: `TLSError`: with code `wrongPeer` when the request is for somebody else, or this authority may not
+    /// - Throws: `TLSError`: with code `wrongPeer` when the request is for somebody else, or this CA may not
     ///   vouch for the node.
     package func answer(
         _ request: [UInt8],
@@ -285,7 +285,7 @@ package struct CertificateAuthority: Sendable {
                 (NID_commonName, identity.commonName),
             ],
             notBefore: now - Self.clockTolerance,
-            // A certificate that outlives its authority would be refused without anybody understanding why.
+            // A certificate that outlives its CA would be refused without anybody understanding why.
             notAfter: min(now + lifetime, certificate.notAfter),
             extensions: [
                 (NID_basic_constraints, "critical,CA:FALSE"),

@@ -106,7 +106,7 @@ package struct PendingCertificate: Sendable {
     private let wanted: PeerIdentity
     private let key: PrivateKey
 
-    /// Makes a new key for the identity of a bundle, or for another one that is to trust the same authorities.
+    /// Makes a new key for the identity of a bundle, or for another one that is to trust the same CAs.
     ///
     /// With `keyFile` the key is kept there, and one that is there already is used again.
     package init(of bundle: IdentityBundle, for other: PeerIdentity? = nil, keyFile: String? = nil) throws {
@@ -124,8 +124,8 @@ package struct PendingCertificate: Sendable {
 
     /// The new bundle with what an issuer answered.
     ///
-    /// It must be of the identity that was asked for, for the new key, from an authority that is trusted already, valid
-    /// now, and as a renewal for longer. The authorities that the old bundle trusts stay.
+    /// It must be of the identity that was asked for, for the new key, from a CA that is trusted already, valid
+    /// now, and as a renewal for longer. The CAs that the old bundle trusts stay.
     ///
     /// `authorities` are trusted besides those in the old bundle; `revocations` is what peers will judge it by.
     ///

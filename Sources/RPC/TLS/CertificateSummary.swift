@@ -9,7 +9,7 @@ package struct CertificateSummary: Sendable, Hashable {
     package let issued: Timestamp
     /// Last moment at which it is valid.
     package let notAfter: Timestamp
-    /// The authority at the end of the chain that a handshake has verified: SHA-256 of its certificate, 64 digits.
+    /// The CA at the end of the chain that a handshake has verified: SHA-256 of its certificate, 64 digits.
     ///
     /// Empty when the certificate was read from a file.
     package let authority: String
@@ -20,7 +20,6 @@ package struct CertificateSummary: Sendable, Hashable {
     /// Of the registered key of a user; nil for any other certificate.
     package internal(set) var keyHash: String?
 
-    /// Takes the values as they are.
     package init(
         identity: PeerIdentity,
         serial: String,

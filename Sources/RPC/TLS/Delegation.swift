@@ -10,7 +10,7 @@ package struct Delegation: Sendable, Hashable {
 
     package init(site: SiteID?) { self.site = site }
 
-    /// Reads a URI name; nil when it is not that of a delegate.
+    /// Reads a URI name; nil when it is not that of an intermediate CA.
     init?(uri: String) {
         guard let parts = URLParts(uri, scheme: "spiffe")?.segments else { return nil }
         guard parts.last == "delegate", isLabel(parts[0]) else { return nil }

@@ -1,12 +1,12 @@
 /// The credentials of a node or user: a private key, its certificate, and the trusted CAs.
 ///
 /// It is one PEM file, so that an administrator has one thing to copy: key first, then the certificate, then the
-/// authorities'.
+/// CAs'.
 package struct IdentityBundle: Sendable {
     /// Who the certificate is for.
     package let identity: PeerIdentity
     package let certificate: Certificate
-    /// Authorities whose certificates are accepted from others; at least one.
+    /// CAs whose certificates are accepted from others; at least one.
     package let authorities: [Certificate]
     /// The intermediate CAs that are presented with the certificate; usually none.
     package let chain: [Certificate]
@@ -69,7 +69,7 @@ package struct IdentityBundle: Sendable {
     /// The CA of this bundle at which its certificate's chain ends, if any.
     package var ownAuthority: Certificate? { certificate.authority(among: authorities, through: chain) }
 
-    /// The same bundle, which trusts these authorities as well.
+    /// The same bundle, which trusts these CAs as well.
     package func trusting(_ more: [Certificate]) -> IdentityBundle {
         var known = Set(authorities.map(\.fingerprint))
         let added = more.filter { known.insert($0.fingerprint).inserted }
@@ -130,7 +130,7 @@ package struct IdentityBundle: Sendable {
     }
 }
 
-/// The certificates of authorities in a PEM text; other certificates are passed over.
+/// The certificates of CAs in a PEM text; other certificates are skipped.
 ///
 /// `place` names the text in errors.
 ///

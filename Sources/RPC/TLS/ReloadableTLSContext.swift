@@ -18,7 +18,7 @@ package final class ReloadableTLSContext: Sendable {
     private struct State {
         var bundle: IdentityBundle
         var summary: CertificateSummary
-        /// Authorities besides those in the file.
+        /// CAs besides those in the file.
         var authorities: [Certificate]
         var stamp: FileStamp?
         var problem: String?
@@ -27,7 +27,7 @@ package final class ReloadableTLSContext: Sendable {
 
     /// Reads the file.
     ///
-    /// `authorities` are trusted besides those in the file: the replicated trust bundle of several authorities.
+    /// `authorities` are trusted besides those in the file: the replicated trust bundle of several CAs.
     ///
     /// - Throws: `TLSError`.
     package init(
@@ -62,7 +62,7 @@ package final class ReloadableTLSContext: Sendable {
 
     /// Reloads the file if it has changed; otherwise costs one `stat(2)`.
     ///
-    /// - Returns: whether new connections show another certificate or trust other authorities than before.
+    /// - Returns: whether new connections show another certificate or trust other CAs than before.
     /// - Throws: `TLSError` once for each change of the file that cannot be used; `problem` tells it as long as it
     ///   lasts.
     @discardableResult
@@ -92,10 +92,10 @@ package final class ReloadableTLSContext: Sendable {
     /// The identity that new connections show, with its key.
     package var bundle: IdentityBundle { state.withLock(\.bundle) }
 
-    /// Authorities that are trusted besides those in the file.
+    /// CAs that are trusted besides those in the file.
     package var furtherAuthorities: [Certificate] { state.withLock(\.authorities) }
 
-    /// Fingerprints (digits) of all authorities that are trusted now.
+    /// Fingerprints (digits) of all CAs that are trusted now.
     package var trusted: Set<String> {
         state.withLock { Set(($0.bundle.authorities + $0.authorities).map(\.fingerprintDigits)) }
     }
@@ -115,7 +115,7 @@ package final class ReloadableTLSContext: Sendable {
         try reloadIfChanged()
     }
 
-    /// Trusts these authorities besides those in the file; the ones of an earlier call are forgotten.
+    /// Trusts these CAs besides those in the file; the ones of an earlier call are forgotten.
     ///
     /// - Throws: `TLSError`; nothing has changed then.
     package func trust(_ authorities: [Certificate]) throws {

@@ -209,7 +209,7 @@ package final class RevocationList: Sendable {
 
     /// Whether a certificate of a peer's chain is refused.
     ///
-    /// An authority has no identity; it can be revoked by its serial number.
+    /// A CA has no identity; it can be revoked by its serial number.
     func revokes(_ certificate: Certificate) -> Bool {
         let isEmpty = contents.withLock { $0.serials.isEmpty && $0.identities.isEmpty && $0.users.disabled.isEmpty }
         // Most clusters revoke nothing, most of the time.

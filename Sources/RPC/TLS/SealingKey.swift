@@ -24,7 +24,8 @@ package struct SealingKey: Sendable, CustomReflectable {
         guard unsafe key != nil, unsafe EVP_PKEY_get_raw_public_key(key, &bytes, &count) == 1 else {
             throw TLSError.library("reading a sealing key")
         }
-        (self.secret, publicKey) = (secret, bytes)
+        self.secret = secret
+        publicKey = bytes
     }
 
     /// Seals a message for the owner of a public key; it opens only for the same `purpose`.

@@ -4,7 +4,7 @@ import Synchronization
 
 /// A signature with its certificate chain, which authenticates a forwarded message.
 package struct Signature: Sendable {
-    /// In PEM: the signer's certificate, then those between it and its authority.
+    /// In PEM: the signer's certificate, then those between it and its CA.
     package var certificates: [UInt8]
     /// As libcrypto writes it: DER for ECDSA.
     package var bytes: [UInt8]

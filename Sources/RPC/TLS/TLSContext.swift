@@ -11,7 +11,7 @@ package enum TLSRole: Sendable {
 /// The TLS settings of a client or server: mutual TLS 1.3 only, without tickets or a session cache.
 ///
 /// No host name is checked: the identity in the peer's certificate is, by whoever uses the connection. Certificate, key
-/// and trusted authorities can be exchanged while connections are open (`use`): those that are made later have the new
+/// and trusted CAs can be exchanged while connections are open (`use`): those that are made later have the new
 /// ones.
 package final class TLSContext: Sendable {
     package let role: TLSRole
@@ -21,7 +21,7 @@ package final class TLSContext: Sendable {
     package let revocations: RevocationList
     let settings: Mutex<LibSSLContext>
 
-    /// Makes a context that shows the bundle's certificate and trusts the bundle's authorities and the further ones.
+    /// Makes a context that shows the bundle's certificate and trusts the bundle's CAs and the further ones.
     package init(
         _ role: TLSRole,
         _ bundle: IdentityBundle,
@@ -41,7 +41,7 @@ package final class TLSContext: Sendable {
         OPENSSL_init_crypto(LibSSL.options | UInt64(OPENSSL_INIT_NO_ADD_ALL_CIPHERS), nil)
     }
 
-    /// Shows another certificate of the same identity, and trusts these authorities only, in connections that are made
+    /// Shows another certificate of the same identity, and trusts these CAs only, in connections that are made
     /// from now on.
     ///
     /// - Throws: `TLSError`; the context is as it was then.
@@ -72,7 +72,7 @@ package final class TLSContext: Sendable {
 final class LibSSLContext: @unchecked Sendable {
     let pointer: OpaquePointer
     let bundle: IdentityBundle
-    /// What goes with a signature: the certificate and those between it and its authority, in PEM.
+    /// What goes with a signature: the certificate and those between it and its CA, in PEM.
     let certificates: [UInt8]
     /// Kept here, so that cached results are dropped when the trusted CAs change.
     let signers = KnownSigners()

@@ -10,7 +10,7 @@ package struct TLSError: Error, Sendable, Equatable, CustomStringConvertible {
     package enum Code: String, Sendable {
         /// The certificate does not say who it is for.
         case identityInvalid
-        /// The certificate is not signed by an authority that this side trusts.
+        /// The certificate is not signed by a CA that this side trusts.
         case authorityUnknown
         /// The certificate is not valid at this time.
         case certificateExpired

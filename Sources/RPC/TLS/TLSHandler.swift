@@ -6,7 +6,7 @@ package import NIO
 
 /// Tells the handlers behind a `TLSHandler` that the handshake is done.
 package struct TLSHandshakeCompletion: Sendable {
-    /// Who the peer's certificate says it is; its authority was checked, its cluster was not.
+    /// Who the peer's certificate says it is; its CA was checked, its cluster was not.
     package let peer: Result<PeerIdentity, TLSError>
     /// SHA-256 of the peer's certificate.
     package let fingerprint: String

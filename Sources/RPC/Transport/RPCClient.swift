@@ -16,20 +16,20 @@ package struct RPCClientConfiguration: Sendable {
     /// Time for the TCP connection.
     package var connectTimeout: TimeAmount
     /// The keepalive interval while calls are open: a silent agent is pinged after one, and given up after two.
-    package var lifeCheckInterval: TimeAmount
+    package var keepaliveInterval: TimeAmount
 
     package init(
         software: String,
         limits: RPCLimits = .client,
         versions: ClosedRange<ProtocolVersion> = ProtocolVersion.supported,
         connectTimeout: TimeAmount = .seconds(5),
-        lifeCheckInterval: TimeAmount = .seconds(10)
+        keepaliveInterval: TimeAmount = .seconds(10)
     ) {
         self.software = software
         self.limits = limits
         self.versions = versions
         self.connectTimeout = connectTimeout
-        self.lifeCheckInterval = lifeCheckInterval
+        self.keepaliveInterval = keepaliveInterval
     }
 }
 
@@ -132,7 +132,8 @@ package final class RPCClient: Sendable {
             valueType: RPCClientConnection.self,
             eventLoop: eventLoop
         )
-        let (channel, greeting): (any Channel, EventLoopFuture<ClientGreeting>)
+        let channel: any Channel
+        let greeting: EventLoopFuture<ClientGreeting>
         do {
             // After a failure nothing touches the event loop: its end may be the cause.
             (channel, greeting) = try await connecting.flatMapThrowing { channel in

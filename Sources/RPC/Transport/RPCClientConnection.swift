@@ -349,7 +349,7 @@ final class RPCClientConnection: ChannelInboundHandler {
             return
         }
         calls[stream] = call
-        if lifeCheck == nil { watchLife() }
+        if lifeCheck == nil { scheduleKeepalive() }
         outbound.writeRequest(
             stream: stream,
             flags: receiver.outbox == nil ? 0 : FrameHeader.bothWaysFlag,
@@ -442,8 +442,8 @@ final class RPCClientConnection: ChannelInboundHandler {
     /// Pings a silent agent, and closes the connection if it stays silent.
     ///
     /// Only while calls are open: an idle connection wakes nobody.
-    private func watchLife() {
-        let interval = configuration.lifeCheckInterval
+    private func scheduleKeepalive() {
+        let interval = configuration.keepaliveInterval
         lifeCheck = context?.eventLoop.assumeIsolated().scheduleTask(in: interval) { [weak self] () -> Void in
             guard let self else { return }
             if self.calls.isEmpty {
@@ -453,7 +453,7 @@ final class RPCClientConnection: ChannelInboundHandler {
                 self.hasHeardSinceCheck = false
                 self.outbound.writeFrame(.ping, stream: 0, ByteBuffer(integer: UInt64(0)))
                 self.flushFrames()
-                self.watchLife()
+                self.scheduleKeepalive()
             } else {
                 self.abandon(
                     RPCFailure(

@@ -13,7 +13,7 @@ package enum CallEvidence: Sendable, Equatable {
     /// Another agent passed it on with the caller's signature.
     case signature(RequestStamp, through: NodeID)
     /// By the unsigned assertion of the forwarding agent.
-    case word(of: NodeID)
+    case assertion(of: NodeID)
     /// By a voter that has already checked and audited the operation as the leader.
     case recorded
 }
@@ -102,7 +102,7 @@ package struct Authenticator: Authenticating {
             }
         }
         if await replica.votes(agent) {
-            if method.effect == .view { return (named, .word(of: agent)) }
+            if method.effect == .view { return (named, .assertion(of: agent)) }
             if case .handedOn = method.effect, isForHolder { return (named, .recorded) }
         }
         do {
@@ -110,7 +110,7 @@ package struct Authenticator: Authenticating {
         } catch {
             let isOpen = await !replica.state.access.isEnforced(.unsignedActs)
             // Where an assertion suffices, so does an unverifiable signature: the agent could have omitted it.
-            if isOpen, !error.isFinal { return (named, .word(of: agent)) }
+            if isOpen, !error.isFinal { return (named, .assertion(of: agent)) }
             guard method.right == .user(.read), method.scope != .output, !error.isFinal else {
                 throw RPCFailure(.forbidden, "node \(agent) passed this on for \(named) without proof: \(error.text)")
             }
@@ -125,7 +125,7 @@ package struct Authenticator: Authenticating {
             // The caller gets no more access than the forwarding agent has.
             guard case .user(let cluster, let user, let right) = named else { return (sender, .connection) }
             let common = UserRight(right.permissions.intersection(.read))
-            return (.user(cluster: cluster, user: user, right: common), .word(of: agent))
+            return (.user(cluster: cluster, user: user, right: common), .assertion(of: agent))
         }
     }
 
@@ -151,16 +151,16 @@ package struct Authenticator: Authenticating {
     }
 
     /// Why a forwarded request could not be authenticated.
-    private struct Doubt: Error {
+    private struct Unauthenticated: Error {
         /// The reason and the remedy.
         let text: String
         /// Whether the request is refused even where the forwarding agent's assertion would suffice.
         var isFinal = false
     }
 
-    private func stamp(of request: RPCRequest) throws(Doubt) -> RequestStamp {
+    private func stamp(of request: RPCRequest) throws(Unauthenticated) -> RequestStamp {
         guard let signed = SignedRequest(request) else {
-            throw Doubt(
+            throw Unauthenticated(
                 text:
                     "it is not signed. Upgrade the program that asks, or let it ask the leader, which `godwit status` names; "
                     + "an administrator can allow it with `godwit access relax signed-requests`"
@@ -168,21 +168,21 @@ package struct Authenticator: Authenticating {
         }
         let signedBy: PeerIdentity
         do { signedBy = try signed.signer(judgedBy: signer) } catch {
-            throw Doubt(
+            throw Unauthenticated(
                 text:
                     "\(error). Ask another agent, or an administrator for a certificate that all agents trust (`godwit ca issue`)",
                 isFinal: (error as? TLSError)?.code == .certificateRevoked
             )
         }
         guard signedBy == request.peer else {
-            throw Doubt(
+            throw Unauthenticated(
                 text: "it was signed by \(signedBy). Ask another agent, and tell an administrator",
                 isFinal: true
             )
         }
         let moment = now()
         guard (moment - RequestStamp.tolerance...moment + RequestStamp.tolerance).contains(signed.time) else {
-            throw Doubt(
+            throw Unauthenticated(
                 text: "it was not signed within \(RequestStamp.tolerance.text) of \(moment), the time on node \(node). "
                     + "Set the clock that is wrong, or ask the leader, which `godwit status` names"
             )
@@ -208,7 +208,7 @@ package struct Authenticator: Authenticating {
         case .signature(let stamp, let agent):
             act.stamp = stamp
             act.origin.agent = agent
-        case .word(let agent):
+        case .assertion(let agent):
             act.origin.agent = agent
             act.origin.isProved = false
         }
@@ -222,13 +222,14 @@ package struct Authenticator: Authenticating {
                 }
             }
             if act.stamp != nil, method.repeated(request) == nil { try await replica.requireNotReplayed(act) }
-            try await RunningAct.with(act, body)
+            try await AuditedOperation.with(act, body)
         } catch {
             throw RPCFailure(refusing: error) ?? error
         }
     }
 
-    private func handOn(_ act: UserRequest, to verb: String, _ request: RPCRequest, _ method: MethodFacts) async throws {
+    private func handOn(_ act: UserRequest, to verb: String, _ request: RPCRequest, _ method: MethodFacts) async throws
+    {
         _ = try request.decode(WireSignedRequest.self)
         let state = await replica.state
         let name = method.subject(request).name

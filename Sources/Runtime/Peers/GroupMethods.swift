@@ -16,7 +16,7 @@ extension Method<WireRaftDelivery, WireRaftReceipt> {
 }
 
 extension Method<WireProposeRequest, WireProposeReply> {
-    /// Hands commands to the leader, or asks it for the right to run containers.
+    /// Hands commands to the leader, or asks it for the lease.
     static let propose = Self(
         .propose,
         place: .here,
@@ -55,7 +55,7 @@ extension PeerLink {
     /// `pause` announces by how much the next request will be delayed.
     ///
     /// - Returns: the leader's last log index, which must be applied before the lease is valid; nil if it is refused.
-    package func renewRightToRun(
+    package func renewLease(
         from leader: NodeID,
         keeping revision: UInt64 = 0,
         pause: Duration = .zero,

@@ -21,14 +21,14 @@ package protocol PeerDelegate: Sendable {
     func propose(_ commands: [[UInt8]], of identity: PeerIdentity) async throws -> ProposeAnswer
 
     /// Confirms leadership and renews a node's lease; returns the last log index, or nil if the lease is refused.
-    func renewRightToRun(of node: NodeID, keeping revision: UInt64, pause: Duration) async -> LogIndex?
+    func renewLease(of node: NodeID, keeping revision: UInt64, pause: Duration) async -> LogIndex?
 
     /// Makes an agent a member; only called while this agent leads, as far as it knows.
     ///
     /// `identity` is a node's, by its certificate.
     func join(_ request: JoinRequest, from identity: PeerIdentity) async throws -> JoinAnswer
 
-    /// Whether a node's member was taken out of the cluster for good; called on an event loop, so it must not wait.
+    /// Whether a node's member was taken out of the cluster permanently; called on an event loop, so it must not wait.
     func hasLeft(_ node: NodeID, member: RaftMemberID) -> Bool
 
     /// This agent's Raft status; called on an event loop, so it must not block.
@@ -56,7 +56,7 @@ package struct GroupRoutes: Sendable {
     package var routes: [Route] {
         var raft = Route(atOnce: .raft, deliver)
         // Acknowledgements serve only flow control and can be deferred, unless a large delivery holds up the next.
-        raft.mayWait = { $0.payload.readableBytes <= PeerSettings.patientByteLimit }
+        raft.mayWait = { $0.payload.readableBytes <= PeerSettings.deferredAckByteLimit }
         return [
             raft,
             Route(atOnce: .peerPing, pong),
@@ -67,7 +67,7 @@ package struct GroupRoutes: Sendable {
 
     private func propose(_ request: WireProposeRequest, _ call: RPCCall) async throws -> WireProposeReply {
         guard !request.commands.isEmpty else {
-            let index = await delegate.renewRightToRun(
+            let index = await delegate.renewLease(
                 of: try call.request.callingNode(),
                 keeping: request.siteRevision,
                 pause: .milliseconds(min(request.pauseMilliseconds, 5000))

@@ -22,7 +22,7 @@ package final class OtherNodes: Sendable {
     private static let pause: Duration = .seconds(2)
 
     /// The result of asking a node for its status.
-    package struct Word: Sendable {
+    package struct StatusProbe: Sendable {
         /// Why it does not answer; nil when it does.
         package var silence: RPCFailure?
         /// Nil if the node does not answer, or is still starting.
@@ -100,22 +100,22 @@ package final class OtherNodes: Sendable {
     }
 
     /// Asks nodes for their status and problems.
-    package func words(of nodes: [NodeID]) async -> [NodeID: Word] {
+    package func statuses(of nodes: [NodeID]) async -> [NodeID: StatusProbe] {
         await gather(nodes) { [self] node in
             async let pong = result { try await self.link.ping(node, timeout: self.timeout) }
             let status = await result {
                 try await self.ask(.status, WireStatusRequest(), of: node)
             }
-            var word = Word()
+            var probe = StatusProbe()
             switch await pong {
-            case .success(let reply): word.isOutsideGroup = reply.member == nil
-            case .failure(let failure): word.silence = failure
+            case .success(let reply): probe.isOutsideGroup = reply.member == nil
+            case .failure(let failure): probe.silence = failure
             }
             switch status {
-            case .success(let reply): word.status = reply
-            case .failure(let failure): word.reserve = failure
+            case .success(let reply): probe.status = reply
+            case .failure(let failure): probe.reserve = failure
             }
-            return word
+            return probe
         }
     }
 

@@ -23,7 +23,7 @@ package struct PeerSettings: Sendable {
     /// After the first accepted delivery, our address is repeated only at this interval, in case the peer has lost it.
     static let deliveriesPerAddress = 16
     /// Larger deliveries are acknowledged at once.
-    static let patientByteLimit = 16 << 10
+    static let deferredAckByteLimit = 16 << 10
     /// The limit on unacknowledged bytes to one peer.
     var bytesInFlight = 4 << 20
     /// The delay after the first failure to connect; it doubles with each further one, and half of it is jitter.
@@ -32,7 +32,7 @@ package struct PeerSettings: Sendable {
     /// Time for the TCP connection, and again for the handshake.
     var connectTimeout = TimeAmount.seconds(2)
     /// A peer that owes answers and is silent for twice as long is given up.
-    var lifeCheckInterval = TimeAmount.seconds(2)
+    var keepaliveInterval = TimeAmount.seconds(2)
     /// The flow-control window of relayed bulk transfers: enough for 1 Gbit/s at a round trip of 16 ms.
     static let relayedWindowBytes = 4 << 20
 
@@ -56,7 +56,7 @@ struct PeerContext: Sendable {
     let chance: @Sendable () -> Double
     let observe: @Sendable (PeerEvent) -> Void
     /// Nil if peers are reached only directly.
-    let ways: (any PeerWays)?
+    let ways: (any PeerRoutes)?
 }
 
 /// The connection to one node on one lane; it is opened on demand, kept open, and reopened with backoff.
@@ -350,7 +350,7 @@ final class PeerConnection: Sendable {
     }
 
     /// Abandons the current backoff or attempt, because a route has appeared.
-    func foundWay() {
+    func routeAppeared() {
         state.withLock { state in
             state.failureCount = 0
             switch state.phase {
@@ -363,7 +363,7 @@ final class PeerConnection: Sendable {
         }
     }
 
-    /// Closes the connection for good.
+    /// Closes the connection permanently.
     func end() async {
         let (phase, waiters) = state.withLock { state in
             defer { (state.phase, state.waiters) = (.ended, [:]) }

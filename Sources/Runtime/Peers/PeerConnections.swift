@@ -26,7 +26,7 @@ package enum PeerEvent: Sendable {
 /// Tracks which nodes reject this agent's Raft messages or certificate, for `godwit status`.
 package final class PeerRefusals: Sendable {
     /// How long a refusal is reported; a node that is not contacted again may accept this agent by then.
-    private static let life = Duration.seconds(60)
+    private static let lifetime = Duration.seconds(60)
     private let refusals = Mutex<[NodeID: (problem: Problem, at: ContinuousClock.Instant)]>([:])
 
     package init() {}
@@ -58,7 +58,7 @@ package final class PeerRefusals: Sendable {
     /// One problem for each node, by name.
     package var problems: [Problem] {
         refusals.withLock { refusals in
-            refusals = refusals.filter { $0.value.at.duration(to: .now) < Self.life }
+            refusals = refusals.filter { $0.value.at.duration(to: .now) < Self.lifetime }
             return refusals.sorted { $0.key < $1.key }.map(\.value.problem)
         }
     }
@@ -140,7 +140,7 @@ package final class PeerConnections: PeerLink {
         software: String,
         group: any EventLoopGroup,
         settings: PeerSettings = PeerSettings(),
-        ways: (any PeerWays)? = nil,
+        ways: (any PeerRoutes)? = nil,
         generator: SeededGenerator,
         now: @escaping @Sendable () -> ContinuousClock.Instant = { .now },
         tls: @escaping @Sendable () throws -> TLSContext,
@@ -220,9 +220,9 @@ package final class PeerConnections: PeerLink {
     }
 
     /// Retries at once, because a route to the node has appeared.
-    package func foundWay(to node: NodeID) {
+    package func routeAppeared(to node: NodeID) {
         for lane in MethodLane.allCases {
-            connections.withLock { $0?[Key(node: node, lane: lane)] }?.foundWay()
+            connections.withLock { $0?[Key(node: node, lane: lane)] }?.routeAppeared()
         }
     }
 
@@ -313,7 +313,7 @@ package final class PeerConnections: PeerLink {
         for connection in ended { await connection.end() }
     }
 
-    /// Closes all connections for good.
+    /// Closes all connections permanently.
     package func shutdown() async {
         let ended = connections.withLock { connections in
             defer { connections = nil }

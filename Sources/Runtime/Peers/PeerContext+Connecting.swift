@@ -81,7 +81,7 @@ extension PeerContext {
             software: software,
             limits: limits,
             connectTimeout: settings.connectTimeout,
-            lifeCheckInterval: settings.lifeCheckInterval
+            keepaliveInterval: settings.keepaliveInterval
         )
     }
 }

@@ -87,7 +87,10 @@ package struct ClusterRecovery: Sendable {
         }
         node = record.node
         records = produced.waiting
-        (self.membership, self.state, self.decisions, self.forgotten) = (membership, state, decisions, forgotten)
+        self.membership = membership
+        self.state = state
+        self.decisions = decisions
+        self.forgotten = forgotten
         lastIndex = persisted.entries.last?.index ?? persisted.snapshot.metadata.index
         term = persisted.hardState.term
         lastTime = stored.retained.reversed().reduce(Self.newestTime(of: stored.entries)) { found, entry in

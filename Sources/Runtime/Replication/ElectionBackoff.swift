@@ -27,7 +27,7 @@ struct ElectionBackoff {
         return factor > before
     }
 
-    /// Takes note that the connection to the leader has ended.
+    /// Records that the connection to the leader has ended.
     mutating func leaderEnded() { leadership?.since -= Self.shortTerm }
 
     /// The multiplier for the configured election timeout.

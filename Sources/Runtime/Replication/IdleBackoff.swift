@@ -17,7 +17,7 @@ package final class IdleBackoff: Sendable {
     private struct State {
         var isLeaderKnown = false
         var stirred: (cluster: ContinuousClock.Instant, jobs: ContinuousClock.Instant) = (.now, .now)
-        var naps: [UInt64: (concern: Concern, task: Task<Void, any Error>)] = [:]
+        var sleepers: [UInt64: (concern: Concern, task: Task<Void, any Error>)] = [:]
         var lastNap: UInt64 = 0
     }
 
@@ -32,7 +32,7 @@ package final class IdleBackoff: Sendable {
     }
 
     /// Whether a task is sleeping beyond its normal period.
-    var hasSleepers: Bool { state.withLock { !$0.naps.isEmpty } }
+    var hasSleepers: Bool { state.withLock { !$0.sleepers.isEmpty } }
 
     /// Whether ``wait(_:minding:)`` would take longer now.
     package func isIdle(minding concern: Concern) -> Bool { state.withLock { isIdle($0, concern) } }
@@ -51,7 +51,7 @@ package final class IdleBackoff: Sendable {
         } onCancel: {
             nap.cancel()
         }
-        state.withLock { $0.naps[number] = nil }
+        state.withLock { $0.sleepers[number] = nil }
         if case .failure = result { try await Ticker.wait(period) }
     }
 
@@ -60,24 +60,24 @@ package final class IdleBackoff: Sendable {
             guard isIdle(state, concern) else { return nil }
             let nap = Task(name: "idle backoff") { [period] in try await Ticker.wait(period) }
             state.lastNap += 1
-            state.naps[state.lastNap] = (concern, nap)
+            state.sleepers[state.lastNap] = (concern, nap)
             return (state.lastNap, nap)
         }
     }
 
     /// Reports a change; a `cluster` change wakes every sleeper.
-    func stir(_ news: Concern) {
-        let naps = state.withLock { state in
+    func noteChange(_ news: Concern) {
+        let sleepers = state.withLock { state in
             state.stirred.jobs = .now
             if news == .cluster { state.stirred.cluster = state.stirred.jobs }
-            return state.naps.values.filter { news == .cluster || $0.concern == .jobs }
+            return state.sleepers.values.filter { news == .cluster || $0.concern == .jobs }
         }
-        for nap in naps { nap.task.cancel() }
+        for nap in sleepers { nap.task.cancel() }
     }
 
     func leaderChanged(isKnown: Bool) {
         state.withLock { $0.isLeaderKnown = isKnown }
-        stir(.cluster)
+        noteChange(.cluster)
     }
 }
 

@@ -16,7 +16,8 @@ struct LoggedCommand {
 
     /// Bytes of a command before it is compressed; every member decodes it while other entries wait.
     static let commandByteLimit = 4 << 20
-    private static let (version, packedVersion): (UInt8, UInt8) = (1, 2)
+    private static let version: UInt8 = 1
+    private static let packedVersion: UInt8 = 2
     private static let headerBytes = 17
 
     init(proposer: RaftMemberID, number: UInt64, command: Command) {
@@ -130,7 +131,7 @@ struct ForwardQueue {
         return taken
     }
 
-    /// Takes note that a call has been answered, or was given up.
+    /// Records that a call has been answered, or was given up.
     mutating func ended() { callsInFlight -= 1 }
 
     /// Removes and returns the unsent proposals after a change of leader.
@@ -200,7 +201,7 @@ struct OpenProposals {
     }
 
     /// Caps every waiter's deadline.
-    func hurry(until deadline: ContinuousClock.Instant) {
+    func shortenTimeouts(until deadline: ContinuousClock.Instant) {
         for waiter in waiters.values { waiter.deadline = min(waiter.deadline, deadline) }
     }
 
@@ -215,7 +216,7 @@ struct OpenProposals {
         forwards[leader]?.takeBatch() ?? []
     }
 
-    /// Takes note that a call to a leader has been answered.
+    /// Records that a call to a leader has been answered.
     mutating func callEnded(_ leader: RaftMemberID) {
         forwards[leader]?.ended()
         if forwards[leader]?.isIdle == true { forwards[leader] = nil }
@@ -257,7 +258,7 @@ package struct ReplicaStatus: Sendable {
     /// What a leader knows about the others.
     package var peers: [PeerStatus]
     /// Why this member has stopped applying entries; nil if it has not.
-    var standstill: String?
+    var haltReason: String?
 
     /// Whether this member leads.
     package var isLeader: Bool { leader == member }

@@ -142,10 +142,14 @@ extension ArchivedJob {
     init?(_ archived: ArchivedRecord, summary: (JobRecord) -> [UInt8]) {
         guard let job = archived.record as? JobRecord, let bytes = try? StateCoding.encode(job) else { return nil }
         self.init(number: archived.number, id: job.id)
-        (name, state, submitted, ended) = (job.specification.name, job.state, job.submitted, job.ended ?? job.submitted)
+        name = job.specification.name
+        state = job.state
+        submitted = job.submitted
+        ended = job.ended ?? job.submitted
         jobNumber = job.indexedNumber
         array = job.indexingParent
         submission = job.idempotencyKey.map { Self.submission(by: job.submitter, key: $0) }
-        (self.summary, record) = (Data(summary(job)), Data(bytes))
+        self.summary = Data(summary(job))
+        record = Data(bytes)
     }
 }

@@ -31,7 +31,7 @@ extension Replica {
     ///
     /// It elects itself again and again then, and loses each term when it cannot write it.
     package var lastIndexOfStalledSoleVoter: LogIndex? {
-        lastFailure != nil && soleVoter == member && standstill == nil && !isClosed ? node.lastIndex : nil
+        lastFailure != nil && soleVoter == member && haltReason == nil && !isClosed ? node.lastIndex : nil
     }
 
     /// The term that this member leads; nil when it does not lead.
@@ -55,13 +55,13 @@ extension Replica {
             lastLeaderContact: [node.lastLeaderContact, ledUntil, followed?.contact].compactMap(\.self).max(),
             leaderHeardUntil: node.leaderHeardUntil,
             peers: node.peers,
-            standstill: standstill
+            haltReason: haltReason
         )
     }
 
     /// Takes messages of other members.
     package func receive(_ messages: [Raft.Message]) {
-        guard standstill == nil, !isClosed else { return }
+        guard haltReason == nil, !isClosed else { return }
         let now = clock()
         for message in messages { node.receive(message, now: now) }
         pump()
@@ -78,14 +78,14 @@ extension Replica {
         if !isView { node.wasAnswered(by: leader, pause: pause, now: clock()) }
     }
 
-    /// Takes note that the connection to a node has ended, as it does when its agent is killed.
+    /// Records that the connection to a node has ended, as it does when its agent is killed.
     package func lostConnection(to other: NodeID) {
         guard !isView, let record = state.node(other), record.owner == nil else { return }
         let member = RaftMemberID(rawValue: record.member)
         if node.leader == member {
             electionBackoff.leaderEnded()
             // A pause ends with the connection, so the leader has to be asked again.
-            idleBackoff.stir(.jobs)
+            idleBackoff.noteChange(.jobs)
         }
         node.lostConnection(to: member, now: clock())
         rearm()

@@ -24,7 +24,7 @@ extension Replica {
     ///     decides by itself.
     /// - Returns: what became of each, once that is durable and applied here.
     /// - Throws: `StorageError` when nothing was changed because of this node's disk; ``ReplicationError`` when a
-    ///   majority could not be asked, or when it is not known whether the change will be made.
+    ///   quorum could not be asked, or when it is not known whether the change will be made.
     @discardableResult
     package func propose(
         _ commands: [Command],
@@ -55,7 +55,7 @@ extension Replica {
         defer { metrics.commit.record(duration: began.duration(to: clock())) }
         let numbers = proposals.takeNumbers(commands.count)
         let encoded = try zip(numbers, commands).map { number, command in
-            try entry(of: RunningAct.current?.attributed(command) ?? command, number: number)
+            try entry(of: AuditedOperation.current?.attributed(command) ?? command, number: number)
         }
         return try await hand(over: encoded, numbers: numbers, began: began, in: term)
     }
@@ -90,7 +90,7 @@ extension Replica {
         while true {
             let rest = encoded.dropFirst(done.count).map { $0 }
             let left = numbers.dropFirst(done.count)
-            if let standstill { throw ReplicationError(isUnknown: false, description: standstill) }
+            if let haltReason { throw ReplicationError(isUnknown: false, description: haltReason) }
             if isClosed {
                 throw ReplicationError(isUnknown: false, description: "This agent has stopped; ask another one.")
             }
@@ -207,17 +207,17 @@ extension Replica {
     }
 
     /// Limits pending and future proposals to one second, because this agent is stopping and may be unreachable.
-    package func hurry() {
-        guard !isAlone, hurried == nil else { return }
-        hurried = clock()
-        proposals.hurry(until: clock() + haste)
+    package func shortenTimeouts() {
+        guard !isAlone, shutdownStart == nil else { return }
+        shutdownStart = clock()
+        proposals.shortenTimeouts(until: clock() + shutdownTimeout)
         rearm()
     }
 
     /// The deadline of a proposal that started at this time.
     func deadline(of began: ContinuousClock.Instant) -> ContinuousClock.Instant {
-        guard let hurried else { return began + proposalTimeout }
-        return min(began + proposalTimeout, max(began, hurried) + haste)
+        guard let shutdownStart else { return began + proposalTimeout }
+        return min(began + proposalTimeout, max(began, shutdownStart) + shutdownTimeout)
     }
 
     func waitForLeader(until deadline: ContinuousClock.Instant, else reason: String) async throws {

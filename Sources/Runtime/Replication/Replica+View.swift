@@ -65,7 +65,7 @@ extension Replica {
         for waiter in exchange(&leaderWaiters, with: [:]).values { waiter.resume() }
     }
 
-    /// Takes note that no more updates come.
+    /// Records that no more updates come.
     package func loseLeader() { followed?.leader = nil }
 
     /// Of jobs that are not in the state, returns those that are not in the archive either.

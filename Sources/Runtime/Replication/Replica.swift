@@ -66,7 +66,7 @@ package actor Replica {
     /// Why the last write did not succeed; nil when it did.
     package private(set) var lastFailure: (any Error)?
     /// Set when an entry cannot be decoded: the member then halts rather than diverge from the others.
-    package private(set) var standstill: String?
+    package private(set) var haltReason: String?
     var isClosed = false
     private var wasLeader = false
     private var wasResting = false
@@ -86,8 +86,8 @@ package actor Replica {
     /// How long a proposal may take before its outcome is reported as unknown.
     let proposalTimeout: Duration
     /// The proposal timeout while the agent is stopping.
-    let haste: Duration = .seconds(1)
-    var hurried: ContinuousClock.Instant?
+    let shutdownTimeout: Duration = .seconds(1)
+    var shutdownStart: ContinuousClock.Instant?
 
     /// Reads what the store holds; throws when it cannot be read or was written by a newer version.
     ///
@@ -146,9 +146,9 @@ package actor Replica {
 
     /// Drains the Raft node's `Ready` values, and starts processing them.
     func pump() {
-        guard standstill == nil, !isClosed else { return }
+        guard haltReason == nil, !isClosed else { return }
         let agreed = state.sites.electionTimeout
-        node.stretch(waiting: max(agreed.longer, restlessTimeout), leading: agreed.shorter)
+        node.stretch(waiting: max(agreed.longer, backedOffElectionTimeout), leading: agreed.shorter)
         node.defersToOtherCandidates = state.sites.firstJoined != nil
         node.mayQuiesce = state.has(.quiescence)
         while let ready = node.ready() {
@@ -168,7 +168,7 @@ package actor Replica {
             return
         }
         isWorking = true
-        Task(name: "replica.work") { await carryOut() }
+        Task(name: "replica.work") { await processWork() }
     }
 
     /// Leaves proposals that come during a write to the end of it, so that they are sent and written together.
@@ -176,8 +176,8 @@ package actor Replica {
         if !isWorking { pump() }
     }
 
-    private func carryOut() async {
-        while standstill == nil, !isClosed, !work.isEmpty || wantsSnapshot {
+    private func processWork() async {
+        while haltReason == nil, !isClosed, !work.isEmpty || wantsSnapshot {
             let taken = work
             work = []
             var batch = ReplicaDisk.batch(of: taken)
@@ -191,7 +191,7 @@ package actor Replica {
                     history.ended(riding, isWritten: false)
                     // A sole voter elects itself again at once, and would spin on a disk that stays full.
                     if lastFailure != nil { try? await Task.sleep(for: .milliseconds(100)) }
-                    await beginAgain(after: error)
+                    await reloadFromDisk(after: error)
                     continue
                 }
                 lastFailure = nil
@@ -231,24 +231,24 @@ package actor Replica {
             scheduleRecords()
             pace.noteSaved(snapshot)
             node.applied(through: applied)
-            idleBackoff.stir(.cluster)
+            idleBackoff.noteChange(.cluster)
             listener?(state.changedJobs(since: before))
             proposals.endLost(appliedThrough: applied)
         } catch {
-            standStill("The leader's snapshot cannot be read: \(error)")
+            halt("The leader's snapshot cannot be read: \(error)")
         }
     }
 
     private func apply(_ entries: [Entry]) {
-        guard !entries.isEmpty, standstill == nil else { return }
+        guard !entries.isEmpty, haltReason == nil else { return }
         for entry in entries {
             var accepted: [Acceptance] = []
             if case .proposal(let bytes) = entry.payload {
                 do { accepted = try SharedEntry.commands(in: bytes).compactMap { apply($0) } } catch {
-                    return standStill("Entry \(entry.index) of the replicated log cannot be read: \(error)")
+                    return halt("Entry \(entry.index) of the replicated log cannot be read: \(error)")
                 }
             } else {
-                idleBackoff.stir(.cluster)
+                idleBackoff.noteChange(.cluster)
             }
             applied = entry.index
             records.add(accepted, after: state, at: applied)
@@ -263,7 +263,7 @@ package actor Replica {
         let outcome = state.apply(logged.command)
         if let acceptance = outcome.acceptance {
             history.add(acceptance)
-            idleBackoff.stir(logged.command.isOfJobs ? .jobs : .cluster)
+            idleBackoff.noteChange(logged.command.isOfJobs ? .jobs : .cluster)
             listener?(acceptance.changed + acceptance.pruned)
         }
         if logged.proposer == member { proposals.applied(logged.number, outcome) }
@@ -277,7 +277,7 @@ package actor Replica {
     }
 
     /// Reloads the Raft node from disk after a failed write; as after a crash, nothing unwritten was acknowledged.
-    private func beginAgain(after error: any Error) async {
+    private func reloadFromDisk(after error: any Error) async {
         logger.error("state.commit.failed", metadata: ["error": "\(error)"])
         lastFailure = error
         do {
@@ -294,7 +294,7 @@ package actor Replica {
             // Drops the old node's pending work, including any added during the reload: none of it is on disk.
             work = []
         } catch {
-            return standStill("The log cannot be read again after a failed write: \(error)")
+            return halt("The log cannot be read again after a failed write: \(error)")
         }
         // Others may have what this member could not write.
         let unknown = "It is not known whether the change was made: \(error)"
@@ -304,8 +304,8 @@ package actor Replica {
         rearm()
     }
 
-    private func standStill(_ reason: String) {
-        standstill = reason
+    private func halt(_ reason: String) {
+        haltReason = reason
         logger.critical("replica.standstill", metadata: ["reason": "\(reason)"])
         proposals.endAll(with: ReplicationError(isUnknown: true, description: reason))
         failReads()
@@ -313,7 +313,7 @@ package actor Replica {
         ticker = nil
     }
 
-    private var restlessTimeout: Duration { raft.electionTimeout * electionBackoff.factor(at: clock()) }
+    private var backedOffElectionTimeout: Duration { raft.electionTimeout * electionBackoff.factor(at: clock()) }
 
     private func noteLeadership() {
         // Copied once, because each access to the stored property would copy the whole node.
@@ -332,7 +332,7 @@ package actor Replica {
                 logger.warning(
                     "leader.unsteady",
                     metadata: [
-                        "electionTimeout": "\(restlessTimeout.text)",
+                        "electionTimeout": "\(backedOffElectionTimeout.text)",
                         "remedy": "if that happens often, give the voters more CPU time or faster disks",
                     ]
                 )
@@ -363,7 +363,7 @@ package actor Replica {
             let sweep = clock() + .seconds(1)
             next = min(next ?? sweep, sweep)
         }
-        guard let next, standstill == nil, !isClosed else { return }
+        guard let next, haltReason == nil, !isClosed else { return }
         if let ticker, ticker.at <= next { return }
         ticker?.task.cancel()
         let task = Task(name: "replica.tick") {
@@ -383,7 +383,7 @@ package actor Replica {
                 isUnknown: true,
                 description:
                     "It is not known whether the change was made: no quorum has answered within "
-                    + "\((hurried == nil ? proposalTimeout : haste).text). Look at `godwit status`, and at what "
+                    + "\((shutdownStart == nil ? proposalTimeout : shutdownTimeout).text). Look at `godwit status`, and at what "
                     + "became of the change before you repeat it."
             )
         )

@@ -38,7 +38,7 @@ struct SnapshotPace {
 
     mutating func noteApplied(_ entry: Entry) { byteCount.since += entry.byteCount }
 
-    /// Takes note of a snapshot that was saved, or came from the leader.
+    /// Records a snapshot that was saved, or came from the leader.
     mutating func noteSaved(_ snapshot: Raft.Snapshot) {
         index = snapshot.metadata.index
         byteCount = (snapshot.data.count, 0)

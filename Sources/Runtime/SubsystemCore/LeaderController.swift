@@ -51,7 +51,7 @@ package struct LeaderView: Sendable {
     package var node: NodeID
     package var state: ClusterState
     package var group: ReplicaStatus
-    /// When each node last asked for its right to run.
+    /// When each node last asked for its lease.
     package var liveness: NodeLiveness
     /// Nodes that gossip suspects.
     package var suspects: Set<NodeID>
@@ -70,7 +70,7 @@ package struct LeaderView: Sendable {
 package enum LeaderStep: Sendable {
     /// Proposes a command; `notice` is logged with `metadata` when it is accepted.
     case propose(Command, notice: Logger.Message? = nil, metadata: Logger.Metadata = [:])
-    /// Declares a node lost, unless it has renewed its right to run since the view was taken.
+    /// Declares a node lost, unless it has renewed its lease since the view was taken.
     case declareLost(NodeID)
     /// Changes who is in the group or who votes.
     case changeMembers(MembershipChange, reason: String)

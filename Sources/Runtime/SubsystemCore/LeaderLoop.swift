@@ -50,7 +50,7 @@ package actor LeaderLoop: Service {
             await withDiscardingTaskGroup { group in
                 group.addTask(name: "leader.pass") { for await _ in self.wakes.stream { await self.passOverDue() } }
                 group.addTask(name: "leader.urged") {
-                    for await _ in self.leadership.urgings.stream { await self.pass() }
+                    for await _ in self.leadership.passRequests.stream { await self.pass() }
                 }
                 await hub.follow("leader", changed: { await self.note($0) }) { await self.tick() }
             }

@@ -10,7 +10,7 @@ import TLS
 /// Renewing a node's lease and declaring it lost are mutually exclusive here, which is why no job runs twice.
 package actor Leadership {
     /// Yields when the controllers should run at once.
-    nonisolated let urgings = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
+    nonisolated let passRequests = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
     private let node: NodeID
     private let replica: Replica
     private let fencing: FencingConfiguration
@@ -22,12 +22,12 @@ package actor Leadership {
 
     /// Nil while this member does not lead.
     package private(set) var liveness: NodeLiveness?
-    /// Nodes that are being declared lost: their right to run is not renewed any more.
-    private var condemned: Set<NodeID> = []
+    /// Nodes that are being declared lost: their lease is not renewed any more.
+    private var pendingLosses: Set<NodeID> = []
     /// Members whose certificates are being revoked, each with the time by which the replicated state will show it.
     private var shutOut: [RaftMemberID: ContinuousClock.Instant] = [:]
 
-    /// Nothing new is placed on a node that is silent for so long; it asks for its right to run once a second.
+    /// Nothing new is placed on a node that is silent for so long; it asks for its lease once a second.
     private let silenceLimit: Duration = .seconds(4)
 
     package init(
@@ -58,7 +58,7 @@ package actor Leadership {
         await replica.wasAsked(by: node, pause: pause)
         if let end = await replica.lastIndexOfStalledSoleVoter, await !replica.state.isSettling {
             // Nobody else can declare the node lost, and a later term counts its silence from its own beginning.
-            guard !condemned.contains(node) else { return nil }
+            guard !pendingLosses.contains(node) else { return nil }
             liveness?.heard(from: node, keeping: revision, pause: pause, at: heard)
             return end
         }
@@ -68,7 +68,7 @@ package actor Leadership {
         beginLeadership(term)
         // No suspension between the check and the renewal: the node cannot be declared lost until the new lease
         // expires, and every earlier decision about it is already in the log.
-        guard liveness?.term == term, !condemned.contains(node) else { return nil }
+        guard liveness?.term == term, !pendingLosses.contains(node) else { return nil }
         liveness?.heard(from: node, keeping: revision, pause: pause, at: heard)
         return await replica.lastIndex
     }
@@ -85,7 +85,7 @@ package actor Leadership {
         liveness.map { $0.silence(of: node, at: steady()) <= silenceLimit }
     }
 
-    /// When a node last asked for its right to run; nil when this member does not lead.
+    /// When a node last asked for its lease; nil when this member does not lead.
     package func lastContact(with node: NodeID) -> ContinuousClock.Instant? { liveness?.lastContact(with: node) }
 
     /// The last lease requests of several nodes; empty if this member does not lead.
@@ -98,11 +98,11 @@ package actor Leadership {
         // A delayed caller may still pass an earlier term.
         if let liveness, liveness.term >= term { return }
         liveness = NodeLiveness(configuration: fencing, term: term, leadingSince: steady())
-        condemned = []
+        pendingLosses = []
     }
 
     /// Runs the controllers at once, instead of at their next tick.
-    package nonisolated func urge() { urgings.continuation.yield() }
+    package nonisolated func requestPass() { passRequests.continuation.yield() }
 
     // MARK: Asked by the loop
 
@@ -149,8 +149,8 @@ package actor Leadership {
         guard let liveness, liveness.term == term, liveness.lastContact(with: other) == contact,
             liveness.mayBeDeclaredLost(other, siteTimeout: timeout, at: steady())
         else { return }
-        condemned.insert(other)
-        defer { condemned.remove(other) }
+        pendingLosses.insert(other)
+        defer { pendingLosses.remove(other) }
         let silence = fencing.raised(to: timeout).lossDelay.text
         let cause = state.sites[record.site].cutOffSince == nil ? "" : "its site \(record.site) is cut off, and "
         let outcome = try await replica.propose(
@@ -169,7 +169,7 @@ package actor Leadership {
     /// Demotes a voter before its certificate is revoked, while its vote still counts for the membership change.
     ///
     /// - Returns: whether it is no longer a voter; also true for this member, which the next leader demotes.
-    package func takeVote(of node: NodeID, within limit: Duration = .seconds(5)) async -> Bool {
+    package func demoteVoter(of node: NodeID, within limit: Duration = .seconds(5)) async -> Bool {
         guard let record = await replica.state.node(node), record.member != replica.member.rawValue else { return true }
         let member = RaftMemberID(rawValue: record.member)
         let begin = steady()
@@ -186,7 +186,7 @@ package actor Leadership {
                 shutOut[member] = nil
                 return false
             }
-            urge()
+            requestPass()
             try? await Task.sleep(for: .milliseconds(20))
         }
         return true

@@ -146,7 +146,8 @@ struct GPUSelfTest {
         let words: [String] = [
             "--mount", "sh", "-c", script, daemon.sharedMemoryFolder, "/proc/\(ProcessControl.id)/exe",
         ]
-        (command.program, command.arguments) = ("unshare", words + command.arguments)
+        command.program = "unshare"
+        command.arguments = words + command.arguments
         return try await exceedLimit(CUDAHelper(command), on: device)
     }
 

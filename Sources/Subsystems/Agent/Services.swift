@@ -32,7 +32,7 @@ struct ControlServerService: Service {
         try? await gracefulShutdown()
         await server.shutdown(grace: grace)
         // No replies from other members arrive any more, so the services that stop next must not wait long for them.
-        await replica.hurry()
+        await replica.shortenTimeouts()
     }
 }
 

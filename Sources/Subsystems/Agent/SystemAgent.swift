@@ -94,7 +94,13 @@ struct SystemAgent: Sendable {
         let fileServices = FileServices(base, configuration, link: peers, nodeFiles: nodeFiles)
         let batch = configuration.machines.allocationEnd == nil ? try AgentProgram.batchSystem(configuration) : nil
         let mirroring = batch.map { queue, folder in
-            Mirroring(queue: queue, folder: folder, cluster: base.settings.facts.cluster, node: base.node, configuration)
+            Mirroring(
+                queue: queue,
+                folder: folder,
+                cluster: base.settings.facts.cluster,
+                node: base.node,
+                configuration
+            )
         }
         let host = try SystemContainerHost(
             configuration,
@@ -168,7 +174,7 @@ struct SystemAgent: Sendable {
         lateServer.connect(server)
     }
 
-    /// Listens, finds its cluster and works until it is told to stop; says why if its node has left for good.
+    /// Listens, finds its cluster and works until it is told to stop; says why if its node has left permanently.
     func run() async throws -> String? {
         let address = try await server.start(host: configuration.listen.address, port: configuration.listen.port)
         let reachable = try AgentProgram.advertisedAddress(
@@ -178,7 +184,7 @@ struct SystemAgent: Sendable {
         assembly.cluster.isReached(at: reachable, choice: gatewayAddress)
         let linking = try await startLinks(reachable, port: address.port ?? configuration.listen.port)
         defer { linking.cancel() }
-        let intake = Task(name: "cluster.intake") { await assembly.cluster.takeIn() }
+        let intake = Task(name: "cluster.intake") { await assembly.cluster.receiveMessages() }
         defer { intake.cancel() }
         let following = Task(name: "cluster.address") { await followAddress(from: reachable) }
         defer { following.cancel() }
@@ -256,7 +262,7 @@ struct SystemAgent: Sendable {
             ports.append(configuration.listen.secondPort)
         }
         let addresses = AgentProgram.linkAddresses(configuration, advertised: reachable, ports: ports)
-        await relay.start(server, at: addresses) { [peers] in peers.foundWay(to: $0) }
+        await relay.start(server, at: addresses) { [peers] in peers.routeAppeared(to: $0) }
         return Task(name: "sites.follow") {
             await assembly.sites.follow(remembering: configuration.folders.state + "/gateways")
         }

@@ -65,7 +65,8 @@ package struct Certifier: Sendable {
     /// Answers a newcomer or the holder of an invitation, as often as it asks with the same key.
     func enrol(_ request: WireEnrolRequest, _ call: RPCCall) async throws -> WireCertifyReply {
         let pem = [UInt8](request.request)
-        let (key, uri): (String, String)
+        let key: String
+        let uri: String
         do { (key, uri) = try (publicKey(inRequest: pem), uriName(inRequest: pem)) } catch {
             throw RPCFailure(.invalid, "\(error)")
         }

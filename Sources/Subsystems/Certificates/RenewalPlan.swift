@@ -52,8 +52,11 @@ struct RenewalPlan: Sendable, Equatable {
         pausedUntil = now + pause * (0.5 + chance / 2)
     }
 
-    /// Takes note that the certificate was replaced.
-    mutating func succeeded() { (failureCount, pausedUntil) = (0, nil) }
+    /// Records that the certificate was replaced.
+    mutating func succeeded() {
+        failureCount = 0
+        pausedUntil = nil
+    }
 
     /// What an administrator should know, with the remedy; nil while all is well.
     ///

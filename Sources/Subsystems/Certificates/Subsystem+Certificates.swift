@@ -8,7 +8,7 @@ import SwiftProtobuf
 import Transport
 
 extension Subsystem {
-    /// Puts authorities and revocations in force, and renews certificates: this node's, and with an issuer those of
+    /// Puts CAs and revocations in force, and renews certificates: this node's, and with an issuer those of
     /// others.
     package static func certificates(
         of node: NodeID,

@@ -6,7 +6,7 @@ import TLS
 
 /// The cluster's trusted CAs and revocations as of one log entry.
 struct Trust: Equatable {
-    /// An authority besides those in identity files.
+    /// A CA besides those in identity files.
     struct Authority: Equatable {
         var pem: String
         var site: SiteID?
@@ -19,7 +19,7 @@ struct Trust: Equatable {
     /// Revocations in one reply; the older ones come with the log.
     private static let replyLimit = 1000
 
-    /// Fingerprints of the authorities of sites that were removed once.
+    /// Fingerprints of the CAs of sites that were removed once.
     var removed: Set<String> {
         Set(
             revocations.compactMap { revocation in

@@ -76,7 +76,7 @@ package actor TrustService: Service {
             }
             // Changed files and expiry send no event, so they are polled.
             group.addTask(name: "trust.glance") {
-                while (try? await Ticker.wait(self.period)) != nil { await self.glance() }
+                while (try? await Ticker.wait(self.period)) != nil { await self.checkFileAndExpiry() }
             }
             // A new token is used at once, and a revoked one must not be.
             if let subscription = hub?.subscribe(toAll: true) {
@@ -93,7 +93,7 @@ package actor TrustService: Service {
         }
     }
 
-    private func glance() async {
+    private func checkFileAndExpiry() async {
         if takeOverIdentity() || hasKeyExpired { await reconcile() } else { server.disconnect(expiredAt: now()) }
     }
 
@@ -155,7 +155,9 @@ package actor TrustService: Service {
         let hasChanged = [bind(state.users), bind(state.nodes), wanted != inForce].contains(true)
         if wanted != inForce { putInForce(wanted) }
         let present = tls.trusted
-        if trusted.withLock({ exchange(&$0, with: present) }) != present || hasChanged { await judgeAgain() }
+        if trusted.withLock({ exchange(&$0, with: present) }) != present || hasChanged {
+            await closeUntrustedConnections()
+        }
         // A handshake cannot know what expires while the connection is open.
         server.disconnect(expiredAt: now())
     }
@@ -213,7 +215,7 @@ package actor TrustService: Service {
     }
 
     /// Ends every connection whose peer would be refused now.
-    private func judgeAgain() async {
+    private func closeUntrustedConnections() async {
         var ended = server.disconnect(because: RPCServer.keyEnded) { $0.keyHash != nil && self.refuses($0) }
         ended += server.disconnect { $0.keyHash == nil && self.refuses($0) }
         ended += await peers?.disconnect(where: refuses) ?? 0
@@ -252,7 +254,7 @@ package struct TrustView: Sendable {
         return connected().first { TLS::Revocation(serial: $0.serial) == wanted }?.identity.node
     }
 
-    /// Nodes that are connected with certificates of an authority, by name.
+    /// Nodes that are connected with certificates of a CA, by name.
     package func nodes(of authority: String) -> [NodeID] {
         let nodes = connected().compactMap { certificate -> NodeID? in
             guard certificate.authority == authority, case .node(_, _, let node, _) = certificate.identity else {

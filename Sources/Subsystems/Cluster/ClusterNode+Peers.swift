@@ -19,7 +19,7 @@ extension ClusterNode: PeerDelegate {
         inboxEntry.yield(decoded)
     }
 
-    package func renewRightToRun(of node: NodeID, keeping revision: UInt64, pause: Duration) async -> LogIndex? {
+    package func renewLease(of node: NodeID, keeping revision: UInt64, pause: Duration) async -> LogIndex? {
         await leadership.renew(node, keeping: revision, pause: pause)
     }
 
@@ -96,8 +96,8 @@ extension ClusterNode: PeerDelegate {
         // for the newcomer, which can learn that only from the answer.
         await register()
         directory.learn(node, member: request.member, address: request.address, from: .joined)
-        view.withLock { $0.isTakingIn = true }
-        defer { view.withLock { $0.isTakingIn = false } }
+        view.withLock { $0.isAdmittingSecondMember = true }
+        defer { view.withLock { $0.isAdmittingSecondMember = false } }
         fence.note(isAlone: false, applied: await replica.status.applied)
         try await makeMember(request.member)
         await learn()

@@ -42,7 +42,7 @@ package final class ClusterNode: CallRouting, Service {
         var isAlone = true
         var obstacle: String?
         /// Whether a second member is being admitted; this node's lease must become finite before that happens.
-        var isTakingIn = false
+        var isAdmittingSecondMember = false
         var isRegistering = false
         /// Members that are to become learners.
         var entering: Set<RaftMemberID> = []
@@ -135,9 +135,9 @@ package final class ClusterNode: CallRouting, Service {
             if await replica.waitUntilReady(for: .milliseconds(500)) {
                 await learn()
                 // Keeps the lowest index, since a busy log keeps growing and a new leader may truncate it.
-                end = [end, await leadersEnd()].compactMap(\.self).min()
+                end = [end, await leaderLastIndex()].compactMap(\.self).min()
                 if let end, await replica.waitUntilReady(for: .milliseconds(500), through: end) {
-                    await look()
+                    await reconcile()
                     await register()
                     return
                 }
@@ -167,11 +167,11 @@ package final class ClusterNode: CallRouting, Service {
         + "the leader's CA to its identity file"
 
     /// The leader's last log index; Raft tells a follower only how much of its own log is committed.
-    private func leadersEnd() async -> LogIndex? {
+    private func leaderLastIndex() async -> LogIndex? {
         let status = await replica.status
         if status.isLeader { return status.lastIndex }
         guard let leader = status.leader.flatMap(directory.node(of:)) else { return nil }
-        if let end = try? await peers.renewRightToRun(from: leader, timeout: .seconds(2)) { return end }
+        if let end = try? await peers.renewLease(from: leader, timeout: .seconds(2)) { return end }
         // After a recovery no leases are granted for a while.
         guard await replica.state.isSettling else { return nil }
         return try? await peers.ping(leader, timeout: .seconds(2)).applied
@@ -218,7 +218,7 @@ package final class ClusterNode: CallRouting, Service {
     }
 
     /// Feeds incoming Raft messages to the replica; it starts before the join.
-    package func takeIn() async {
+    package func receiveMessages() async {
         if let follower { return await follower.follow(into: replica) { await self.learn() } }
         let announcer = AddressAnnouncer(seeds: seeds, replica: replica, directory: directory, peers: peers)
         let announcing = Task(name: "cluster.announce") { await announcer.run() }
@@ -242,7 +242,7 @@ package final class ClusterNode: CallRouting, Service {
             }
         }
         await repeatUntilShutdown(every: fence.configuration.period, unless: replica.idleBackoff) {
-            let isPausing = await self.look()
+            let isPausing = await self.reconcile()
             await self.registerInBackground()
             return await self.replica.state.isStandalone ? .cluster : isPausing ? .jobs : nil
         }
@@ -253,7 +253,7 @@ package final class ClusterNode: CallRouting, Service {
     ///
     /// - Returns: whether the leader knows that the next pass may be delayed while the cluster is idle.
     @discardableResult
-    func look() async -> Bool {
+    func reconcile() async -> Bool {
         let status = await replica.status
         await learn()
         await tell(status)
@@ -262,11 +262,11 @@ package final class ClusterNode: CallRouting, Service {
             fence.note(isAlone: false, applied: status.applied)
             return false
         }
-        guard !status.isAlone || view.withLock(\.isTakingIn) else {
+        guard !status.isAlone || view.withLock(\.isAdmittingSecondMember) else {
             fence.note(isAlone: true, applied: status.applied)
             return false
         }
-        let revision = await keepToSite()
+        let revision = await applySiteTimeout()
         let pause = await pause(under: status.isLeader ? facts.node : status.leader.flatMap(directory.node(of:)))
         let sent = replica.clock()
         var answer: LogIndex?
@@ -274,7 +274,7 @@ package final class ClusterNode: CallRouting, Service {
         if grantor == replica.member {
             answer = await leadership.renew(facts.node, keeping: revision, pause: pause)
         } else if let member = grantor, let leader = directory.node(of: member) {
-            answer = try? await peers.renewRightToRun(
+            answer = try? await peers.renewLease(
                 from: leader,
                 keeping: revision,
                 pause: pause,
@@ -283,7 +283,7 @@ package final class ClusterNode: CallRouting, Service {
             if answer != nil { await replica.wasAnswered(by: member, pause: pause) }
         }
         let applied = await replica.status.applied
-        _ = await keepToSite()
+        _ = await applySiteTimeout()
         fence.note(isAlone: false, applied: applied, answer: answer.map { ($0, sent) })
         return answer != nil && pause > .zero
     }
@@ -312,7 +312,7 @@ package final class ClusterNode: CallRouting, Service {
     }
 
     /// Gives the fence this site's partition timeout; returns the revision to confirm to the leader, or 0.
-    private func keepToSite() async -> UInt64 {
+    private func applySiteTimeout() async -> UInt64 {
         let state = await replica.state
         let timeout = state.timeout(keptBy: facts.node, member: replica.member.rawValue, at: facts.site)
         return fence.keep(to: timeout) ? state.sites.revision : 0

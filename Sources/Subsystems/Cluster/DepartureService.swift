@@ -30,7 +30,7 @@ package final class DepartureService: Service {
     /// After this long without a leader, the agent asks others whether it was removed.
     private let silenceLimit: Duration = .seconds(10)
     /// Passes before the connections to a departed node are closed, so that its last replies still arrive.
-    private let looksUntilForgotten = 30
+    private let passesUntilForgotten = 30
     /// How long an agent that leaves waits until the others go on without it.
     private let timeout: Duration
 
@@ -60,10 +60,13 @@ package final class DepartureService: Service {
         self.directory = directory
         self.peers = peers
         self.forget = forget
-        (self.keys, self.timeout, self.logger, self.now) = (keys, timeout, logger, now)
+        self.keys = keys
+        self.timeout = timeout
+        self.logger = logger
+        self.now = now
     }
 
-    /// Why the agent ends for good; nil when it does not.
+    /// Why the agent ends permanently; nil when it does not.
     package var reason: String? { state.withLock(\.reason) }
 
     /// Sets the function that stops the agent.
@@ -144,11 +147,11 @@ package final class DepartureService: Service {
             if membership.voters.count < 2, !membership.isJoint {
                 let heir = others.map { RaftMemberID(rawValue: $0.member) }.first { membership.contains($0) }
                 guard let heir else { throw RPCFailure(.unavailable, "no other node has caught up yet; try again") }
-                if await bequeath(to: [heir]) {
+                if await shareKeys(to: [heir]) {
                     _ = try? await replica.changeMembership(MembershipChange([.voter(heir)]))
                 }
             }
-            if await bequeath(to: replica.status.membership.voters) { await replica.handOver() }
+            if await shareKeys(to: replica.status.membership.voters) { await replica.handOver() }
             guard replica.clock() < deadline else {
                 throw RPCFailure(.unavailable, "no other node could take over as leader; try again")
             }
@@ -157,7 +160,7 @@ package final class DepartureService: Service {
     }
 
     /// Whether another of these members can decrypt the cluster's secrets; if not, proposes key shares for them.
-    private func bequeath(to members: [RaftMemberID]) async -> Bool {
+    private func shareKeys(to members: [RaftMemberID]) async -> Bool {
         let state = await replica.state
         guard let keys, state.sealingKey(of: replica.member.rawValue) != nil else { return true }
         let heirs = members.filter { $0 != replica.member }.map(\.rawValue).filter { state.sealingKey(of: $0) != nil }
@@ -184,7 +187,7 @@ package final class DepartureService: Service {
         return false
     }
 
-    /// Ends the agent for good; the first reason counts.
+    /// Ends the agent permanently; the first reason counts.
     package func end(because reason: String) {
         let stop = state.withLock { state -> (@Sendable () -> Void)? in
             guard state.reason == nil else { return nil }
@@ -207,7 +210,7 @@ package final class DepartureService: Service {
             }
             group.addTask {
                 while self.reason == nil {
-                    await self.look()
+                    await self.reconcile()
                     try await Task.sleep(for: self.period)
                 }
                 return false
@@ -221,13 +224,13 @@ package final class DepartureService: Service {
 
     package func run() async throws {
         await repeatUntilShutdown(every: period, unless: replica.idleBackoff) { [self] in
-            await look()
-            return state.withLock { $0.departed.values.contains { $0 < looksUntilForgotten } } ? nil : .cluster
+            await reconcile()
+            return state.withLock { $0.departed.values.contains { $0 < passesUntilForgotten } } ? nil : .cluster
         }
     }
 
     /// Forgets nodes that have left, and ends this agent when it was removed.
-    func look() async {
+    func reconcile() async {
         let known = await replica.state
         let status = await replica.status
         let left = state.withLock { $0.left.value(of: known.nodes) { $0.filter { $0.state == .left } } }
@@ -239,7 +242,7 @@ package final class DepartureService: Service {
                 state.departed[member, default: 0] += 1
                 return state.departed[member]
             }
-            guard count == looksUntilForgotten else { continue }
+            guard count == passesUntilForgotten else { continue }
             directory.forget(record.node)
             await forget(record.node)
         }
@@ -288,7 +291,8 @@ package struct DepartureMark {
     /// Moves the old member's state aside, replacing that of an earlier departure, and writes the marker.
     package func leave(_ sentence: String, now: Timestamp) throws {
         try FileSystem.writeAtomically("\(sentence) That was at \(now).\n", to: path, mode: 0o600)
-        let (state, aside) = ("\(folder)/state", "\(folder)/state.left")
+        let state = "\(folder)/state"
+        let aside = "\(folder)/state.left"
         guard FileSystem.exists(state) else { return }
         if FileSystem.exists(aside) { try FileSystem.removeAll(aside) }
         try FileSystem.move(state, to: aside)

@@ -23,7 +23,7 @@ package struct NodeOffer: Sendable {
     /// Whether the node renews the certificates of others.
     package var isIssuer = false
     /// Transient labels, such as the one for lacking space for checkpoint copies.
-    package var passingLabels: @Sendable () -> [Label] = { [] }
+    package var transientLabels: @Sendable () -> [Label] = { [] }
 
     package init(
         vcpus: VCPUCount,
@@ -35,7 +35,7 @@ package struct NodeOffer: Sendable {
         hasRoom: @escaping @Sendable () -> Bool = { true },
         mayVote: Bool,
         isIssuer: Bool = false,
-        passingLabels: @escaping @Sendable () -> [Label] = { [] }
+        transientLabels: @escaping @Sendable () -> [Label] = { [] }
     ) {
         self.vcpus = vcpus
         self.memory = memory
@@ -46,12 +46,12 @@ package struct NodeOffer: Sendable {
         self.hasRoom = hasRoom
         self.mayVote = mayVote
         self.isIssuer = isIssuer
-        self.passingLabels = passingLabels
+        self.transientLabels = transientLabels
     }
 
     /// The offer as node labels, sorted by key.
     func labels(isFull: Bool) -> [Label] {
-        passingLabels() + (isFull ? [UnschedulableReason.fullDiskLabel] : [])
+        transientLabels() + (isFull ? [UnschedulableReason.fullDiskLabel] : [])
             + Self.labels(isIssuer: isIssuer, mayVote: mayVote)
     }
 

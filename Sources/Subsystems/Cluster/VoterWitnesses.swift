@@ -11,7 +11,7 @@ import Synchronization
 /// Either the log is behind or the member lies, and the voters that the log does know can tell which.
 final class VoterWitnesses: Sendable {
     /// How long a confirmation is valid; if the log still lags then, the voters are asked again.
-    private static let life: Duration = .seconds(10)
+    private static let lifetime: Duration = .seconds(10)
     /// The interval between two queries about one member.
     private static let pause: Duration = .milliseconds(200)
 
@@ -66,7 +66,7 @@ final class VoterWitnesses: Sendable {
         let now = replica.clock()
         state.withLock { state in
             state.vouched = state.vouched.filter { now < $0.value }
-            state.vouched[member] = now + Self.life
+            state.vouched[member] = now + Self.lifetime
         }
     }
 

@@ -72,7 +72,9 @@ extension FileService {
         // Two nodes have it while it is moved.
         for kept in outputs where sent.insert(kept.id).inserted {
             guard kept.node != node.rawValue else {
-                try await mappingErrors { try await nodeFiles?.keptOutputs.send(.with { $0.id = kept.id }, replies.send) }
+                try await mappingErrors {
+                    try await nodeFiles?.keptOutputs.send(.with { $0.id = kept.id }, replies.send)
+                }
                 continue
             }
             try await link.stream(.keptRead, .with { $0.id = kept.id }, from: NodeID(rawValue: kept.node)) {
@@ -142,7 +144,12 @@ extension FileService {
             try await storage.probe(place, through: http(storingFor: job), retries)
             // A worker gets secrets only for running jobs, so the leader fetches the output and uploads it.
             if holder != node {
-                try await nodeFiles.keptOutputs.take(kept, from: holder, through: link, requireSpace: spaceCheck(for: job.id))
+                try await nodeFiles.keptOutputs.take(
+                    kept,
+                    from: holder,
+                    through: link,
+                    requireSpace: spaceCheck(for: job.id)
+                )
             }
             kept.node = node.rawValue
             let links = try await upload(nodeFiles.keptOutputs.folder(of: id), to: place, in: storage, for: job)
@@ -203,7 +210,7 @@ extension FileService {
         }
         defer { busyOutputs.withLock { $0.subtract(ids) } }
         // The operation itself does not change the replicated state, so it needs its own audit entry.
-        if let act = RunningAct.present, let first = reply.outputs.first {
+        if let act = AuditedOperation.present, let first = reply.outputs.first {
             let subject = AuditSubject.job(
                 id: JobID(rawValue: first.job),
                 name: first.name,
@@ -303,7 +310,12 @@ extension FileService {
             let isRestricted = try await !description(ofKept: order.id).sites.isEmpty
             do {
                 let folder = try nodeFiles.keptOutputs.folder(of: order.id)
-                try await nodeFiles.userFiles.deliver(folder, to: order.folder, below: order.subfolders, under: securityContext)
+                try await nodeFiles.userFiles.deliver(
+                    folder,
+                    to: order.folder,
+                    below: order.subfolders,
+                    under: securityContext
+                )
             } catch let error where isRestricted { throw RPCFailure(.conflict, withoutPaths("\(error)")) }
         case .discard: try await nodeFiles.keptOutputs.discard(order.id)
         case .UNRECOGNIZED: throw RPCFailure(.unimplemented, "node \(node) does not know this step; upgrade it")

@@ -35,7 +35,7 @@ actor GossipPools {
         var cluster: ClusterID
         var endpoint: MemberEndpoint
         /// Returns the incarnation and the nonce session for a newly opened pool.
-        var begin: @Sendable () throws -> (incarnation: MemberIncarnation, life: GossipSeal.Life)
+        var begin: @Sendable () throws -> (incarnation: MemberIncarnation, session: GossipSeal.Session)
         var profile: GossipProfile
         /// Nil if gossip uses only UDP.
         var relayed: RelayedGossip?
@@ -158,7 +158,7 @@ actor GossipPools {
         _ nodes: [GossipNode],
         _ plan: PoolPlan
     ) async throws {
-        let (incarnation, life) = try base.begin()
+        let (incarnation, session) = try base.begin()
         let relayed = name == .common ? base.relayed : nil
         let lane = port.lane(for: name)
         var settings = MembershipSettings(
@@ -167,7 +167,7 @@ actor GossipPools {
             endpoint: relayed?.endpoint(of: base.own.node) ?? base.endpoint,
             incarnation: incarnation,
             keyring: keyring,
-            life: life,
+            session: session,
             seed: .random(in: .min ... .max)
         )
         settings.pool = name

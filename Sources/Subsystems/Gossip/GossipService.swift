@@ -51,7 +51,7 @@ package final class GossipService: Service, GossipStreams {
         facts: OwnNode,
         replica: Replica,
         peers: any PeerLink,
-        ways: (any PeerWays)?,
+        ways: (any PeerRoutes)?,
         group: any EventLoopGroup,
         profile: GossipConfiguration.Profile,
         registry: MetricsRegistry,
@@ -71,7 +71,7 @@ package final class GossipService: Service, GossipStreams {
         self.now = now
     }
 
-    /// Takes note of the address under which others reach this agent; datagrams use the same port.
+    /// Records the address under which others reach this agent; datagrams use the same port.
     package func isReached(at other: PeerAddress) { state.withLock { $0.address = other } }
 
     private var pools: GossipPools? { state.withLock { $0.pools } }

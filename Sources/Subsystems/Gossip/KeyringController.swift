@@ -59,7 +59,7 @@ struct KeyringController: LeaderController {
         return keyring
     }
 
-    /// A serial number does not say whose it is: a user's, a node's or a delegate's.
+    /// A serial number does not say whose it is: a user's, a node's or an intermediate CA's.
     private static func mayBeOfNode(_ subject: ClusterState::Revocation.Subject) -> Bool {
         guard case .identity(let uri) = subject else { return true }
         return PeerIdentity.node(inURI: uri) != nil || subject.authority != nil

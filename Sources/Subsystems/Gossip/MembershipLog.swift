@@ -7,8 +7,8 @@ import Transport
 struct MembershipLog {
     private let logger: Logger
     private let pool: PoolName
-    private var refusalLine = SparseLine(period: .seconds(10))
-    private var standstillLine = SparseLine(period: .seconds(10))
+    private var refusalLine = RateLimitedLine(period: .seconds(10))
+    private var standstillLine = RateLimitedLine(period: .seconds(10))
 
     init(_ logger: Logger, pool: PoolName) {
         self.logger = logger
@@ -106,7 +106,7 @@ struct MembershipLog {
 }
 
 /// Rate-limits a log line, and counts its occurrences.
-private struct SparseLine {
+private struct RateLimitedLine {
     let period: Duration
     private var unsaid = 0
     private var saidAt: ContinuousClock.Instant?
@@ -117,7 +117,10 @@ private struct SparseLine {
     mutating func count(at now: ContinuousClock.Instant) -> Int? {
         unsaid += 1
         if let saidAt, now - saidAt < period { return nil }
-        defer { (unsaid, saidAt) = (0, now) }
+        defer {
+            unsaid = 0
+            saidAt = now
+        }
         return unsaid
     }
 }

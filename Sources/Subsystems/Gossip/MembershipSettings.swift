@@ -13,7 +13,7 @@ struct MembershipSettings: Sendable {
     var incarnation: MemberIncarnation
     var configuration = MembershipConfiguration.lan
     var keyring: GossipKeyring
-    var life: GossipSeal.Life
+    var session: GossipSeal.Session
     /// The seed for the protocol's random choices.
     var seed: UInt64
     /// The limit on concurrent probes and exchanges over streams; beyond it an exchange fails and a probe is skipped.
@@ -25,7 +25,7 @@ struct MembershipSettings: Sendable {
         endpoint: MemberEndpoint,
         incarnation: MemberIncarnation,
         keyring: GossipKeyring,
-        life: GossipSeal.Life,
+        session: GossipSeal.Session,
         seed: UInt64
     ) {
         self.cluster = cluster
@@ -33,7 +33,7 @@ struct MembershipSettings: Sendable {
         self.endpoint = endpoint
         self.incarnation = incarnation
         self.keyring = keyring
-        self.life = life
+        self.session = session
         self.seed = seed
     }
 }

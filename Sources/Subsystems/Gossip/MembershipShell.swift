@@ -100,7 +100,7 @@ actor MembershipShell {
             tag: settings.pool.tag,
             sender: membership.key.rawValue,
             keyring: settings.keyring,
-            life: settings.life,
+            session: settings.session,
             senderLimit: 2 * settings.configuration.memberLimit
         )
     }
@@ -235,7 +235,7 @@ actor MembershipShell {
     /// Tells all members these facts about this node, when `NodeFactsPace` says so.
     func setFacts(_ facts: NodeFactsSummary) {
         let now = now
-        guard pace.mustTell(facts, memberCount: membership.liveCount, now: now) else { return }
+        guard pace.mustPublish(facts, memberCount: membership.liveCount, now: now) else { return }
         let bytes = facts.encoded()
         if !membership.publish(facts: bytes, now: now) {
             logger.error(
@@ -433,7 +433,8 @@ actor MembershipShell {
         let membership = membership
         metrics.set { membership.count(of: $0) }
         metrics.add(membership.statistics, since: counted)
-        (counted, countedAt) = (membership.statistics, now)
+        counted = membership.statistics
+        countedAt = now
     }
 }
 

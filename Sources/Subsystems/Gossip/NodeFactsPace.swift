@@ -20,7 +20,7 @@ struct NodeFactsPace: Sendable {
     private var movedAt: ContinuousClock.Instant?
 
     /// Whether these facts must be sent now; if so, they are recorded as sent.
-    mutating func mustTell(_ facts: NodeFactsSummary, memberCount: Int, now: ContinuousClock.Instant) -> Bool {
+    mutating func mustPublish(_ facts: NodeFactsSummary, memberCount: Int, now: ContinuousClock.Instant) -> Bool {
         guard let told, let toldAt else { return tell(facts, now) }
         guard !facts.differsBesideLoad(from: told) else { return tell(facts, now) }
         let move = facts.largestMove(from: told)

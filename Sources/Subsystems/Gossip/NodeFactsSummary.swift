@@ -59,9 +59,9 @@ package struct NodeFactsSummary: Sendable, Equatable {
     package var deviceModel = ""
     /// At most 16 are told.
     package var devices: [Device] = []
-    /// When the agent started, in seconds since 1970; 0 when it is not told.
+    /// When the agent started, in seconds since 1970; 0 if unknown.
     package var startedAt: UInt32 = 0
-    /// 1 or 2 for the version of the cgroups that containers are in; 0 when it is not told.
+    /// 1 or 2 for the version of the cgroups that containers are in; 0 if unknown.
     package var cgroupVersion: UInt8 = 0
     /// The release of the kernel.
     package var kernel = ""
@@ -82,7 +82,11 @@ package struct NodeFactsSummary: Sendable, Equatable {
     static let byteLimit = 512
     private static let deviceLimit = 16
     /// Byte limits of the text fields, so that all fields fit together.
-    private static let (addressLimit, versionLimit, siteLimit, modelLimit, kernelLimit) = (120, 32, 63, 48, 31)
+    private static let addressLimit = 120
+    private static let versionLimit = 32
+    private static let siteLimit = 63
+    private static let modelLimit = 48
+    private static let kernelLimit = 31
 
     // MARK: Bytes
 
@@ -161,7 +165,7 @@ package struct NodeFactsSummary: Sendable, Equatable {
         return facts.short.encoded()
     }
 
-    /// Reads facts; tags that are not known, and what a newer agent added to the end of a field, are passed over.
+    /// Reads facts; tags that are not known, and what a newer agent added to the end of a field, are skipped.
     /// - Throws: `DecodeError` for bytes that no agent writes.
     package static func decode(_ bytes: Span<UInt8>) throws(DecodeError) -> NodeFactsSummary {
         guard bytes.count <= byteLimit else { throw .tooLong(field: "facts", count: bytes.count, limit: byteLimit) }

@@ -22,10 +22,10 @@ final class RelayedGossip: Sendable {
 
     private let own: NodeID
     private let site: SiteID
-    private let ways: any PeerWays
+    private let ways: any PeerRoutes
     private let table = Mutex(Table())
 
-    init(own: NodeID, site: SiteID, ways: any PeerWays) {
+    init(own: NodeID, site: SiteID, ways: any PeerRoutes) {
         self.own = own
         self.site = site
         self.ways = ways

@@ -78,7 +78,7 @@ final class PortService: Sendable {
     }
 
     private func presentAct() throws -> UserRequest {
-        guard let act = RunningAct.present else {
+        guard let act = AuditedOperation.present else {
             throw RPCFailure(.unavailable, "the cluster was just upgraded; try again", wasNotBegun: true)
         }
         return act

@@ -25,7 +25,7 @@ package final class ServiceLoads: Sendable {
         guard let term = await replica.leadingTerm else {
             throw RPCFailure(.unavailable, "only the leader takes reports about services", wasNotBegun: true)
         }
-        if with(term, { $0.receive(report, from: node, now: now()) }) == true { leadership.urge() }
+        if with(term, { $0.receive(report, from: node, now: now()) }) == true { leadership.requestPass() }
     }
 
     /// Restarts the idle time of a service, if this member leads.

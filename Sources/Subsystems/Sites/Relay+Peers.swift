@@ -10,7 +10,7 @@ import Synchronization
 package import TLS
 package import Transport
 
-extension Relay: PeerWays {
+extension Relay: PeerRoutes {
     /// The most routes that one connection attempt tries.
     private static let wayLimit = 3
 
@@ -37,7 +37,9 @@ extension Relay: PeerWays {
         var avoided: Set<NodeID> = []
         var failure: any Error = RPCFailure(.unavailable, "no link leads to site \(site)")
         for _ in 0..<Self.wayLimit where !Task.isCancelled {
-            guard let way = await (avoided.isEmpty ? ways : map.routes(from: own, avoiding: avoided))[node] else { break }
+            guard let way = await (avoided.isEmpty ? ways : map.routes(from: own, avoiding: avoided))[node] else {
+                break
+            }
             do {
                 let channel = try await stream(along: way, isBulk: isBulk)
                 return try await attempt(.over(channel, place: "node \(node) of site \(site)"))

@@ -45,7 +45,7 @@ package struct BatchJob: Sendable, Equatable {
         case ending
         case completed, failed, cancelled, timeout, preempted, outOfMemory, nodeFailure
 
-        /// Whether the job has left the queue for good.
+        /// Whether the job has left the queue permanently.
         package var isFinal: Bool { self != .pending && self != .running && self != .ending }
     }
 

@@ -79,7 +79,11 @@ final class CurlTransfer {
         if var text = request.caText {
             texts += [(CURLOPT_CAINFO, nil), (CURLOPT_CAPATH, nil)]
             let isSet = text.withUTF8 { bytes in
-                var blob = unsafe curl_blob(data: .init(mutating: bytes.baseAddress), len: bytes.count, flags: 1)
+                var blob = unsafe curl_blob(
+                    data: .init(mutating: bytes.baseAddress),
+                    len: bytes.count,
+                    flags: UInt32(CURL_BLOB_COPY)
+                )
                 return unsafe godwit_curl_set_pointer(handle, CURLOPT_CAINFO_BLOB, &blob) == CURLE_OK
             }
             guard isSet else { return false }

@@ -74,7 +74,7 @@ package struct HTTPRequest: Sendable {
     /// Nil sends none.
     package var body: String?
     package var signature: Signature?
-    /// PEM with the authorities to trust instead of the system's.
+    /// PEM with the CAs to trust instead of the system's.
     package var caFile: String?
     /// The CAs to trust, as PEM text.
     package var caText: String?

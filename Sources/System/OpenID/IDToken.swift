@@ -58,7 +58,8 @@ package struct IDToken: Sendable {
         self.header = header
         self.subject = subject
         self.signed = Array(signed.utf8)
-        (signature, expires) = (decoded[2], try Self.expiry(of: claims, now: now.seconds))
+        signature = decoded[2]
+        expires = try Self.expiry(of: claims, now: now.seconds)
     }
 
     private static func expiry(of claims: Claims, now: Double) throws(OpenIDError) -> Timestamp {

@@ -28,7 +28,6 @@ package struct OpenIDProvider: Sendable, Hashable {
     /// In PEM; nil trusts the system's CAs.
     private let authorities: String?
 
-    /// Takes the values as they are.
     package init(issuer: String, clientID: String, authorities: String? = nil) {
         self.issuer = issuer
         self.clientID = clientID
@@ -89,7 +88,8 @@ package struct OpenIDProvider: Sendable, Hashable {
     private func send(_ request: HTTPRequest, with http: any HTTPClient) async throws(OpenIDError) -> (Int, Claims?) {
         try Self.requireSecure(request.url)
         var request = request
-        (request.caText, request.isDirect) = (authorities, Self.isLoopback(request.url))
+        request.caText = authorities
+        request.isDirect = Self.isLoopback(request.url)
         request.headers["Accept"] = "application/json"
         do {
             let answer = try await http.send(request)

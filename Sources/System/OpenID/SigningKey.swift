@@ -17,7 +17,8 @@ struct SigningKey: Sendable {
     /// Nil for a key of another kind, for encryption, or of fewer than 2048 bits of RSA.
     init?(_ key: Claims) {
         func bytes(_ name: String) -> [UInt8] { key[name]?.text.flatMap { [UInt8](base64URL: $0) } ?? [] }
-        let (kind, content): ([UInt8], [UInt8])
+        let kind: [UInt8]
+        let content: [UInt8]
         switch key["kty"]?.text {
         case "RSA" where (256...1025).contains(bytes("n").count) && (1...8).contains(bytes("e").count):
             algorithm = "RS256"
@@ -32,7 +33,8 @@ struct SigningKey: Sendable {
         default: return nil
         }
         guard key["use"]?.text ?? "sig" == "sig", key["alg"]?.text ?? algorithm == algorithm else { return nil }
-        (id, info) = (key["kid"]?.text, Self.der(0x30, Self.der(0x30, kind) + Self.der(3, [0] + content)))
+        id = key["kid"]?.text
+        info = Self.der(0x30, Self.der(0x30, kind) + Self.der(3, [0] + content))
     }
 
     func verifies(_ signature: [UInt8], of message: [UInt8]) -> Bool {

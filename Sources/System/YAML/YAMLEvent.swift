@@ -17,12 +17,12 @@ struct YAMLEvent {
     var tag: String?
 
     /// The events of a text's only document; parsing stops beyond the depth or node limit.
-    static func all(in text: String) throws(YAMLComplaint) -> [YAMLEvent] {
+    static func all(in text: String) throws(YAMLParseError) -> [YAMLEvent] {
         let bytes = UnsafeMutableBufferPointer<UInt8>.allocate(capacity: text.utf8.count + 1)
         // The parser holds its own address.
         let parser = UnsafeMutablePointer<yaml_parser_t>.allocate(capacity: 1)
         defer { _ = unsafe (bytes.deallocate(), parser.deallocate()) }
-        guard unsafe yaml_parser_initialize(parser) == 1 else { throw YAMLComplaint(problem: "memory is exhausted") }
+        guard unsafe yaml_parser_initialize(parser) == 1 else { throw YAMLParseError(problem: "memory is exhausted") }
         defer { unsafe yaml_parser_delete(parser) }
         unsafe yaml_parser_set_input_string(parser, bytes.baseAddress, bytes.initialize(fromContentsOf: text.utf8))
 
@@ -35,7 +35,7 @@ struct YAMLEvent {
             defer { unsafe yaml_event_delete(&raw) }
             if unsafe raw.type == YAML_STREAM_END_EVENT { break }
             if unsafe raw.type == YAML_DOCUMENT_START_EVENT, !events.isEmpty {
-                throw YAMLComplaint(problem: "found another document", place: unsafe DocumentPlace(raw.start_mark))
+                throw YAMLParseError(problem: "found another document", place: unsafe DocumentPlace(raw.start_mark))
             }
             guard let event = unsafe YAMLEvent(raw) else { continue }
             depth += event.kind == .end ? -1 : event.kind == .sequence || event.kind == .mapping ? 1 : 0
@@ -80,14 +80,14 @@ struct YAMLEvent {
         }
     }
 
-    private static func complaint(of parser: UnsafeMutablePointer<yaml_parser_t>, in text: String) -> YAMLComplaint {
+    private static func complaint(of parser: UnsafeMutablePointer<yaml_parser_t>, in text: String) -> YAMLParseError {
         let state = unsafe parser.pointee
         let problem = unsafe state.problem.map { unsafe String(cString: $0) } ?? "memory is exhausted"
         guard unsafe state.error != YAML_READER_ERROR else {
             let place = SavedText.place(ofByte: unsafe state.problem_offset, in: Array(text.utf8))
-            return YAMLComplaint(problem: problem, place: place, isOfCharacter: true)
+            return YAMLParseError(problem: problem, place: place, isOfCharacter: true)
         }
-        var complaint = YAMLComplaint(problem: problem, place: unsafe DocumentPlace(state.problem_mark))
+        var complaint = YAMLParseError(problem: problem, place: unsafe DocumentPlace(state.problem_mark))
         complaint.context = unsafe state.context.map { unsafe (String(cString: $0), DocumentPlace(state.context_mark)) }
         return complaint
     }

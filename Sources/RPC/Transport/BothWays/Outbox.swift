@@ -30,7 +30,7 @@ struct Outbox: Sendable {
     func end(_ end: Result<Void, any Error>) { state.change { $0.end = $0.end ?? end } }
 
     /// Waits for credit; false if the call has ended successfully.
-    func hasRoom() async throws -> Bool { try await withCredit { _ in } }
+    func waitForCredit() async throws -> Bool { try await withCredit { _ in } }
 
     func send(_ message: ByteBuffer) async throws -> Bool {
         guard message.readableBytes <= frameLimit else {

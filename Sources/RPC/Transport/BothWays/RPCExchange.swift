@@ -52,7 +52,7 @@ package struct RPCByteExchange: Sendable {
     private func sendAll(_ incoming: RPCIncoming) async throws {
         var messages = incoming.makeAsyncIterator()
         do {
-            while try await outbox.hasRoom() {
+            while try await outbox.waitForCredit() {
                 guard let message = try await messages.next() else { return finish() }
                 try await send(message)
             }

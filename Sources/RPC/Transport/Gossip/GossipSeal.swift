@@ -16,7 +16,7 @@ package final class GossipSeal {
     /// The largest sealed datagram.
     package static let sealedByteLimit = 8_192 + overheadByteCount
     /// How long a sender must have been silent before a new session may start with lower counters.
-    package static let lifeTimeout: Duration = .seconds(300)
+    package static let sessionTimeout: Duration = .seconds(300)
 
     private static let version: UInt8 = 1
     /// The version byte of a named pool's datagrams.
@@ -31,7 +31,7 @@ package final class GossipSeal {
     }
 
     /// The start of a sender's nonces, which differs after each restart.
-    package struct Life: Sendable, Equatable {
+    package struct Session: Sendable, Equatable {
         /// Random.
         package var salt: UInt32
         /// The counter of the first datagram; higher than all counters of earlier sessions.
@@ -48,9 +48,9 @@ package final class GossipSeal {
         /// salts still differ.
         ///
         /// - Throws: `TLSError` when there is no randomness.
-        package static func random(now: Timestamp) throws(TLSError) -> Life {
+        package static func random(now: Timestamp) throws(TLSError) -> Session {
             let salt = try SecureRandom.bytes(4).reduce(UInt32(0)) { $0 << 8 | UInt32($1) }
-            return Life(salt: salt, firstCounter: UInt64(max(1, now.rawValue / 1_000)))
+            return Session(salt: salt, firstCounter: UInt64(max(1, now.rawValue / 1_000)))
         }
     }
 
@@ -72,7 +72,8 @@ package final class GossipSeal {
     /// Empty for the pool of all agents.
     private let tag: [UInt8]
     /// Where the number of the key lies, and where the ciphertext begins.
-    private let (keyOffset, headerByteCount): (Int, Int)
+    private let keyOffset: Int
+    private let headerByteCount: Int
     private let own: UInt64
     private let salt: UInt32
     private var counter: UInt64
@@ -96,7 +97,7 @@ package final class GossipSeal {
         tag: UInt32 = 0,
         sender: UInt64,
         keyring: GossipKeyring,
-        life: Life,
+        session: Session,
         senderLimit: Int = 40_000
     ) throws(TLSError) {
         precondition(senderLimit >= 16 && cluster.rawValue.utf8.count + pool.utf8.count < 255)
@@ -108,8 +109,8 @@ package final class GossipSeal {
         headerByteCount = keyOffset + 2 + 4 + 8
         scope = Array((pool.isEmpty ? cluster.rawValue : "\(cluster)/\(pool)").utf8)
         own = sender
-        salt = life.salt
-        counter = life.firstCounter
+        salt = session.salt
+        counter = session.firstCounter
         self.senderLimit = senderLimit
         self.keyring = keyring
         sending = try Self.cipher(keyring, keyring.sendingNumber, sender, scope)
@@ -213,7 +214,7 @@ package final class GossipSeal {
         now: ContinuousClock.Instant
     ) -> Bool {
         if salt == sender.salt { return sender.window.accepts(counter) }
-        return counter > sender.window.highest || now - sender.heardAt >= lifeTimeout
+        return counter > sender.window.highest || now - sender.heardAt >= sessionTimeout
     }
 
     private func find(_ name: UInt64) -> Sender? {

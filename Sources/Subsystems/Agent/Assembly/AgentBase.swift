@@ -48,7 +48,11 @@ struct AgentBase: Sendable {
         clock: @escaping @Sendable () -> ContinuousClock.Instant = { .now },
         now: @escaping @Sendable () -> Timestamp
     ) async throws {
-        (self.settings, self.store, self.registry, self.logger, self.now) = (settings, store, registry, logger, now)
+        self.settings = settings
+        self.store = store
+        self.registry = registry
+        self.logger = logger
+        self.now = now
         self.keys = keys
         self.recentLines = recentLines
         metrics = AgentMetrics(registry: registry)

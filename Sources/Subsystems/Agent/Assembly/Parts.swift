@@ -140,14 +140,15 @@ struct Parts: Sendable {
             hasRoom: { node.diskProblem() == nil && dependencies.hasCheckpointDisk() },
             mayVote: settings.mayVote,
             isIssuer: settings.issuerFolder != nil,
-            passingLabels: {
+            transientLabels: {
                 keeper.labels + machineLabels + allowed
                     + (dependencies.proxy?.isEnabled == true ? [NodeRecord.ingressLabel] : [])
                     + (dependencies.host.mirroring?.isEnabled == true ? [NodeRecord.mirrorLabel] : [])
                     + missing + node.mounts.labels
                     + [NodeRecord.label(containerLimit: node.containerLimit)]
                     + (node.disk.map { [NodeRecord.label(disk: $0)] } ?? [])
-                    + (dependencies.fileServices.nodeFiles?.keptOutputProblem == nil ? [] : [NodeRecord.keptOutputLabel])
+                    + (dependencies.fileServices.nodeFiles?.keptOutputProblem == nil
+                        ? [] : [NodeRecord.keptOutputLabel])
             }
         )
         offer.gpus = node.gpus

@@ -33,7 +33,7 @@ package struct AgentProblems: Sendable {
         }
         let writeFailure = await replica.lastFailure.map { "State cannot be written: \($0)" }
         add(.storageFailed, await controller.storageProblem ?? writeFailure)
-        add(.replicaStopped, await replica.standstill)
+        add(.replicaStopped, await replica.haltReason)
         if let message = await replica.snapshotProblem {
             problems.append(Problem(Reason(.snapshotTooLarge), message: message))
         }

@@ -106,7 +106,7 @@ struct NodeAdminHandler: Sendable {
         }
         var reply = WireNodeRemoveReply()
         if request.revoke {
-            _ = await leader?.takeVote(of: id)
+            _ = await leader?.demoteVoter(of: id)
             let identity = PeerIdentity.node(cluster: node.cluster, site: record.site, node: id, role: record.role)
             _ = try await replica.commit(
                 .trust(.revoke(ClusterState::Revocation(.identity(identity.uri), by: call.user, time: now())))

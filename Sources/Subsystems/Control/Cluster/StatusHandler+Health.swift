@@ -18,7 +18,7 @@ extension StatusHandler {
     /// The other agents' answers to a status request.
     struct Survey: Sendable {
         /// One entry for each node that was asked.
-        var answers: [NodeID: OtherNodes.Word] = [:]
+        var answers: [NodeID: OtherNodes.StatusProbe] = [:]
         /// The nodes that the leader reports as unreachable.
         var unheard: Set<String> = []
 
@@ -41,13 +41,15 @@ extension StatusHandler {
     /// Asks the other agents for their status: voters first, then workers that take no jobs, then the rest.
     func survey(_ state: ClusterState, _ group: ReplicaStatus, for call: RPCCall) async -> Survey {
         guard let others = others?.asked(by: call) else { return Survey() }
-        let nodes = state.members.filter { $0.state.isLive && $0.node != node.node && !state.isExpectedOffline($0.node) }
+        let nodes = state.members.filter {
+            $0.state.isLive && $0.node != node.node && !state.isExpectedOffline($0.node)
+        }
         func rank(_ record: NodeRecord) -> Int {
             if group.membership.isVoter(RaftMemberID(rawValue: record.member)) { return 0 }
             return record.role == .worker && !record.takesJobs ? 1 : 2
         }
         let asked = nodes.sorted { (rank($0), $0.node) < (rank($1), $1.node) }.map(\.node)
-        var survey = Survey(answers: await others.words(of: asked))
+        var survey = Survey(answers: await others.statuses(of: asked))
         if let leader = group.leader, let name = state.node(withMember: leader.rawValue)?.node,
             let health = survey.answers[name]?.status?.health
         {
@@ -146,8 +148,12 @@ extension StatusHandler {
     /// Whether the revocation of its certificate explains why a node is unreachable.
     ///
     /// A node that was lost long after the revocation must have rejoined with a new certificate.
-    static func isLostToRevocation(_ record: NodeRecord, since revoked: Timestamp?, lossDelay: Duration, now: Timestamp) -> Bool
-    {
+    static func isLostToRevocation(
+        _ record: NodeRecord,
+        since revoked: Timestamp?,
+        lossDelay: Duration,
+        now: Timestamp
+    ) -> Bool {
         guard let revoked else { return false }
         // Connections end within seconds.
         let limit = lossDelay + .seconds(10)

@@ -34,7 +34,7 @@ struct RevocationHandler: Sendable {
             case .certificate(let serial, _): trust?.node(ofSerial: serial)
             }
         let warnings = await warnings(revoking: voter)
-        if let voter { try await takeVote(of: voter, isForced: request.force) }
+        if let voter { try await demoteVoter(of: voter, isForced: request.force) }
         let revocation = ClusterState::Revocation(
             subject,
             by: call.user,
@@ -94,8 +94,8 @@ struct RevocationHandler: Sendable {
     /// Demotes a voter before its certificate is revoked, so that the quorum does not depend on it.
     ///
     /// - Throws: `RPCFailure` when the others cannot decide without that vote, unless that is what is wanted.
-    func takeVote(of node: NodeID, isForced: Bool) async throws {
-        guard let leader, await !leader.takeVote(of: node), !isForced else { return }
+    func demoteVoter(of node: NodeID, isForced: Bool) async throws {
+        guard let leader, await !leader.demoteVoter(of: node), !isForced else { return }
         throw RPCFailure(
             .conflict,
             "node \(node) votes, and without its vote the reachable voters are not a quorum: bring back or remove what does not answer "

@@ -8,7 +8,8 @@ package struct CloudTimeouts: Sendable {
     package var settlingTime: Duration
 
     package init(pauses: [Duration] = [0.5, 1, 2, 4, 8].map { .seconds($0) }, settlingTime: Duration = .seconds(120)) {
-        (self.pauses, self.settlingTime) = (pauses, settlingTime)
+        self.pauses = pauses
+        self.settlingTime = settlingTime
     }
 
     /// Waits after a try, counted from 0; false when that was the last.

@@ -3,7 +3,9 @@ internal import ClusterModel
 
 /// An instance as EC2 describes it.
 struct EC2Instance {
-    static let (ownerTag, nameTag, tokenTag) = ("godwit:owner", "godwit:name", "godwit:token")
+    static let ownerTag = "godwit:owner"
+    static let nameTag = "godwit:name"
+    static let tokenTag = "godwit:token"
 
     let id: String
     let state: String
@@ -16,7 +18,8 @@ struct EC2Instance {
         func tag(_ key: String) -> String {
             item["tagSet"].children.first { $0["key"].text == key }?["value"].text ?? ""
         }
-        (id, state) = (item["instanceId"].text, item["instanceState"]["name"].text)
+        id = item["instanceId"].text
+        state = item["instanceState"]["name"].text
         mark = MachineMark(owner: tag(Self.ownerTag), name: tag(Self.nameTag), token: tag(Self.tokenTag))
         canHibernate = item["hibernationOptions"]["configured"].text == "true"
         reason = item["stateReason"]["message"].text

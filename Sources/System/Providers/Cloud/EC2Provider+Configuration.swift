@@ -11,7 +11,7 @@ extension EC2Provider {
         package var credentials: CredentialSource
         /// The section of a file of credentials.
         package var profile = "default"
-        /// PEM with the authorities to trust instead of the system's.
+        /// PEM with the CAs to trust instead of the system's.
         package var caFile: String?
         /// Where spot machines read their notice; only written into their user data.
         package var noticeAddress = "http://169.254.169.254"

@@ -20,7 +20,7 @@ package struct EC2Provider: Provider {
 
     package func start(_ machine: MachineMark, _ launch: Launch) async throws(ProviderError) {
         // Before the options are validated: they may have changed since an earlier call created the instance.
-        let found = try await lookBeforeRefusing(machine)
+        let found = try await findExisting(machine)
         if let instance = found.first(where: { !$0.isEnding }) {
             do { return try await wake(instance) } catch { throw launch.isWaking ? error : error.doubted }
         }
@@ -91,7 +91,7 @@ package struct EC2Provider: Provider {
                 throw error.error
             }
             // Another agent's instance may be the one that has used up the quota.
-            if try await lookBeforeRefusing(machine).contains(where: { !$0.isEnding }) { return }
+            if try await findExisting(machine).contains(where: { !$0.isEnding }) { return }
             throw error.error
         }
         let instance = answer["instancesSet"].children.first.map(EC2Instance.init)
@@ -123,7 +123,7 @@ package struct EC2Provider: Provider {
     }
 
     /// Looks the machine up; a failure is `uncertain`, because the machine may exist.
-    private func lookBeforeRefusing(_ machine: MachineMark) async throws(ProviderError) -> [EC2Instance] {
+    private func findExisting(_ machine: MachineMark) async throws(ProviderError) -> [EC2Instance] {
         do { return try await instances(of: machine) } catch { throw error.doubted }
     }
 

@@ -4,7 +4,9 @@ internal import ClusterModel
 /// A server as Nova describes it.
 struct NovaServer: Decodable {
     /// A tag has at most 60 characters, too few for a name; that is in the metadata, where renaming leaves it.
-    static let (ownerTag, tokenTag, nameKey) = ("godwit:", "godwit-token:", "godwit:name")
+    static let ownerTag = "godwit:"
+    static let tokenTag = "godwit-token:"
+    static let nameKey = "godwit:name"
 
     struct Fault: Decodable { let message: String? }
 

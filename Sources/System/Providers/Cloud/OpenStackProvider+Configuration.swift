@@ -15,7 +15,7 @@ extension OpenStackProvider {
         package var interface: Interface?
         /// Nova's URL, instead of the catalog's.
         package var endpoint: String?
-        /// PEM with the authorities to trust instead of the system's.
+        /// PEM with the CAs to trust instead of the system's.
         package var caFile: String?
         /// Servers or flavors in one answer.
         package var pageSize = 200

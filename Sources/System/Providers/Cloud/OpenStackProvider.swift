@@ -47,7 +47,7 @@ package struct OpenStackProvider: Provider {
 
     package func start(_ machine: MachineMark, _ launch: Launch) async throws(ProviderError) {
         // Before the options are validated: they may have changed since an earlier call created the server.
-        if let server = try await lookBeforeRefusing(machine) {
+        if let server = try await findExisting(machine) {
             guard !server.isEnding else { throw ProviderError(.refused, "machine \(machine.name) is being deleted") }
             do { return try await wake(server, machine) } catch { throw launch.isWaking ? error : error.doubted }
         }
@@ -122,11 +122,11 @@ package struct OpenStackProvider: Provider {
                 throw error
             }
             // Another agent's server may be the one that has used up the quota.
-            if try await lookBeforeRefusing(machine)?.isEnding == false { return }
+            if try await findExisting(machine)?.isEnding == false { return }
             throw error
         }
         // Deletes a duplicate before it boots; if that fails, the next listing does it.
-        _ = try? await lookBeforeRefusing(machine)
+        _ = try? await findExisting(machine)
     }
 
     private func flavorID(_ wanted: String, of launch: Launch) async throws(ProviderError) -> String {
@@ -162,7 +162,7 @@ package struct OpenStackProvider: Provider {
             if reply.answer.isSuccess { return }
             guard [404, 409].contains(reply.answer.status) else { throw reply.error }
             // Another agent may have been quicker; if not, Nova is still building or waking it.
-            if isReached(try await lookBeforeRefusing(machine)) { return }
+            if isReached(try await findExisting(machine)) { return }
             attempt += 1
         } while try await nova.configuration.timeouts.pause(after: attempt - 1)
         throw ProviderError(
@@ -186,7 +186,7 @@ package struct OpenStackProvider: Provider {
     }
 
     /// Looks the machine up; a failure is `uncertain`, because the machine may exist.
-    private func lookBeforeRefusing(_ machine: MachineMark) async throws(ProviderError) -> NovaServer? {
+    private func findExisting(_ machine: MachineMark) async throws(ProviderError) -> NovaServer? {
         do { return await sole(of: try await servers(of: machine)) } catch { throw error.doubted }
     }
 

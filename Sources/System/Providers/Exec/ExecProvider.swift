@@ -22,7 +22,7 @@ package struct ExecProvider: Provider {
     private let timeout: Duration
     private let folder: String
     private let environment: [String]
-    private let turns = Turns(limit: programLimit)
+    private let slots = AsyncSemaphore(limit: programLimit)
 
     /// Takes absolute paths; touches nothing yet.
     package init(
@@ -89,8 +89,8 @@ package struct ExecProvider: Provider {
     private static let outputLimit = 1 << 20
 
     private func run(_ program: String, _ call: ExecCall) async throws(ProviderError) -> ProgramResult {
-        await turns.take()
-        defer { turns.giveBack() }
+        await slots.acquire()
+        defer { slots.release() }
         let title = ([program] + call.arguments).joined(separator: " ") + " (\(call.action))"
         guard !Task.isCancelled else { throw ProviderError(.uncertain, "\(title) was cancelled") }
         if let objection = Programs.objection(toProgram: program) { throw ProviderError(.refused, objection) }

@@ -33,6 +33,8 @@ enum LocalLock {
     /// The error number, if it fails.
     private static func set(_ kind: Int32, at byte: Int, of file: Int32) -> Int32? {
         var range = flock(l_type: Int16(kind), l_whence: Int16(SEEK_SET), l_start: byte, l_len: 1, l_pid: 0)
-        return unsafe fcntl(file, 37, &range) == 0 ? nil : errno
+        // F_OFD_SETLK, which also excludes other descriptors of the same process; Swift does not import it.
+        let setOpenFileLock: Int32 = 37
+        return unsafe fcntl(file, setOpenFileLock, &range) == 0 ? nil : errno
     }
 }

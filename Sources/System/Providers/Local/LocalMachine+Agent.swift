@@ -63,7 +63,7 @@ extension LocalMachine {
         let end = ContinuousClock.now + .seconds(30)
         var left = Set(agent.map { [$0] } ?? [])
         while true {
-            left = left.union(try inhabitants()).filter(\.isAlive)
+            left = left.union(try namespaceProcesses()).filter(\.isAlive)
             for process in left { Self.send(SIGKILL, to: process) }
             // Containers with their own network are found only through their cgroup, and frozen ones can only be killed
             // there.
@@ -97,7 +97,7 @@ extension LocalMachine {
     private func slice() throws -> CgroupSlice { try CgroupSlice(in: CgroupHierarchy.detect(), path: cgroupParent) }
 
     /// The processes in its network namespace.
-    private func inhabitants() throws -> [ProcessIdentity] {
+    private func namespaceProcesses() throws -> [ProcessIdentity] {
         guard let own = FileSystem.status(NetworkNamespace.path(title)) else { return [] }
         func isInside(_ pid: Int32) -> Bool {
             let other = FileSystem.status("/proc/\(pid)/ns/net", followingLinks: true)

@@ -1,7 +1,7 @@
 import ClusterModel
 
 /// A parse error from libyaml.
-struct YAMLComplaint: Error {
+struct YAMLParseError: Error {
     var problem: String
     var place = DocumentPlace.start
     /// Whether a character is at fault that YAML does not allow anywhere.

@@ -25,7 +25,7 @@ package struct OwnedLinks: Sendable {
 }
 
 /// Finds routes to agents that may not be directly reachable.
-package protocol PeerWays: Sendable {
+package protocol PeerRoutes: Sendable {
     /// Connects to a node; `attempt` performs the handshake, and throws unless that node answers.
     func connect(
         to node: NodeID,

@@ -1,13 +1,13 @@
 internal import Synchronization
 
 /// A first-in, first-out counting semaphore.
-final class Turns: Sendable {
+final class AsyncSemaphore: Sendable {
     private let state: Mutex<(freeCount: Int, waiting: [CheckedContinuation<Void, Never>])>
 
     init(limit: Int) { state = Mutex((limit, [])) }
 
     /// Waits for a slot, even when cancelled; every holder has a timeout.
-    func take() async {
+    func acquire() async {
         await withCheckedContinuation { continuation in
             state.withLock { state in
                 guard state.freeCount > 0 else { return state.waiting.append(continuation) }
@@ -17,7 +17,7 @@ final class Turns: Sendable {
         }
     }
 
-    func giveBack() {
+    func release() {
         state.withLock { state in
             if state.waiting.isEmpty { state.freeCount += 1 } else { state.waiting.removeFirst().resume() }
         }

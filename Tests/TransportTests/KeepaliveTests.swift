@@ -10,7 +10,7 @@ import WireFormat
 @testable import Transport
 
 /// How a client finds out that its agent is gone, on a loop whose time the test moves.
-struct LifeCheckTests {
+struct KeepaliveTests {
     /// An embedded loop keeps to one thread, so the test itself makes this.
     private struct Line {
         private let channel = EmbeddedChannel()
@@ -40,7 +40,7 @@ struct LifeCheckTests {
 
         /// Lets one interval pass, and says what the client has sent since the last time.
         func sentInInterval() throws -> [FrameKind] {
-            channel.embeddedEventLoop.advanceTime(by: configuration.lifeCheckInterval)
+            channel.embeddedEventLoop.advanceTime(by: configuration.keepaliveInterval)
             var (reader, kinds) = (FrameReader(payloadLimit: 4096), [FrameKind]())
             while let bytes = try channel.readOutbound(as: ByteBuffer.self) { reader.append(bytes) }
             while let frame = try reader.next() { kinds.append(frame.header.kind) }

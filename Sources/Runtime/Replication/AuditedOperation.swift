@@ -4,8 +4,8 @@ import Synchronization
 /// The audited operation that a task runs for a user; the task's proposals are attributed to that user.
 ///
 /// It is task-local, so that no method can forget the audit, and travels with the command to avoid a second write.
-package final class RunningAct: Sendable {
-    @TaskLocal static var current: RunningAct?
+package final class AuditedOperation: Sendable {
+    @TaskLocal static var current: AuditedOperation?
 
     /// Nil once the call has ended: tasks that it began may live on.
     private let act: Mutex<UserRequest?>
@@ -14,7 +14,7 @@ package final class RunningAct: Sendable {
 
     /// Runs the handler of an audited operation.
     package static func with(_ act: UserRequest, _ body: @Sendable () async throws -> Void) async throws {
-        let running = RunningAct(act)
+        let running = AuditedOperation(act)
         defer { running.act.withLock { $0 = nil } }
         try await $current.withValue(running) { try await body() }
     }
