@@ -21,7 +21,10 @@ struct SchedulingOptionsTests {
         ]
         for (run, warning) in runs {
             let job = try parse(Self.whole.with("timeLimit", run).node)
-            #expect(job.scheduling.warning == warning && job.scheduling.timeLimit == .seconds(20) && job.scheduling.priority == -5)
+            #expect(
+                job.scheduling.warning == warning && job.scheduling.timeLimit == .seconds(20)
+                    && job.scheduling.priority == -5
+            )
             #expect(job.resources.gpuKind == GPUKind(model: "A100", memory: .gibibytes(40)))
             #expect(try parse(job.document) == job)
         }

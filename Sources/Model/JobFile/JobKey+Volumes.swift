@@ -42,7 +42,8 @@ extension JobSpecificationParser {
         }
         let isReadOnly = mapping["readOnly"].flatMap { reader.flag($0, path: "\(path).readOnly") } ?? false
         let isShared = mapping["shared"].flatMap { reader.flag($0, path: "\(path).shared") } ?? false
-        guard let name = reader.text(nameNode, path: "\(path).name"), let target = unmountedPath(targetNode, "\(path).to")
+        guard let name = reader.text(nameNode, path: "\(path).name"),
+            let target = unmountedPath(targetNode, "\(path).to")
         else { return nil }
         if !isLabel(name) {
             reader.report(nameNode.place, "\(path).name", "a volume's name has 1 to 63 of a-z, 0-9 and -")

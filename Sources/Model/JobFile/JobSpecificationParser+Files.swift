@@ -99,7 +99,7 @@ extension JobSpecificationParser {
         input.digest = mapping["sha256"].flatMap { digest($0, "\(path).sha256") }
         input.login = mapping["login"].flatMap { secretName($0, "\(path).login") }
         input.unpacks = flag("unpack", &reader)
-input.isTemplate = flag("template", &reader)
+        input.isTemplate = flag("template", &reader)
         input.isExecutable = flag("executable", &reader)
         var ineffectiveKeys = input.unpacks ? ["template", "executable"] : []
         switch source {
@@ -139,12 +139,12 @@ input.isTemplate = flag("template", &reader)
 
     private mutating func secret(_ node: DocumentNode, _ path: String) -> SecretUse? {
         var name: DocumentNode? = node
-var variable: String?
-var place: DocumentNode?
+        var variable: String?
+        var place: DocumentNode?
         var mode: DocumentNode?
         if case .mapping = node.content, let mapping = reader.mapping(node, path: path) {
             name = mapping["name"]
-place = mapping["to"]
+            place = mapping["to"]
             mode = mapping["mode"]
             variable = mapping["env"].flatMap { reader.text($0, path: "\(path).env") }
             if let variable, variable.isEmpty || variable.contains("=") || variable.utf8.contains(0) {
@@ -157,7 +157,10 @@ place = mapping["to"]
             if name == nil { reader.report(node.place, "\(path).name", "say which, as in {name: db, env: PGPASSWORD}") }
         }
         guard let text = name.flatMap({ secretName($0, path) }) else { return nil }
-        let defaultTarget = DocumentNode(content: .scalar(text: "/run/secrets/\(text)", isQuoted: true), place: node.place)
+        let defaultTarget = DocumentNode(
+            content: .scalar(text: "/run/secrets/\(text)", isQuoted: true),
+            place: node.place
+        )
         let target = (place ?? (variable == nil ? defaultTarget : nil)).flatMap { unmountedPath($0, "\(path).to") }
         var use = SecretUse(text, variable: variable, target: target)
         if let mode, variable != nil, place == nil {
@@ -177,12 +180,12 @@ place = mapping["to"]
 
     mutating func output(_ node: DocumentNode) -> JobOutput? {
         var place: DocumentNode? = node
-var paths: DocumentNode?
-var login: DocumentNode?
+        var paths: DocumentNode?
+        var login: DocumentNode?
         if case .mapping = node.content, let mapping = reader.mapping(node, path: "output") {
             place = mapping["to"]
-paths = mapping["paths"]
-login = mapping["login"]
+            paths = mapping["paths"]
+            login = mapping["login"]
             if let name = mapping["dataset"] {
                 guard let output = datasetOutput(name, in: mapping) else { return nil }
                 return adding(paths, to: output, at: node)

@@ -233,7 +233,9 @@ extension JobSpecificationParser {
                 reader.report(key.place, path, "an environment variable's name must not be empty or contain =")
                 continue
             }
-            guard let text = reader.text(value, path: path), hasNoZeroByte(text, at: value.place, path) else { continue }
+            guard let text = reader.text(value, path: path), hasNoZeroByte(text, at: value.place, path) else {
+                continue
+            }
             result.append(JobSpecification.EnvironmentVariable(name: key.text, value: value.isNull ? "" : text))
         }
         return result.sorted { $0.name < $1.name }
@@ -329,7 +331,8 @@ extension JobSpecificationParser {
 
     /// An absolute path inside the container, without `.` and `..`.
     mutating func containerPath(_ node: DocumentNode, _ path: String) -> String? {
-        guard let text = reader.text(node, path: path, expected: "a path"), hasNoZeroByte(text, at: node.place, path) else {
+        guard let text = reader.text(node, path: path, expected: "a path"), hasNoZeroByte(text, at: node.place, path)
+        else {
             return nil
         }
         guard text.hasPrefix("/") || !job.execution.hasRootFolder else {

@@ -50,7 +50,9 @@ enum RegistryReference {
 
     /// Whether a path component has only lower-case letters and digits, separated by `.`, `_`, `__` or hyphens.
     private static func isComponent(_ text: Substring) -> Bool {
-        guard let first = text.first, let last = text.last, isLowercaseOrDigit(first), isLowercaseOrDigit(last) else { return false }
+        guard let first = text.first, let last = text.last, isLowercaseOrDigit(first), isLowercaseOrDigit(last) else {
+            return false
+        }
         let separators = text.split(whereSeparator: isLowercaseOrDigit)
         return separators.allSatisfy { $0 == "." || $0 == "_" || $0 == "__" || $0.allSatisfy { $0 == "-" } }
     }
@@ -66,7 +68,9 @@ enum RegistryReference {
             && parts[1].allSatisfy { $0.isASCII && $0.isHexDigit }
     }
 
-    private static func isLowercaseOrDigit(_ character: Character) -> Bool { isLetterOrDigit(character) && !character.isUppercase }
+    private static func isLowercaseOrDigit(_ character: Character) -> Bool {
+        isLetterOrDigit(character) && !character.isUppercase
+    }
 
     private static func isLetterOrDigit(_ character: Character) -> Bool {
         character.isASCII && (character.isLetter || character.isNumber)

@@ -23,7 +23,7 @@ extension JobSpecification.Resources {
     /// Asks for a share of one device.
     package mutating func shareGPU(_ memory: ByteCount) {
         gpus = 1
-gpuKind = GPUKind(model: gpuKind?.model, memory: memory)
+        gpuKind = GPUKind(model: gpuKind?.model, memory: memory)
         gpuOptions.isShared = true
     }
 

@@ -65,8 +65,8 @@ extension JobSpecification {
             return String(decoding: bytes, as: UTF8.self)
         }
         let filledCommand = try command.map(filled)
-arguments = try arguments.map(filled)
-command = filledCommand
+        arguments = try arguments.map(filled)
+        command = filledCommand
     }
 }
 

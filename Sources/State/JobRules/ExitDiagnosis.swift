@@ -90,7 +90,7 @@ package struct ExitDiagnosis: Sendable, Equatable {
     package static func name(ofSignal number: Int32) -> String {
         if let name = names[number] { return "SIG\(name)" }
         let realTime = SignalName.realTime
-return realTime.contains(number) ? "SIGRTMIN+\(number - realTime.lowerBound)" : "signal \(number)"
+        return realTime.contains(number) ? "SIGRTMIN+\(number - realTime.lowerBound)" : "signal \(number)"
     }
 
     // Linux numbers for x86-64 and arm64.
@@ -107,7 +107,8 @@ return realTime.contains(number) ? "SIGRTMIN+\(number - realTime.lowerBound)" : 
         case "ABRT": ": the program aborted; its own messages say why, \(logs)"
         case "BUS", "SEGV": ": invalid memory access, a bug in the program; \(logs)"
         case "FPE": ": it divided by zero or overflowed, a bug in the program"
-        case "KILL": ": not by Godwit, but by the job itself, by somebody on the node, or because that ran out of memory"
+        case "KILL":
+            ": not by Godwit, but by the job itself, by somebody on the node, or because that ran out of memory"
         case "TERM": ": the job itself, or somebody outside it, asked it to end"
         case "XCPU": ": it used up an rlimit for CPU time"
         case "XFSZ": ": it wrote a file larger than its rlimit"

@@ -12,7 +12,8 @@ extension JobChange {
     mutating func startDeclined(_ incarnation: Incarnation, because reason: String, _ code: Reason.Code) throws(Refusal)
     {
         try require(incarnation)
-        guard record.state == .starting || record.state == .restoring, record.role.runsOnNode, let node = record.node else {
+        guard record.state == .starting || record.state == .restoring, record.role.runsOnNode, let node = record.node
+        else {
             throw Refusal(.stale, "Job \(record.id) is \(record.state.rawValue); its start is known or past.")
         }
         let cause = Reason(code, node: node)

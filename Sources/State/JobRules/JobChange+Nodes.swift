@@ -88,7 +88,8 @@ extension JobChange {
             enter(.queued, cause)
             emit(.assignedNodeGone(because: cause))
         }
-        guard record.role.hasOwnLifecycle, let entry = chosenEntry, entry.holders.contains(node), !nodes.holds(entry) else {
+        guard record.role.hasOwnLifecycle, let entry = chosenEntry, entry.holders.contains(node), !nodes.holds(entry)
+        else {
             return
         }
         if record.state == .queued, let resumption = record.resumption {
@@ -98,18 +99,24 @@ extension JobChange {
                 return requeueToRestore(from: other, because: why)
             }
             if keepsWaitingRestores, newestRestorable(before: nil) == nil, mayReturn(entry) {
-                return waitForNode(with: resumption.origin == .recovery ? checkpointOnLostNode ?? entry : entry, because: cause)
+                return waitForNode(
+                    with: resumption.origin == .recovery ? checkpointOnLostNode ?? entry : entry,
+                    because: cause
+                )
             }
             chooseFallback(after: resumption, because: why)
         } else if !record.role.isReplacedByParent {
-            let other = newestRestorable(before: nil).map { (generation: $0.generation, holders: nodes.liveHolders(of: $0)) }
+            let other = newestRestorable(before: nil).map {
+                (generation: $0.generation, holders: nodes.liveHolders(of: $0))
+            }
             enter(record.state, .holderGone(of: entry.generation, other: other, because: cause))
         }
     }
 
     /// Restores a checkpoint from a returning node, if the job was waiting for another lost node.
     mutating func nodeReturned(_ node: NodeID) {
-        guard keepsWaitingRestores, record.resumption?.origin == .recovery, let entry = newestRestorable(before: nil) else {
+        guard keepsWaitingRestores, record.resumption?.origin == .recovery, let entry = newestRestorable(before: nil)
+        else {
             return
         }
         requeueToRestore(from: entry, because: "Node \(node) is back.")
@@ -239,7 +246,8 @@ extension JobChange {
             return requeue("\(why) It waits to resume from checkpoint \(resumption.generation) elsewhere.")
         }
         // The job must leave this node, and only an encrypted checkpoint can be copied to another.
-        if record.specification.checkpoint.recovery == .restore, let entry = newestRestorable(before: nil), entry.seal != nil
+        if record.specification.checkpoint.recovery == .restore, let entry = newestRestorable(before: nil),
+            entry.seal != nil
         {
             return requeueToRestore(from: entry, because: why)
         }

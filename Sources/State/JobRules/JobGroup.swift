@@ -128,7 +128,9 @@ extension JobRecord {
         if latestStart != nil { groups.append(.expiring) }
         if needsFiles { groups.append(.needingFiles) }
         if specification.usesDatasets { groups.append(.usingDatasets) }
-        if !awaitsFirstPlacement, state == .queued, assignment == nil, role.hasOwnLifecycle { groups.append(.interrupted) }
+        if !awaitsFirstPlacement, state == .queued, assignment == nil, role.hasOwnLifecycle {
+            groups.append(.interrupted)
+        }
         if role.isGang, state.mayHaveContainer { groups.append(.placedGangs) }
         if role.isGang, state == .starting || state == .restoring { groups.append(.startingGangs) }
         if address != nil || specification.network?.address != nil { groups.append(.addressed) }

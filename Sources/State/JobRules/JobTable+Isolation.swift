@@ -15,7 +15,8 @@ extension JobTable {
     ) {
         for record in jobs(in: .live)
         where record.node == nil && record.assignment == nil && record.catalog.isEmpty
-            && record.role.hasOwnLifecycle && record.memberIDs.isEmpty && !record.specification.execution.isExternallyManaged && isSelected(record)
+            && record.role.hasOwnLifecycle && record.memberIDs.isEmpty
+            && !record.specification.execution.isExternallyManaged && isSelected(record)
         {
             var change = JobChange(record, at: time, in: cluster)
             change.record.specification.container.isIsolated = true

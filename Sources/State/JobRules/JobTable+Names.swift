@@ -89,7 +89,7 @@ package struct QualifiedName: Sendable, CustomStringConvertible {
     package init(_ text: String) {
         let parts = text.split(separator: "/", maxSplits: 1).map(String.init)
         owner = parts.count == 2 ? UserID(rawValue: parts[0]) : nil
-name = parts.count == 2 ? parts[1] : text
+        name = parts.count == 2 ? parts[1] : text
     }
 
     package var description: String { owner.map { "\($0)/\(name)" } ?? name }

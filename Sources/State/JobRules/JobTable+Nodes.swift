@@ -57,7 +57,8 @@ extension JobTable {
         into acceptance: inout Acceptance
     ) {
         reconcileGangs(withPartsOn: node, at: time, in: cluster, into: &acceptance)
-        for job in activeJobs where !job.specification.type.isCoscheduled && !absentHolders(for: job, in: cluster).isEmpty {
+        for job in activeJobs
+        where !job.specification.type.isCoscheduled && !absentHolders(for: job, in: cluster).isEmpty {
             var change = JobChange(job, at: time, in: cluster)
             change.nodeReturned(node)
             store(change, into: &acceptance)
@@ -90,7 +91,8 @@ extension JobTable {
         // Mirrored jobs stay on a lost node, and must not keep it from being removed.
         let isLost = cluster.nodes[node]?.state == .lost
         let left = jobs(in: .on(node)).filter {
-            ($0.state.mayHaveContainer && $0.node == node && !(isLost && $0.specification.execution.isExternallyManaged))
+            ($0.state.mayHaveContainer && $0.node == node
+                && !(isLost && $0.specification.execution.isExternallyManaged))
                 || ($0.migration?.isSourceLost == false && $0.occupiedNodes.contains(node))
         }
         guard left.isEmpty else {
@@ -285,7 +287,8 @@ extension JobRecord {
     ///
     /// Tasks, gangs and jobs with a declared run time wait for no machine in particular.
     package var awaitsMachine: Bool {
-        state == .queued && assignment == nil && admission?.verdict == .feasibleAfterScaling && !sharesAdmittedArrayDeadline
+        state == .queued && assignment == nil && admission?.verdict == .feasibleAfterScaling
+            && !sharesAdmittedArrayDeadline
             && !specification.hasFixedCPUs
     }
 }

@@ -14,7 +14,9 @@ extension JobTable {
         var change = JobChange(job, at: time, in: cluster)
         change.record.specification.volumes = mounts
         // A refusal means that the job is not queued with an assignment, so there is nothing to undo.
-        if !job.specification.type.isCoscheduled { try? change.unassign(because: "Its volumes are on other nodes now.") }
+        if !job.specification.type.isCoscheduled {
+            try? change.unassign(because: "Its volumes are on other nodes now.")
+        }
         store(change, into: &acceptance)
     }
 

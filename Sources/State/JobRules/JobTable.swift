@@ -86,7 +86,12 @@ extension JobTable {
     }
 
     /// Iterates over the jobs of a group in the order of submission, without copying their records.
-    package func visit(_ group: JobGroup, beyond sortKey: JobSortKey?, newestFirst: Bool, while continues: (JobRecord) -> Bool) {
+    package func visit(
+        _ group: JobGroup,
+        beyond sortKey: JobSortKey?,
+        newestFirst: Bool,
+        while continues: (JobRecord) -> Bool
+    ) {
         records.visit(group, beyond: sortKey, newestFirst: newestFirst, while: continues)
     }
 

@@ -13,7 +13,8 @@ extension JobRecord {
 
     /// Says that the job relies on checkpoints and that they keep failing; nil again after one succeeds.
     package var checkpointWarning: String? {
-        guard let count = failedCheckpoints, count >= 2, state == .running || state == .checkpointing, role.hasOwnLifecycle,
+        guard let count = failedCheckpoints, count >= 2, state == .running || state == .checkpointing,
+            role.hasOwnLifecycle,
             specification.checkpoint.recovery == .restore
         else { return nil }
         // Such a job is known to have no checkpoints.

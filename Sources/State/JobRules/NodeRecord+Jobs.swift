@@ -8,7 +8,9 @@ extension NodeOwner {
     /// Services need the cluster's network, of which these nodes are no part. Data sets stay on members, where a
     /// withdrawal can delete them.
     package func admits(_ job: JobSpecification, of submitter: UserID?) -> Bool {
-        guard let submitter, !job.type.servesRequests, !job.execution.runsInService, !job.usesDatasets else { return false }
+        guard let submitter, !job.type.servesRequests, !job.execution.runsInService, !job.usesDatasets else {
+            return false
+        }
         return submitter == user || account == job.scheduling.account ?? AccountID(rawValue: submitter.rawValue)
     }
 }

@@ -65,9 +65,9 @@ struct RecordTable: Sendable, Equatable {
             let box = newValue.map(Box.init)
             var old: Box?
             boxes.update(id.rawValue) { stored in
-old = stored
-stored = box
-}
+                old = stored
+                stored = box
+            }
             regroup(from: old, to: box)
             dependents.replace(old?.record, by: newValue)
             names.move(id, from: old.map { NameKey($0.record) }, to: newValue.map(NameKey.init))
@@ -110,7 +110,8 @@ stored = box
         return JobSequence(entries: members.entries { key in sortKey.map { key > $0 } ?? true })
     }
 
-    func visit(_ group: JobGroup, beyond sortKey: JobSortKey?, newestFirst: Bool, while continues: (JobRecord) -> Bool) {
+    func visit(_ group: JobGroup, beyond sortKey: JobSortKey?, newestFirst: Bool, while continues: (JobRecord) -> Bool)
+    {
         guard let members = groups[group] else { return }
         if newestFirst {
             let entries = members.reversed(before: { key in sortKey.map { key >= $0 } ?? false })

@@ -35,9 +35,9 @@ package struct SortedMap<Key: Comparable & Sendable, Value: Sendable>: Sendable 
         var (chunk, index) = place { $0 >= key }
         if chunks.isEmpty { chunks = [[]] }
         if chunk == chunks.count {
-chunk -= 1
-index = chunks[chunk].count
-}
+            chunk -= 1
+            index = chunks[chunk].count
+        }
         count -= chunks[chunk].count
         let exists = index < chunks[chunk].count && chunks[chunk][index].key == key
         var value = exists ? chunks[chunk].remove(at: index).value : nil

@@ -19,7 +19,9 @@ extension JobRecord {
     ///
     /// A meter is stored only after a record was split, so usage is also known below state version 10.
     fileprivate var openMeter: UsageMeter? {
-        guard state.mayHaveContainer, state != .migrating, role.runsOnNode, let started = incarnationStarted else { return nil }
+        guard state.mayHaveContainer, state != .migrating, role.runsOnNode, let started = incarnationStarted else {
+            return nil
+        }
         return meter ?? UsageMeter(since: max(started, assignment?.time ?? started), cpuTime: ledger.settled + lost)
     }
 

@@ -51,13 +51,13 @@ extension JobSpecification {
             else { return input }
             var input = input
             input.digest = digest
-input.unpacks = input.unpacks || isFolder
+            input.unpacks = input.unpacks || isFolder
             input.isTemplate = input.isTemplate && !input.unpacks
             input.isExecutable = (input.isExecutable || isExecutable) && !input.unpacks
             return input
         }
         files.inputs = files.inputs?.map(completed)
-files.samples = files.samples?.map(completed)
+        files.samples = files.samples?.map(completed)
         if files.imageDigest == nil, case (.image, let path)? = needs.last,
             case .upload(let digest, _, _) = attached(.image, path)
         {

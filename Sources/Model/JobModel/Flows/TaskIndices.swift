@@ -96,9 +96,9 @@ package struct TaskIndices: Sendable, Codable, Equatable, CustomStringConvertibl
         var before = 0
         for index in others.runs.lazy.flatMap({ stride(from: $0.first, through: $0.last, by: $0.step) }) {
             while run < runs.count, runs[run].last < index {
-before += runs[run].count
-run += 1
-}
+                before += runs[run].count
+                run += 1
+            }
             guard run < runs.count else { break }
             let (steps, rest) = (index - runs[run].first).quotientAndRemainder(dividingBy: runs[run].step)
             if steps >= 0, rest == 0 { found.append(before + steps) }

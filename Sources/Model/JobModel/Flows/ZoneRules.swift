@@ -58,7 +58,11 @@ package struct ZoneRules: Sendable, Codable, Equatable {
             let change = Change(moment: number(times + 8 * position, 8), offset: number(types + 6 * type, 4))
             if change.moment < 0 { firstOffset = change.offset } else { changes.append(change) }
         }
-        guard let rule = Self.yearly(String(decoding: bytes[new.end...].filter { $0 != UInt8(ascii: "\n") }, as: UTF8.self)) else {
+        guard
+            let rule = Self.yearly(
+                String(decoding: bytes[new.end...].filter { $0 != UInt8(ascii: "\n") }, as: UTF8.self)
+            )
+        else {
             return nil
         }
         yearly = rule

@@ -60,7 +60,8 @@ extension JobChange {
         record.openCheckpoint = nil
         var moves = false
         var yieldsTo: JobID?
-        if open.isRequested, case .checkpoint(let stops, _, let requestMoves, let other) = record.request, !stops || open.stops
+        if open.isRequested, case .checkpoint(let stops, _, let requestMoves, let other) = record.request,
+            !stops || open.stops
         {
             moves = requestMoves ?? false
             yieldsTo = other
@@ -159,7 +160,10 @@ extension JobChange {
         }
         // The job stays assigned to the node that has the checkpoint's files.
         let assignment = nodes.isDraining(record.node) ? nil : record.assignment
-        requeueWithBackoff(failure.reason, .restorePostponed(record, resumption, failure.code ?? .restoreBlocked, failure.reason))
+        requeueWithBackoff(
+            failure.reason,
+            .restorePostponed(record, resumption, failure.code ?? .restoreBlocked, failure.reason)
+        )
         if record.state == .queued { record.assignment = assignment }
     }
 
@@ -227,7 +231,9 @@ extension JobChange {
             return requeue(event.sentence)
         }
         record.resumption = nil
-        if retriesAllCheckpoints, let checkpointOnLostNode { return waitForNode(with: checkpointOnLostNode, because: why) }
+        if retriesAllCheckpoints, let checkpointOnLostNode {
+            return waitForNode(with: checkpointOnLostNode, because: why)
+        }
         // Each attempt occupies a GPU and runs the job's other threads for a moment, so the third round is the last.
         if record.specification.resources.checkpointsGPUs, let obstacle = record.restoreObstacle,
             obstacle.code == .restoreFailed, obstacle.tries >= 2

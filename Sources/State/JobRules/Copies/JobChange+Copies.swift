@@ -65,7 +65,10 @@ extension JobChange {
         forgetCopy(of: index, on: node)
         guard entry.state == .complete else { return }
         emit(.copyDamaged(record.catalog[index], on: node, reason))
-        fallBackIfUnavailable(record.catalog[index], because: "The copy of checkpoint \(generation) on node \(node) is damaged.")
+        fallBackIfUnavailable(
+            record.catalog[index],
+            because: "The copy of checkpoint \(generation) on node \(node) is damaged."
+        )
     }
 
     /// Removes a node's copy from the catalog; a node deletes all files that the catalog does not list for it.

@@ -108,11 +108,11 @@ extension JobSpecification.Dependency.Condition {
     /// A skipped job has ended, but has neither succeeded nor failed.
     func holds(for end: JobState, isSkipped: Bool) -> Bool {
         switch self {
-case .end, .start: true
-case .ready: false
-case .success: !isSkipped && end == .completed
-case .failure: !isSkipped && end != .completed
-}
+        case .end, .start: true
+        case .ready: false
+        case .success: !isSkipped && end == .completed
+        case .failure: !isSkipped && end != .completed
+        }
     }
 }
 
@@ -177,7 +177,9 @@ extension JobRecord {
     var isThrottled: Bool { flow?.isThrottled == true }
     var awaitsOthers: Bool { flow?.awaited?.contains { !$0.isMet } ?? false }
     /// Whether this parent may put further children into the queue.
-    package var mayQueueChildren: Bool { state == .queued && request == nil && !awaitsOthers && !isThrottled && !isOnHold }
+    package var mayQueueChildren: Bool {
+        state == .queued && request == nil && !awaitsOthers && !isThrottled && !isOnHold
+    }
 
     /// The number of children by outcome; nil unless this is an array, a schedule or a workflow.
     package var counts: FlowCounts? {
@@ -225,13 +227,13 @@ extension JobRecord {
         childFlow.index = index
         childFlow.variables = (flow?.variables ?? []) + variables.map { .init(name: $0, value: $1) }
         child.id = childID
-child.flow = childFlow
-child.idempotencyKey = nil
-child.request = nil
-child.state = .queued
-child.firstStarted = nil
-child.ended = nil
-child.message = "Waits for its first start."
+        child.flow = childFlow
+        child.idempotencyKey = nil
+        child.request = nil
+        child.state = .queued
+        child.firstStarted = nil
+        child.ended = nil
+        child.message = "Waits for its first start."
         child.number = nil
         child.outputWarning = nil
         child.fileWarnings = nil

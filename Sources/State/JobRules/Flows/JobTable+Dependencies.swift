@@ -12,7 +12,8 @@ extension JobTable {
         let specification = change.record.specification
         guard change.record.flow != nil || specification.hasFlow else { return }
         var flow = change.record.flow ?? Flow()
-        guard flow.awaited?.count == specification.after?.count, (flow.schedule == nil) == (specification.schedule == nil)
+        guard flow.awaited?.count == specification.after?.count,
+            (flow.schedule == nil) == (specification.schedule == nil)
         else {
             throw Refusal(.invalid, "A job with `after` or `schedule` can only be created with `godwit job submit`.")
         }
@@ -94,7 +95,8 @@ extension JobTable {
         in cluster: JobContext,
         into acceptance: inout Acceptance
     ) {
-        for sibling in Array(jobs(in: .children(of: workflow))) where sibling.awaitsFirstPlacement && sibling.firstStarted == nil {
+        for sibling in Array(jobs(in: .children(of: workflow)))
+        where sibling.awaitsFirstPlacement && sibling.firstStarted == nil {
             // Tasks or runs that are in the queue already cannot be taken back.
             guard count(of: .children(of: sibling.id)) == 0, let all = sibling.flow?.awaited else { continue }
             var change = JobChange(sibling, at: time, in: cluster)
@@ -160,7 +162,9 @@ extension JobChange {
         if let broken = awaited.first(where: \.isBroken), record.specification.ifNever != .wait {
             record.flow?.tasks?.cancel { $0.end == nil }
             record.flow?.schedule?.due = nil
-            if has(.extendedDependencies), !awaited.contains(where: record.inheritsFailure) { record.flow?.isSkipped = true }
+            if has(.extendedDependencies), !awaited.contains(where: record.inheritsFailure) {
+                record.flow?.isSkipped = true
+            }
             return finish(.dependencyFailed(broken))
         }
         let event = JobEvent.dependencies(awaited)

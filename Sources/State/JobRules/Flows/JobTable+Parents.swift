@@ -36,7 +36,9 @@ extension JobTable {
                 reconcileGang(gang, at: time, in: cluster, into: &acceptance)
             }
             if let block = job.flow?.block { advance(block, at: time, in: cluster, into: &acceptance) }
-            if job.parent != nil, job.role.hasOwnLifecycle { report(job, &pending, at: time, in: cluster, into: &acceptance) }
+            if job.parent != nil, job.role.hasOwnLifecycle {
+                report(job, &pending, at: time, in: cluster, into: &acceptance)
+            }
             if job.firstStarted == time, cluster.has(.extendedDependencies) {
                 updateDependents(of: job, at: time, in: cluster, into: &acceptance)
             }
@@ -62,7 +64,9 @@ extension JobTable {
             return noteEnd(of: parent, task: task, for: &pending, at: time, in: cluster, into: &acceptance)
         }
         guard !parent.state.isFinal else { return }
-        if parent.hold != nil, child.hold == nil, child.state == .queued, child.stateSince == time, !child.awaitsFirstPlacement {
+        if parent.hold != nil, child.hold == nil, child.state == .queued, child.stateSince == time,
+            !child.awaitsFirstPlacement
+        {
             // The child was running when its parent was held, and has now returned to the queue.
             var change = JobChange(child, at: time, in: cluster)
             change.record.hold = parent.hold
@@ -239,7 +243,9 @@ extension JobChange {
         }
         let due = record.flow?.schedule?.due
         guard counts.left == 0, due == nil else {
-            if record.mayQueueChildren { enter(.queued, what + (due.map { " The next is at \($0.secondsText)." } ?? "")) }
+            if record.mayQueueChildren {
+                enter(.queued, what + (due.map { " The next is at \($0.secondsText)." } ?? ""))
+            }
             return
         }
         finish(.childrenEnded(of: record, what, hasFailures: counts.failed > 0))

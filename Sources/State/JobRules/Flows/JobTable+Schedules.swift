@@ -42,7 +42,9 @@ extension JobTable {
                 let schedule = job.specification.schedule, let recurrence = try? Recurrence(text: schedule.when)
             else { return nil }
             var past = due
-            if now - due > schedule.missedAfter, schedule.missed != .all || status.backlog?.count == ScheduleStatus.backlogLimit {
+            if now - due > schedule.missedAfter,
+                schedule.missed != .all || status.backlog?.count == ScheduleStatus.backlogLimit
+            {
                 past = schedule.missed == .once ? now : now - schedule.missedAfter
             }
             let rules = schedule.zone.flatMap(zone) ?? status.zone
@@ -154,7 +156,8 @@ extension JobTable {
     }
 
     /// Starts the oldest missed run of a schedule, once no other is live.
-    mutating func startMissedRun(of change: inout JobChange, in cluster: JobContext, into acceptance: inout Acceptance) {
+    mutating func startMissedRun(of change: inout JobChange, in cluster: JobContext, into acceptance: inout Acceptance)
+    {
         guard let status = change.record.flow?.schedule, let backlog = status.backlog, status.live.isEmpty,
             change.record.mayQueueChildren
         else { return }
@@ -184,7 +187,8 @@ extension JobTable {
         }
         let templates = templates(of: job)
         status.last =
-            cluster.has(.extendedSchedules) ? runNumbers.next(after: status.last, for: templates, at: time) : status.last + 1
+            cluster.has(.extendedSchedules)
+            ? runNumbers.next(after: status.last, for: templates, at: time) : status.last + 1
         status.live.append(status.last)
         status.counts.left += 1
         var run = JobChange(job.newRun(status.last, due: due, at: time), at: time, in: cluster)

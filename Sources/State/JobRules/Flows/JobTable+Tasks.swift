@@ -70,7 +70,9 @@ extension JobTable {
         var found: [JobID] = []
         var position = tasks.firstImplicit
         while found.count < count {
-            if tasks[position].kind == .implicit, let task = array.identity(ofTaskAt: position) { found.append(task.id) }
+            if tasks[position].kind == .implicit, let task = array.identity(ofTaskAt: position) {
+                found.append(task.id)
+            }
             position += 1
         }
         return found
@@ -98,13 +100,17 @@ extension JobTable {
     func freeSlots(of parent: JobRecord) -> Int {
         guard parent.mayQueueChildren else { return 0 }
         var limit = parent.specification.array?.atOnce ?? parent.specification.function?.atOnce ?? .max
-        if let schedule = parent.specification.schedule { limit = schedule.overlap == .allow ? ScheduleStatus.atOnceLimit : 1 }
+        if let schedule = parent.specification.schedule {
+            limit = schedule.overlap == .allow ? ScheduleStatus.atOnceLimit : 1
+        }
         return max(0, limit - count(of: .children(of: parent.id)) + count(of: .throttled(by: parent.id)))
     }
 
     /// The next child to put into the queue; nil if none is waiting or the parent has no free slot.
     func nextChild(of parent: JobRecord) -> JobRecord? {
-        guard freeSlots(of: parent) > 0, parent.tasks == nil || count(of: .queuedChildren(of: parent.id)) < Self.lookahead else {
+        guard freeSlots(of: parent) > 0,
+            parent.tasks == nil || count(of: .queuedChildren(of: parent.id)) < Self.lookahead
+        else {
             return nil
         }
         var throttled: JobRecord?

@@ -80,11 +80,11 @@ extension CatalogEntry {
         incarnation = attempt
         for part in parts.dropFirst() {
             taken = max(taken, part.taken)
-frozen = max(frozen, part.frozen)
-total = max(total, part.total)
-raw += part.raw
-stored += part.stored
-consumed += part.consumed
+            frozen = max(frozen, part.frozen)
+            total = max(total, part.total)
+            raw += part.raw
+            stored += part.stored
+            consumed += part.consumed
             if let more = part.shared { shared = (shared ?? .zero) + more }
         }
     }

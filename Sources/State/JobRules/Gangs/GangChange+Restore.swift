@@ -24,7 +24,10 @@ extension GangChange {
         } else if let code = obstacle.code {
             gang.requeueWithBackoff(reason, .restorePostponed(gang.record, resumption, code, reason))
         } else {
-            gang.chooseFallback(after: resumption, because: JobEvent.restoreFailed(resumption.generation, reason).sentence)
+            gang.chooseFallback(
+                after: resumption,
+                because: JobEvent.restoreFailed(resumption.generation, reason).sentence
+            )
         }
         return true
     }
@@ -65,7 +68,10 @@ extension JobChange {
     fileprivate mutating func reviewResumption() {
         guard record.state == .queued, let resumption = record.resumption else { return }
         guard let entry = record.checkpoint(resumption.generation), entry.state == .complete else {
-            return chooseFallback(after: resumption, because: "A part of checkpoint \(resumption.generation) is damaged or gone.")
+            return chooseFallback(
+                after: resumption,
+                because: "A part of checkpoint \(resumption.generation) is damaged or gone."
+            )
         }
         guard !nodes.holds(entry) else { return }
         let why = "A part of checkpoint \(entry.generation) is on a lost node."

@@ -84,7 +84,12 @@ extension JobTable {
     }
 
     /// Reconciles a gang and all its members after a change of any of them.
-    mutating func reconcileGang(_ id: JobID, at time: Timestamp, in cluster: JobContext, into acceptance: inout Acceptance) {
+    mutating func reconcileGang(
+        _ id: JobID,
+        at time: Timestamp,
+        in cluster: JobContext,
+        into acceptance: inout Acceptance
+    ) {
         guard var change = try? gangChange(id, at: time, in: cluster), !change.members.isEmpty else { return }
         change.reconcile()
         store(change, into: &acceptance)

@@ -22,7 +22,8 @@ extension JobChange {
         case .pause:
             try record.requireUnmirrored("paused")
             // An array is paused as a whole, including its waiting tasks.
-            guard record.state.mayHaveContainer || record.isPaused || !record.role.isRunnable || record.parent != nil else {
+            guard record.state.mayHaveContainer || record.isPaused || !record.role.isRunnable || record.parent != nil
+            else {
                 throw refuse("only a job that runs is paused", "Keep it from starting with `godwit job hold \(name)`.")
             }
             halt(\.pause, control)
@@ -109,7 +110,9 @@ extension JobChange {
             at: time
         ).scheduling
         guard options != before else { return }
-        if record.state.mayHaveContainer { try requireAllowedWhileRunning(options, isAdministrator: control.isAdministrator) }
+        if record.state.mayHaveContainer {
+            try requireAllowedWhileRunning(options, isAdministrator: control.isAdministrator)
+        }
         if let run = options.timeLimit, let grace = options.warning?.grace, grace >= run {
             throw refuse("its grace period is \(grace.text)", "Give it a longer time limit than that.")
         }
@@ -122,7 +125,8 @@ extension JobChange {
     private func requireAllowedWhileRunning(_ options: SchedulingOptions, isAdministrator: Bool) throws(Refusal) {
         try record.requireUnmirrored("changed once it is submitted")
         let before = record.specification.scheduling
-        guard (options.account, options.queue, options.reservation) == (before.account, before.queue, before.reservation)
+        guard
+            (options.account, options.queue, options.reservation) == (before.account, before.queue, before.reservation)
         else {
             throw refuse(
                 "account, queue and reservation change only while it waits",

@@ -32,7 +32,9 @@ extension JobRecord {
     /// A user can pin them. A task of an array with an admitted deadline gets all that it can use, since pacing it to
     /// the deadline would leave no time for later tasks. So does a gang's member, since all ranks wait for the slowest.
     package var heldAllocation: VCPUCount? {
-        guard pinnedAllocation == nil, sharesAdmittedArrayDeadline || specification.hasFixedCPUs else { return pinnedAllocation }
+        guard pinnedAllocation == nil, sharesAdmittedArrayDeadline || specification.hasFixedCPUs else {
+            return pinnedAllocation
+        }
         return min(specification.resources.cpus, cpuLimit ?? specification.resources.cpus)
     }
 

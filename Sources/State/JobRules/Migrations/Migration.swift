@@ -187,7 +187,9 @@ extension JobRecord {
 
     /// Whether the leader may migrate the job now: it runs, has no pending request, and is not backing off.
     package func mayMigrate(at now: Timestamp) -> Bool {
-        guard state == .running, request == nil, migration == nil, !specification.execution.isExternallyManaged else { return false }
+        guard state == .running, request == nil, migration == nil, !specification.execution.isExternallyManaged else {
+            return false
+        }
         return failedMigrations.map { $0.last > now || $0.pauseEnd <= now } ?? true
     }
 

@@ -46,7 +46,8 @@ package enum MigrationCommand: SubsystemCommand {
         switch self {
         case .moveAway(_, let time), .preempt(_, _, _, let time), .migrationPrepared(_, _, let time),
             .abortMigration(_, _, _, _, let time), .handOver(_, _, _, let time), .migrationFailed(_, _, _, let time),
-            .migrationDrained(_, _, _, _, let time), .preemptForReservation(_, _, _, let time), .releaseLocks(_, _, let time):
+            .migrationDrained(_, _, _, _, let time), .preemptForReservation(_, _, _, let time),
+            .releaseLocks(_, _, let time):
             time
         case .beginMigration(let order): order.time
         }

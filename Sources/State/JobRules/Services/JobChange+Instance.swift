@@ -27,7 +27,7 @@ extension JobChange {
         case .ready:
             guard instance.readySince == nil else { return }
             instance.readySince = time
-instance.firstReady = instance.firstReady ?? time
+            instance.firstReady = instance.firstReady ?? time
             emit(.ready(after: time - (record.incarnationStarted ?? time)))
         case .notReady(let problem):
             let event = JobEvent.notReady(problem)
@@ -172,7 +172,9 @@ instance.firstReady = instance.firstReady ?? time
     }
 
     private mutating func queueWake() {
-        guard let entry = newestRestorable(before: nil) else { return startCold(because: "Its checkpoint is not available.") }
+        guard let entry = newestRestorable(before: nil) else {
+            return startCold(because: "Its checkpoint is not available.")
+        }
         record.resumption = Resumption(generation: entry.generation, origin: .newest)
         requeue(.woken(from: entry.generation))
     }
