@@ -57,7 +57,7 @@ actor CheckpointShell {
         onRecord: @escaping @Sendable (CheckpointRecord) async -> Void
     ) {
         core = CheckpointOperation(request, limits: limits, now: .now)
-        subject = subject
+        self.subject = subject
         self.host = host
         self.images = images
         self.logger = logger
