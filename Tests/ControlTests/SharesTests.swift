@@ -19,7 +19,7 @@ extension ControlBench {
         _ user: String,
         _ method: Method<Request, Reply>,
         _ text: String,
-        _ answers: String = "done",
+        _ words: String = "done",
         at place: SourceLocation = #_sourceLocation
     ) async throws {
         let request = try Request(textFormatString: text)
@@ -34,7 +34,7 @@ extension ControlBench {
     fileprivate func submit(
         _ user: String,
         _ keys: String,
-        _ answers: String = "done",
+        _ words: String = "done",
         at place: SourceLocation = #_sourceLocation
     ) async throws {
         let document = "document {content: '{image: {rootfs: /r}, command: [work], \(keys)}'}"

@@ -79,6 +79,7 @@ package struct RevocationFile: Sendable {
         let text = read()
         // The other half is room for the longest answer, and for disbelieving.
         guard text.count < Self.limitBytes / 2 else { return }
+        // The file is only a cache, and may be read-only. Without the digest, the next connection asks again.
         try? append(HeardRevocations(text).lines(for: told, digest: agent.revocationsDigest, from: node))
         shorten()
     }

@@ -11,7 +11,8 @@ extension WireClusterBackup {
     package init(fetchingFrom agent: any AgentConnection, withRecords: Bool) async throws {
         let secret = try SecureRandom.bytes(SealingKey.byteCount)
         let publicKey = try SealingKey(secret: secret).publicKey
-        var (first, state): (WireClusterBackupReply?, Data) = (nil, Data())
+        var first: WireClusterBackupReply?
+var state = Data()
         var pages = [Data]()
         var pageBytes = 0
         let request = WireClusterBackupRequest.with { ($0.publicKey, $0.withRecords) = (Data(publicKey), withRecords) }

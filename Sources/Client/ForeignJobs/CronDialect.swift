@@ -13,7 +13,8 @@ enum CronDialect {
 
     /// How many values each field has in Godwit's lines, which is the largest step.
     private static let stepLimits = [60, 24, 31, 12, 8]
-    private static let (day, weekday) = (2, 4)
+    private static let day = 2
+private static let weekday = 4
     private static let wholeNames = """
         january february march april june july august september october november december sunday monday tuesday \
         wednesday thursday friday saturday

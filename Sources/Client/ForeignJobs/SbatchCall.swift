@@ -35,8 +35,12 @@ package struct SbatchCall: Sendable {
     package var namesakes: [String] = []
     /// Whether the job names the partition that is no queue.
     package var isImplicitPartition = false
-    /// For the commands inside the job: the identity of its token in PEM, agents, and the path of `godwit`.
-    package var (identity, agents, program) = ("", "", "")
+    /// The PEM identity of the token with which commands inside the job authenticate.
+package var identity = ""
+/// The agents that those commands connect to.
+package var agents = ""
+/// The path of `godwit`, which provides those commands.
+package var program = ""
 
     package init(options: [String], clock: SlurmClock) {
         self.options = options

@@ -164,7 +164,7 @@ extension Presentation {
     /// What the samples add up to.
     fileprivate func balance(_ reply: WireJobExplainReply) -> String {
         let job = reply.job
-        if !job.isMeasured { return "Its CPU time is not measured; `godwit usage` has its core hours." }
+        if !job.usesClusterResources { return "Its CPU time is not measured; `godwit usage` has its core hours." }
         var sentences = ["It has consumed \(length(job.consumedCpuSeconds)) of CPU time"]
         if let lead = job.lead, !job.hasEnded {
             sentences[0] +=
@@ -216,7 +216,7 @@ extension Presentation {
             return text + "." + (reason.isEmpty ? "" : " \(reason)")
         }
         var text = job.state == "unknown" ? "Its state is unknown" : "It is \(printable(job.state))"
-        if job.state == "running", !job.hasCounts, job.isMeasured {
+        if job.state == "running", !job.hasCounts, job.usesClusterResources {
             text += " with \(vcpus(job.allocationVcpus)) vCPUs"
         }
         if job.nodeSuspect { text += " as far as is known, but node \(printable(job.node)) does not answer" }

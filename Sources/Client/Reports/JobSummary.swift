@@ -5,8 +5,8 @@ extension WireJobSummary {
     /// Whether a batch system runs the job, so that Godwit neither allocates nor measures its CPU time.
     package var isMirrored: Bool { stateReason.code == "mirrored" }
 
-    /// Whether a node measures its use of CPU and memory.
-    package var isMeasured: Bool { !isMirrored }
+    /// Whether the cluster allocates and measures its CPU and memory.
+    package var usesClusterResources: Bool { !isMirrored }
 
     /// Whether it is a function, or belongs to a service or work space; selections of jobs leave those out.
     package var isServiceOrFunction: Bool { kind == "service" || kind == "function" }
@@ -99,7 +99,7 @@ extension WireJobSummary {
 extension Presentation {
     /// For example `31.0 s consumed, 29.1 s desired: 1.9 s ahead`.
     package func cpuTimeText(_ job: WireJobSummary) -> String {
-        if !job.isMeasured { return "not measured" }
+        if !job.usesClusterResources { return "not measured" }
         let consumed = "\(length(job.consumedCpuSeconds)) consumed"
         guard let lead = job.lead else { return consumed }
         let standing =

@@ -7,16 +7,30 @@ package struct SlurmCluster: Sendable {
 
     /// A node that takes jobs.
     package struct Node: Sendable {
-        /// Godwit's name, and the host by which other nodes reach it.
-        package var (name, address) = ("", "")
-        /// What it has.
-        package var (cpus, mebibytes, gpus) = (0, 0, 0)
-        /// What its jobs have asked for.
-        package var (allocatedCPUs, allocatedMebibytes, allocatedGPUs) = (0, 0, 0)
-        /// As measured; the load is in hundredths of a CPU.
-        package var (freeMebibytes, load) = (0, 0)
-        /// Why it takes no jobs.
-        package var (isDown, isDraining) = (false, false)
+        /// The node's name in Godwit.
+package var name = ""
+/// The host by which other nodes reach it.
+package var address = ""
+/// The vCPUs that it offers to jobs.
+package var cpus = 0
+/// Its total memory.
+package var mebibytes = 0
+/// The number of its GPUs.
+package var gpus = 0
+/// The vCPUs that its jobs have requested.
+package var allocatedCPUs = 0
+/// The memory that its jobs have requested.
+package var allocatedMebibytes = 0
+/// The GPUs that its jobs have requested.
+package var allocatedGPUs = 0
+/// Its measured free memory.
+package var freeMebibytes = 0
+/// Its measured load, in hundredths of a CPU.
+package var load = 0
+/// Whether it is unavailable.
+package var isDown = false
+/// Whether it is closed to new jobs.
+package var isDraining = false
         /// Its labels, as `--constraint` names them.
         package var features: [String] = []
 
@@ -40,8 +54,10 @@ package struct SlurmCluster: Sendable {
     package struct Partition: Sendable {
         let name: String
         let nodes: [Node]
-        /// Whether jobs that name no partition get it, and whether it starts jobs.
-        package var (isDefault, isUp) = (false, true)
+        /// Whether jobs that name no partition get it.
+package var isDefault = false
+/// Whether it starts jobs.
+package var isUp = true
         /// In seconds.
         package var timeLimit: Int?
         /// None means all.

@@ -46,10 +46,22 @@ package struct SlurmJob: Sendable, Equatable {
     package var name = ""
     /// The owner in Godwit.
     package var user = ""
-    /// Empty where the job names none.
-    package var (partition, account, reservation) = ("", "", "")
-    /// Empty where they are not known.
-    package var (comment, command, folder, output, error) = ("", "", "", "", "")
+    /// The queue; empty if the job names none.
+package var partition = ""
+/// The fair-share account; empty if the job names none.
+package var account = ""
+/// Empty if the job uses no reservation.
+package var reservation = ""
+/// The text of `--comment`, or empty.
+package var comment = ""
+/// The script's path; empty if unknown.
+package var command = ""
+/// The working directory; empty if unknown.
+package var folder = ""
+/// The file for standard output; empty if unknown.
+package var output = ""
+/// The file for standard error; empty if unknown.
+package var error = ""
     /// Godwit's warnings about the job.
     package var systemComment = ""
     /// What it is doing, or how it has ended.
@@ -60,8 +72,14 @@ package struct SlurmJob: Sendable, Equatable {
     package var dependencies: [String] = []
     /// Empty while it waits.
     package var nodes: [String] = []
-    /// CPUs, GPUs and memory are those on each node.
-    package var (nodeCount, cpus, gpus, mebibytes) = (1, 1, 0, 0)
+    /// The number of nodes that it requests.
+package var nodeCount = 1
+/// The CPUs on each node.
+package var cpus = 1
+/// The GPUs on each node.
+package var gpus = 0
+/// The memory on each node.
+package var mebibytes = 0
     /// Godwit's own, which is 0 by default.
     package var priority = 0
     /// When it was submitted.
@@ -70,10 +88,14 @@ package struct SlurmJob: Sendable, Equatable {
     package var start, end, notBefore, deadline: Int?
     /// In seconds.
     package var timeLimit: Int?
-    /// Time that it has run, and CPU time that it has used.
-    package var (elapsed, cpuMilliseconds) = (0, 0)
-    /// How its script has ended.
-    package var (exitCode, signal) = (0, 0)
+    /// Its run time in seconds.
+package var elapsed = 0
+/// The CPU time that it has used.
+package var cpuMilliseconds = 0
+/// The exit code of its script.
+package var exitCode = 0
+/// The signal that ended its script, or 0.
+package var signal = 0
     /// Whether it starts again when its node is lost.
     package var requeues = true
 

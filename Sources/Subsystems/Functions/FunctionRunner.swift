@@ -108,7 +108,9 @@ actor FunctionRunner {
                 JobEvent(.warned, reason: Reason(.triggerFailing), "\(trigger.source) cannot be listed: \($0)")
             } ?? JobEvent(.started, code: "triggerRecovered", "\(trigger.source) can be listed again.")
         let decision = event.decision(for: id, at: dependencies.now())
-        _ = try? await dependencies.replica.propose(.job(.note([decision])), in: term)
+        await bestEffort("record the state of a trigger", of: id) {
+ try await dependencies.replica.propose(.job(.note([decision])), in: term)
+}
     }
 
     // MARK: Calling

@@ -68,6 +68,7 @@ package actor NotificationService: Service {
     private func due() async -> [(job: JobRecord, notification: JobNotification, attempts: Int)] {
         guard await replica.state.count(of: .withPendingNotifications) > 0 || !stages.isEmpty else { return [] }
         // Record outcomes even after losing leadership, or the new leader would send them again.
+        // `send` has logged the first failure, and each pass tries again.
         for case .finished(let command) in stages.values { _ = try? await replica.propose(command) }
         // Outcomes that the previous leader recorded may not be applied here yet.
         let leads = await replica.isUpToDate()
@@ -110,7 +111,9 @@ package actor NotificationService: Service {
                 for: job.id,
                 at: now()
             )
-            _ = try? await replica.propose(.job(.note([warning])))
+            await bestEffort("record a failed notification", of: job.id) {
+ try await replica.propose(.job(.note([warning])))
+}
             return
         case .sent: event = .notified(notification)
         case .failed(let why), .refused(let why): event = .notificationFailed(notification, why, retries: 0)
@@ -118,7 +121,7 @@ package actor NotificationService: Service {
         let command = Command.flow(
             .settleNotification(notification, isSent: outcome == .sent, sentence: event.sentence, time: now())
         )
-        _ = try? await replica.propose(command)
+        await bestEffort("record a notification", of: job.id) { try await replica.propose(command) }
         stages[notification] = .finished(command)
     }
 }

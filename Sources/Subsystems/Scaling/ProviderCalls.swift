@@ -36,8 +36,8 @@ struct ProviderCalls: Sendable {
         let all = await dependencies.replica.state.agents(for: settings)
         let agents = all.filter { $0 == dependencies.facts.node } + all.filter { $0 != dependencies.facts.node }
         guard !agents.isEmpty else { throw ProviderError(.uncertain, "no agent with the provider is available") }
-        let (agent, reply): (NodeID, WireProviderReply)
-        agent = agents[attempt % agents.count]
+        let agent = agents[attempt % agents.count]
+        let reply: WireProviderReply
         do {
             // The boot limit of a pilot is for its wait in the queue, which is no part of the call.
             let boots = (action == .start || action == .wake) && settings.timeLimit == nil

@@ -122,7 +122,8 @@ package final class ServiceCaller: Sendable {
     private func noteEnd(status: Int?, after time: Duration, on instance: JobID, of service: JobID) {
         note(service) { traffic in
             var server = traffic.servers[instance] ?? .init()
-            (server.inFlight, server.requests) = (server.inFlight - 1, server.requests + 1)
+            server.inFlight -= 1
+server.requests += 1
             if status ?? 500 >= 500 { server.errors += 1 }
             traffic.servers[instance] = server
             traffic.latencies[Int((time.inSeconds * 1000).rounded(.up)), default: 0] += 1
@@ -168,7 +169,8 @@ extension ProxyTraffic {
         sum.servers.merge(calls.servers) { proxied, called in
             var server = proxied
             server.inFlight += called.inFlight
-            (server.requests, server.errors) = (server.requests + called.requests, server.errors + called.errors)
+            server.requests += called.requests
+server.errors += called.errors
             return server
         }
         return sum

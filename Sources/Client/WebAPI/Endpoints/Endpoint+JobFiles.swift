@@ -142,7 +142,9 @@ final class JobFileUpload {
 
     private static func receive(_ call: APICall, attachments: UploadedFiles) async throws -> (String?, [UInt8]) {
         guard var form = try MultipartParser(call.request.headers) else { return (nil, try await call.wholeBody()) }
-        var (name, content, isJobFile): (String?, [UInt8], Bool) = (nil, [], false)
+        var name: String?
+var content: [UInt8] = []
+var isJobFile = false
         try await form.read(call, limit: call.server.settings.uploadLimitBytes) { event in
             switch event {
             case .part("file", let fileName) where content.isEmpty:

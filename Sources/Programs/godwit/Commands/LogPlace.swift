@@ -34,15 +34,18 @@ struct LogPlaces {
 ///
 /// Lines have a time but no number.
 struct LogPlace {
-    /// The time of the last line that was read, and the latest time of any; they differ if the clock stepped back.
-    private var (time, latest) = (-Double.infinity, -Double.infinity)
+    /// The time of the last line that was read.
+private var time = -Double.infinity
+/// The latest time of any line; it differs from `time` if the clock stepped back.
+private var latest = -Double.infinity
     private var firstTime: Double?
     /// How many lines in a row had `time`.
     private var count = 0
     /// How many of those are still to be repeated.
     private var known = 0
     /// `time` and `latest` when the connection broke.
-    private var (repeatedTime, repeatsUntil) = (-Double.infinity, -Double.infinity)
+    private var repeatedTime = -Double.infinity
+private var repeatsUntil = -Double.infinity
     private var isBeginning = false
     /// Whether the log now begins after the last line that was read.
     var hasGap = false

@@ -109,7 +109,8 @@ extension Presentation {
     }
 
     private static func table(_ titles: String) -> Table {
-        let (numbers, lists): ([Substring], [Substring]) = (["FILES", "SIZE", "USES"], ["FROM", "READ", "WROTE"])
+        let numbers: [Substring] = ["FILES", "SIZE", "USES"]
+let lists: [Substring] = ["FROM", "READ", "WROTE"]
         return Table(
             columns: titles.split(separator: " ").map {
                 Table.Column(

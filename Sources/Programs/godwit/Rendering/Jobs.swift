@@ -176,7 +176,7 @@ extension Presentation {
     private func resourceFields(_ reply: WireJobShowReply) -> FieldList {
         let job = reply.job
         var fields = FieldList()
-        if JobState(rawValue: job.state)?.mayHaveContainer ?? false, job.isMeasured {
+        if JobState(rawValue: job.state)?.mayHaveContainer ?? false, job.usesClusterResources {
             fields.add("allocation", allocationText(job))
         }
         if job.memoryBytes > 0 || reply.memoryPeakBytes > 0 {

@@ -258,7 +258,9 @@ struct CheckpointArchiveHandler: Sendable {
             _ = try await replica.commit(.checkpoint(.importCheckpoint(imported)))
         } catch let refusal as Refusal {
             // Only a refusal proves that the import failed. After other errors, garbage collection decides.
-            try? await checkpoints?.images.remove(job: imported.job, generation: imported.entry.generation)
+            await bestEffort("remove a refused checkpoint import", of: imported.job) {
+ try await checkpoints?.images.remove(job: imported.job, generation: imported.entry.generation)
+}
             throw refusal
         }
     }

@@ -31,6 +31,10 @@ struct JobListHandler: Sendable {
         return (state.activeJobs.filter { viewer.includes($0) && $0.role.countsAsJob } + waiting).sorted { $0.sortKey < $1.sortKey }
     }
 
+    /// One page of jobs, in the order of submission.
+    ///
+    /// It merges the archive with several groups of the state. Each source is read for at most one page, and the page
+    /// never reaches beyond the last archived job that was read, so no job is skipped.
     func list(_ request: WireJobListRequest, _ call: RPCCall) async throws -> WireJobListReply {
         let states = try request.wantedStates()
         let sortKey = try JobOrder.Key(token: request.pageToken)?.sortKey

@@ -38,10 +38,8 @@ struct ResizeHandler: Sendable {
         try await requireCapacity(for: resize, of: record)
         try await requireQuota(for: resize, of: record)
         let refusal = "'\(record.specification.name)' was not resized"
-        let acceptance =
-            try await deadlines.propose(keepingGuarantees: [.job(.requestResize(resize))], else: refusal, "Ask for less")[
-                0
-            ]
+        let command = Command.job(.requestResize(resize))
+let acceptance = try await deadlines.propose(keepingGuarantees: [command], else: refusal, "Ask for less")[0]
         let (took, problem) = await controller.applyNow(record.id, memory: memory)
         let after = await replica.state.job(record.id) ?? record
         if let problem {
@@ -93,8 +91,8 @@ struct ResizeHandler: Sendable {
         let state = await replica.state
         let settings = controller.settings
         try requireSavedMemory(for: resize, of: record)
-        var memory = (settings.memory, "the node has")
-        var vcpus = (settings.capacity, "the node has")
+        var memory = (limit: settings.memory, subject: "the node has")
+        var vcpus = (limit: settings.capacity, subject: "the node has")
         let holder = record.state.mayHaveContainer ? record.node : nil
         if holder != node.node {
             let eligible = state.nodes.filter {
@@ -116,28 +114,28 @@ struct ResizeHandler: Sendable {
         let name = record.specification.name
         let others = state.activeJobs.filter { $0.id != record.id && $0.state.mayHaveContainer && $0.node == holder }
         let pinned = record.pinnedAllocation ?? .zero
-        if holder != nil, case .pin(let wanted) = resize.allocation, wanted > pinned, wanted <= vcpus.0 {
-            let held = others.compactMap { $0.specification.type.requiresAllCPUs ? $0.heldAllocation : $0.pinnedAllocation }.reduce(
-                VCPUCount.zero,
-                +
-            )
+        if holder != nil, case .pin(let wanted) = resize.allocation, wanted > pinned, wanted <= vcpus.limit {
+            let fixed = others.compactMap {
+$0.specification.type.requiresAllCPUs ? $0.heldAllocation : $0.pinnedAllocation
+}
+let held = fixed.reduce(VCPUCount.zero, +)
             let viewer = state.visibility(for: .present)
             let holder = others.first { $0.pinnedAllocation != nil && viewer.includes($0) }?.specification.name
-            guard held == .zero || wanted + held <= vcpus.0 else {
+            guard held == .zero || wanted + held <= vcpus.limit else {
                 throw RPCFailure(
                     .conflict,
-                    "'\(name)' cannot be held at \(wanted) vCPUs: \(vcpus.1) \(vcpus.0) for jobs, and \(held) are held for others; "
+                    "'\(name)' cannot be held at \(wanted) vCPUs: \(vcpus.subject) \(vcpus.limit) for jobs, and \(held) are held for others; "
                         + "ask for less"
                         + (holder.map { ", or give those back with `godwit job resize \($0) --auto`" } ?? "")
                 )
             }
         }
-        if let wanted = resize.memory, wanted > memory.0 {
-            let reason = "'\(name)' cannot have \(wanted) of memory: \(memory.1) \(memory.0) for jobs; ask for less"
+        if let wanted = resize.memory, wanted > memory.limit {
+            let reason = "'\(name)' cannot have \(wanted) of memory: \(memory.subject) \(memory.limit) for jobs; ask for less"
             throw RPCFailure(.invalid, reason)
         }
-        if case .pin(let wanted) = resize.allocation, wanted > vcpus.0 {
-            let reason = "'\(name)' cannot be held at \(wanted) vCPUs: \(vcpus.1) \(vcpus.0) for jobs; ask for less"
+        if case .pin(let wanted) = resize.allocation, wanted > vcpus.limit {
+            let reason = "'\(name)' cannot be held at \(wanted) vCPUs: \(vcpus.subject) \(vcpus.limit) for jobs; ask for less"
             throw RPCFailure(.invalid, reason)
         }
     }

@@ -29,7 +29,7 @@ struct DeadlineGuard: Sendable {
     func withdrawGuarantees(of returning: [JobID]) async {
         // A refusal is expected if the job has ended, or if older agents do not know the command.
         for command in await replica.state.withdrawals(ofReturning: returning, now: now()) {
-            _ = try? await replica.commit(command)
+            await bestEffort("withdraw a deadline guarantee") { try await replica.propose(command) }
         }
     }
 }

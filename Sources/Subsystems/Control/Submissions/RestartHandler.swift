@@ -46,7 +46,7 @@ struct RestartHandler: Sendable {
         } else if record.state.isFinal {
             guard !request.onlyFailed || record.state != .completed && record.role != .schedule else {
                 let what =
-                    record.role != .schedule ? "has not failed" : "is a schedule: name a run such as '\(name)[1]'"
+                    record.role == .schedule ? "is a schedule: name a run such as '\(name)[1]'" : "has not failed"
                 throw RPCFailure(.conflict, "'\(name)' \(what); without --failed it runs again as a whole")
             }
             if record.flow?.templates != nil {
@@ -153,6 +153,10 @@ struct RestartHandler: Sendable {
         return Array(all.dropFirst(earlier.count))
     }
 
+    /// The submissions that restart a workflow's ended steps.
+    ///
+    /// The steps are visited in dependency order. With `onlyFailed`, a completed step is kept unless a step that it
+    /// depends on runs again. An ended workflow gets a new parent record, and a live one adopts the new steps.
     private func resubmission(workflow record: JobRecord, _ restart: Restart) async throws -> [Submission] {
         var steps = record.flow?.steps ?? []
         var all = [Submission]()
