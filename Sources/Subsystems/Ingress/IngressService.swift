@@ -8,7 +8,7 @@ import Services
 package import SubsystemCore
 import Synchronization
 
-/// Makes this node's proxy serve the routes of all services, and tells what it has seen.
+/// Keeps this node's proxy serving the routes of all services, and reports its traffic.
 package actor IngressService: Service, ProxyTrafficSource {
     package nonisolated let news: AsyncStream<Void>
 
@@ -26,11 +26,11 @@ package actor IngressService: Service, ProxyTrafficSource {
     /// Whether to apply the configuration even if it has not changed.
     private var isRetryDue = true
 
-    /// What the proxy's threads set off.
+    /// The wake-ups that the proxy's threads send to this actor and to the traffic reporter.
     private final class Signals: Sendable {
         let news = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
         let ends = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
-        /// Whether the last sample had no traffic, so that the reporter does not come back by itself.
+        /// Whether the last sample had no traffic; the reporter then sleeps until it is woken.
         let isQuiet = Atomic(true)
     }
 
@@ -89,7 +89,7 @@ package actor IngressService: Service, ProxyTrafficSource {
 
     package func takeTraffic() async -> [JobID: ProxyTraffic]? {
         guard isEnabled else { return nil }
-        // Before the sample, so that a request during it is not missed.
+        // Set this before sampling, so that a request during the sample wakes the reporter.
         signals.isQuiet.store(true, ordering: .relaxed)
         let before = configuration
         guard let samples = await proxy.sample() else { return nil }
@@ -110,7 +110,7 @@ package actor IngressService: Service, ProxyTrafficSource {
         } + (await unreachableInstances())
     }
 
-    /// Health checks run inside an instance, so they pass although a firewall rule blocks the proxy.
+    /// Reports ready instances that the proxy cannot reach; health checks run inside them and miss a firewall rule.
     private func unreachableInstances() async -> [Problem] {
         guard !configuration.pools.isEmpty, case let names = await proxy.unreachableServers(), !names.isEmpty else {
             return []
@@ -139,7 +139,7 @@ package actor IngressService: Service, ProxyTrafficSource {
         for await _ in subscription.changes {
             _ = subscription.take()
             let state = await replica.state
-            // A proxy reads the answers, so it must be where their data may be.
+            // The proxy sees the responses, so it serves a restricted service only within that service's sites.
             let own = state.node(node)
             let services = state.services.filter { $0.allowedSites == nil || own?.isInside($0.allowedSites) == true }
             let wanted = ProxyConfiguration(services, certificates: await certificates.want(services, state.secrets))

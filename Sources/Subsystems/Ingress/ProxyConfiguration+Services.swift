@@ -43,7 +43,7 @@ extension ProxyConfiguration {
 }
 
 extension ProxyTraffic {
-    /// The traffic of a service; nil if there is nothing to say.
+    /// Extracts a service's traffic from a sample; nil if there is nothing to report.
     ///
     /// A retiring instance is always listed, as drained if the proxy neither has it nor was `told` to enable it.
     init?(of service: ServiceView, _ sample: PoolSample, told: ProxyConfiguration) {

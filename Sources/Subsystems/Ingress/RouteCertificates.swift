@@ -13,11 +13,13 @@ actor RouteCertificates {
     private struct Entry {
         var source: Source
         var pem: String?
-        /// Nil is at once.
+        /// When to fetch the certificate next; nil means at once.
         var due: Timestamp?
         var failures = 0
         var problem: String?
     }
+
+    private static let backoff = Backoff(first: .milliseconds(200), maximum: .milliseconds(25_600))
 
     private let isEnabled: Bool
     private let now: @Sendable () -> Timestamp
@@ -87,8 +89,8 @@ actor RouteCertificates {
             entries[host] = entry
         } catch {
             guard var entry = entries[host], entry.source == source else { return }
-            entry.failures = min(entry.failures + 1, 8)
-            entry.due = now() + .milliseconds(100 << entry.failures)
+            entry.failures += 1
+            entry.due = now() + Self.backoff.delay(attempt: entry.failures)
             if entry.failures > 3 { entry.problem = "The certificate of \(host) cannot be fetched: \(error)" }
             entries[host] = entry
         }

@@ -7,7 +7,7 @@ import SwiftProtobuf
 import Transport
 
 extension TerminalSize {
-    /// Nil when the request names none.
+    /// Reads the terminal size of a request; nil if it has none.
     init?(_ request: WirePortConnectRequest) {
         guard request.rows > 0 else { return nil }
         self.init(rows: UInt16(clamping: request.rows), columns: UInt16(clamping: request.columns))
@@ -15,7 +15,7 @@ extension TerminalSize {
 }
 
 extension ContainerCommand {
-    /// Passes input and output on until it has ended, and then its status; it does not outlive its caller.
+    /// Relays the command's input and output, and then its exit code; the command is killed if the caller goes away.
     func carry(
         _ further: AsyncThrowingMapSequence<RPCIncoming, WirePortConnectRequest>,
         _ replies: Replies<WirePortConnectReply>
@@ -35,7 +35,7 @@ extension ContainerCommand {
                 return false
             }
             tasks.addTask(name: "command.output") {
-                // Its reads end only with it.
+                // The reads block until the command exits, so cancellation must kill it.
                 try await withTaskCancellationHandler {
                     try await replies.send(WirePortConnectReply())
                     async let errors: Void = pass(program.errors, to: replies, as: \.errorData)

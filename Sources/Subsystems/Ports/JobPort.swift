@@ -3,19 +3,22 @@ import LinuxSystem
 import NIO
 import Transport
 
-/// Connects to a port only where a job itself listens.
+/// Connects to a TCP port, but only if all of its listening sockets belong to the job.
 enum JobPort {
+    /// `TCP_LISTEN`, as /proc/net/tcp prints it.
+    private static let listenState = "0A"
+
     /// A listening socket.
     struct Listener: Sendable {
-        /// As it is dialled: the loopback for one that listens everywhere.
+        /// The address to connect to; the loopback for a wildcard listener.
         let address: SocketAddress
-        /// What the links in `/proc/PID/fd` call it.
+        /// The socket's link target in `/proc/PID/fd`.
         let name: String
     }
 
     /// Gives a connected socket, which the caller closes; throws `RPCFailure` or `SystemError`.
     static func connect(to port: UInt16, of processes: [Int32]) async throws -> Int32 {
-        // One answer for a free port and for another's: users are not to learn what else runs on the node.
+        // A free port and another program's port get the same error, so users cannot scan the node.
         let refusal = RPCFailure(
             .conflict,
             "the job does not listen on port \(port), or not alone; wait until it does, or give it another port"
@@ -26,7 +29,7 @@ enum JobPort {
             let own = Set(processes.flatMap(openFiles))
             guard let listener = before.first, before.allSatisfy({ own.contains($0.name) }) else { return nil }
             let socket = try dial(listener.address)
-            // The port may have changed hands meanwhile.
+            // Another process may have taken the port meanwhile.
             guard try listeners(on: port).allSatisfy({ own.contains($0.name) }) else { return nil }
             return socket.release()
         }
@@ -37,7 +40,7 @@ enum JobPort {
     /// Reads a table of `/proc/net/tcp` or `tcp6` (proc_net_tcp.txt), in which listeners come first.
     static func listeners(on port: UInt16, in table: String) -> [Listener] {
         let rows = table.split(separator: "\n").dropFirst().lazy.map { $0.split(separator: " ") }
-        return rows.prefix { $0.count > 9 && $0[3] == "0A" }.compactMap { row in
+        return rows.prefix { $0.count > 9 && $0[3] == listenState }.compactMap { row in
             let place = row[1].split(separator: ":")
             guard place.count == 2, UInt16(place[1], radix: 16) == port else { return nil }
             var bytes = ByteBuffer()

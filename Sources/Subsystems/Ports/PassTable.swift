@@ -1,13 +1,16 @@
 import Transport
 
-/// The passes that a node has given out, and the connections that it carries for them.
+/// The passes that this node has issued, and its open connections.
+///
+/// A pass authorises one user to connect to one target. Each connection uses a number of the pass, and each number is
+/// accepted once, so a replayed request opens nothing.
 struct PassTable: Sendable {
     static let lifetime = Duration.seconds(3600)
-    /// Connections of one pass.
+    /// The most connections that one pass allows.
     static let numberLimit: UInt32 = 4096
-    /// Passes of one user, beyond which the oldest goes, and connections of one user at a time.
+    /// The most passes and concurrent connections of one user; a further pass replaces the oldest.
     static let userLimit = 64
-    /// Connections at a time.
+    /// The most concurrent connections of all users.
     static let nodeLimit = 512
 
     private struct Pass {
@@ -37,7 +40,7 @@ struct PassTable: Sendable {
         guard number < Self.numberLimit, let index = passes[user]?.firstIndex(where: { $0.id == id && now < $0.end }),
             let target = passes[user]?[index].target
         else { throw RPCFailure(.notFound, "\(user) has no such pass here, or it is used up; open the port again") }
-        // The log has recorded one run of a program.
+        // The audit log has recorded only one run of the program.
         if case .command = target, number > 0 { throw RPCFailure(.invalid, "a program is connection 0 of its pass") }
         guard passes[user]?[index].used.insert(number).inserted == true else {
             throw RPCFailure(

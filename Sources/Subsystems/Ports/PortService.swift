@@ -67,7 +67,7 @@ final class PortService: Sendable {
         guard !job.isPaused else {
             throw RPCFailure(.conflict, "the job is paused; resume it with `godwit job resume \(job.id)`")
         }
-        // Its arguments may be secret.
+        // The arguments are left out of the audit log, because they may be secret.
         let what = "Asked to run \(program.prefix(100)) in job '\(job.specification.name)'."
         let wanted = WirePortPassRequest.with {
             $0.jobID = job.id.rawValue
@@ -110,7 +110,7 @@ final class PortService: Sendable {
         return holder
     }
 
-    /// Records what a user asks for, and has the node give a pass to it.
+    /// Checks a request, writes it to the audit log, and asks the connecting node to issue a pass.
     private func allow(
         _ request: WirePortPassRequest,
         on from: NodeID,
@@ -127,7 +127,7 @@ final class PortService: Sendable {
         }
         let entry = AttributedCommand.handedOn(act: try presentAct(), subject: subject, what: what)
         if let refusal = try await replica.propose(.attributed(entry)).refusal { throw refusal }
-        return try await from == node ? give(wanted) : link.call(.portPass, wanted, on: from)
+        return try await from == node ? issuePass(wanted) : link.call(.portPass, wanted, on: from)
     }
 
     // MARK: On the node that connects
@@ -139,12 +139,12 @@ final class PortService: Sendable {
                 "\(call.peer) has no vote that node \(node) knows of, and only the leader allows passes; use `godwit forward`"
             )
         }
-        return try await give(request)
+        return try await issuePass(request)
     }
 
-    private func give(_ request: WirePortPassRequest) async throws -> WirePortOpenReply {
+    private func issuePass(_ request: WirePortPassRequest) async throws -> WirePortOpenReply {
         let target = try PortTarget(request)
-        // This node may not have applied yet what the leader has judged by.
+        // This node may not yet have applied the state against which the leader has checked.
         try await withRetries(.constant(.milliseconds(20)), within: .seconds(5)) {
             let state = await replica.state
             if let objection = target.objection(from: node, isForAdmin: request.isAdmin, in: state) { throw objection }
@@ -164,14 +164,14 @@ final class PortService: Sendable {
             try $0.beginConnection(request.number, of: request.pass, for: user, now: .now)
         }
         defer { passes.withLock { $0.endConnection(of: user) } }
-        try await judge(target, replies.call)
+        try await authorize(target, replies.call)
         do {
             try await withThrowingTaskGroup(of: Void.self) { tasks in
                 tasks.addTask(name: "port.carry") { try await self.carry(to: target, request, further, replies) }
                 tasks.addTask(name: "port.judge") {
                     while true {
                         try await Task.sleep(for: .seconds(1))
-                        try await self.judge(target, replies.call)
+                        try await self.authorize(target, replies.call)
                     }
                 }
                 defer { tasks.cancelAll() }
@@ -183,7 +183,7 @@ final class PortService: Sendable {
         }
     }
 
-    private func judge(_ target: PortTarget, _ call: RPCCall) async throws {
+    private func authorize(_ target: PortTarget, _ call: RPCCall) async throws {
         let state = await replica.state
         if let job = target.job.flatMap(state.job) { try call.request.requireOwner(of: job) }
         if let job = target.job.flatMap(state.job) { try await replica.requireResidency(of: job, on: node, for: call) }
@@ -201,7 +201,7 @@ final class PortService: Sendable {
         let socket: CarriedSocket
         switch target {
         case .command(let id, let words):
-            // A container that is being made or stands still takes no program.
+            // No program can start in a container that is still being created or is frozen.
             try await replica.wait(within: .seconds(120), every: .milliseconds(100)) {
                 guard let state = $0.job(id)?.state else { return true }
                 return !state.mayHaveContainer || state == .running || state == .stopping
@@ -221,7 +221,7 @@ final class PortService: Sendable {
                     channelInitializer: CarriedSocket.wrap
                 )
         }
-        // When the caller is gone, carrying finds that out too, and closes the socket.
+        // If the caller is gone, forwarding fails too, and closes the socket.
         try? await replies.send(WirePortConnectReply())
         try await socket.carry { bytes in
             try await replies.send(.with { ($0.data, $0.isLast) = (bytes ?? Data(), bytes == nil) })

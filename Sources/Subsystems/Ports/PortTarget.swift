@@ -3,14 +3,14 @@ import ControlMessages
 import JobModel
 import Transport
 
-/// Where connections are forwarded to.
+/// The destination of a forwarded connection.
 enum PortTarget: Sendable, Equatable {
     case job(JobID, port: UInt16)
     case address(IPv4Address, port: UInt16)
-    /// Without words the job's own program.
+    /// A command in a job's container; an empty one means the job's own program.
     case command(JobID, [String])
 
-    /// The job that it belongs to.
+    /// The target's job; nil for an address.
     var job: JobID? {
         switch self {
         case .job(let id, _), .command(let id, _): id
@@ -43,7 +43,7 @@ enum PortTarget: Sendable, Equatable {
         self = .address(address, port: port)
     }
 
-    /// Why a node may not be connected there now; nil when it may.
+    /// Returns why a node may not connect to this target now; nil if it may.
     func objection(from node: NodeID, isForAdmin: Bool, in state: ClusterState) -> RPCFailure? {
         switch self {
         case .job(let id, _), .command(let id, _):
@@ -56,7 +56,7 @@ enum PortTarget: Sendable, Equatable {
                     "the work space sleeps or migrates; `godwit workspace open` waits until it runs"
                 )
             }
-            // One that has ended here may have last words on their way.
+            // This includes a job that has just ended here, whose last output may still be in transit.
             if state.job(id)?.node == node { return nil }
             return RPCFailure(.notFound, "the job is not on node \(node) any more; connect again")
         case .address(let address, let port):

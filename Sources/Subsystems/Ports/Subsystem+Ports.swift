@@ -8,11 +8,11 @@ package import NIO
 package import Peers
 package import Replication
 
-/// The containers of this node, as far as users reach into them; by default there are none.
+/// Access to this node's containers for port forwarding and `job exec`; by default there are none.
 package struct JobContainers: Sendable {
     /// The processes of a job's container.
     let processes: @Sendable (JobID) -> [Int32]
-    /// Starts a program in it; nil when the job has none here.
+    /// Starts a program in a job's container; nil if the job has none on this node.
     let run: @Sendable ([String], JobID, TerminalSize?) throws -> ContainerCommand?
 
     package init(
@@ -44,6 +44,6 @@ extension Subsystem {
 }
 
 extension Method<WirePortPassRequest, WirePortOpenReply> {
-    /// Has a node give out the pass that the leader has allowed.
+    /// Asks a node to issue a pass that the leader has authorised.
     static let portPass = Self(.portPass, place: .here, right: .node, on: .content, timeout: { _ in .seconds(15) })
 }

@@ -63,17 +63,16 @@ package struct ProxyConfiguration: Sendable, Equatable {
     /// The chain and key in PEM, by host name; a nil value keeps what an earlier agent has stored for the host.
     package var certificates: [String: String?] = [:]
 
-    /// Serves nothing.
     package init() {}
 
-    /// All that only a reload can change: everything but the servers.
+    /// The configuration without its servers, which is the part that only a reload can change.
     var structure: Self {
         var structure = self
         for index in pools.indices { structure.pools[index].servers = [] }
         return structure
     }
 
-    /// Without any name that could be read as syntax or as a path; parsers have refused those already.
+    /// The configuration without names that could be read as syntax or as a path; a second defence after the parsers.
     var sanitized: Self {
         func isPlain(_ text: String, also marks: String) -> Bool {
             (1...2000).contains(text.utf8.count) && text.utf8.first != UInt8(ascii: ".")
@@ -105,7 +104,7 @@ struct BackendName: Hashable, CustomStringConvertible {
 }
 
 extension BackendName {
-    /// Nil for a backend that is no pool.
+    /// Parses a backend's name; nil if it does not belong to a pool.
     init?(_ text: Substring) {
         let parts = text.dropFirst(2).split(separator: ".")
         guard text.hasPrefix("s-"), let owner = parts.first else { return nil }
@@ -119,9 +118,9 @@ package struct ProxySettings: Sendable {
     package var folder: String
     /// The address to listen on.
     package var address: String
-    /// 0 is off, as for ``httpsPort``.
+    /// The port for HTTP; 0 disables it.
     package var httpPort: Int
-    /// The port for HTTPS.
+    /// The port for HTTPS; 0 disables it.
     package var httpsPort: Int
 
     package init(folder: String, address: String, httpPort: Int, httpsPort: Int) {

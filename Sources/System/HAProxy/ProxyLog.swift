@@ -15,7 +15,7 @@ final class ProxyLog: Sendable {
         guard unsafe mkfifo(path, 0o600) == 0 || errno == EEXIST else { throw .last("create the pipe", path) }
         pipe = try OwnedDescriptor(opening: path, O_RDWR | O_NONBLOCK)
         closing = try OwnedDescriptor.event()
-        // These lines are from while no agent ran.
+        // Discard the lines that were written while no agent ran.
         _ = try? pipe.read(upTo: 1 << 16)
         try SystemThread.start(name: "godwit-proxy") { self.read(notify) }
     }

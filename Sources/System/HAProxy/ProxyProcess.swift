@@ -6,7 +6,7 @@ import LinuxSystem
 ///
 /// One task calls ``apply(_:)``, ``detach()`` and ``stop()``; any task may call ``sample()``.
 package actor ProxyProcess {
-    /// What the proxy tells without being asked.
+    /// A notification from the running proxy.
     package enum Event: Sendable {
         /// Requests have ended.
         case traffic
@@ -16,11 +16,11 @@ package actor ProxyProcess {
         case ended
     }
 
-    /// How far ``ProxyProcess/apply(_:)`` has come.
+    /// The result of ``ProxyProcess/apply(_:)``.
     package struct Outcome: Sendable, Equatable {
         /// What is not served, one sentence each.
         package var problems: [String] = []
-        /// Whether another attempt could change nothing.
+        /// False if the caller should apply the configuration again.
         package var isSettled = true
     }
 
@@ -36,7 +36,6 @@ package actor ProxyProcess {
     private var verdicts: [String: (pem: String, isUsable: Bool)] = [:]
     private var counters = CounterHistory()
 
-    /// Starts nothing yet.
     package init(_ settings: ProxySettings, notify: @escaping @Sendable (Event) -> Void) {
         self.settings = settings
         self.notify = notify
@@ -49,6 +48,7 @@ package actor ProxyProcess {
             ?? .absent("haproxy", "not installed", cost: "This node cannot be an ingress node.", remedy: remedy)
     }
 
+    private static let reloadBackoff = Backoff(first: .milliseconds(200), maximum: .milliseconds(25_600))
     private static let remedy = "Install it: apt-get install haproxy"
     private static var program: String? {
         ProcessRunner.find("haproxy") ?? ProcessRunner.find("haproxy", in: "/usr/sbin")
@@ -123,7 +123,7 @@ package actor ProxyProcess {
         verdicts = [:]
     }
 
-    /// Known by its arguments, since another process may have the number by now.
+    /// The master process, recognised by its arguments because its PID may have been reused.
     private var master: ProcessIdentity? {
         if let master = watching?.master, master.isAlive { return master }
         guard let number = try? Int32(FileSystem.readLine(folder + "/pid")), let identity = ProcessIdentity(of: number),
@@ -219,8 +219,8 @@ package actor ProxyProcess {
             failure = nil
             return nil
         } catch {
-            let count = min(8, (failure?.count ?? 0) + 1)
-            failure = (structure, "\(error)", count, .now + .milliseconds(100 << count))
+            let count = (failure?.count ?? 0) + 1
+            failure = (structure, "\(error)", count, .now + Self.reloadBackoff.delay(attempt: count))
             return "\(error)"
         }
     }
@@ -231,7 +231,7 @@ package actor ProxyProcess {
         let result: ProgramResult
         if master == nil {
             counters.reset()
-            // It goes into the background when it listens.
+            // HAProxy daemonises once it is listening.
             result = try await run(["-W", "-D", "-S", folder + "/master,mode,600", "-p", folder + "/pid"] + file)
             if result.isSuccess { return }
         } else {

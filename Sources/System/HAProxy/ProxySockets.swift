@@ -55,7 +55,7 @@ struct ProxySockets: Sendable {
         }
     }
 
-    /// Sends runtime commands; their effect is read from ``servers()``, since each has its own way to say no.
+    /// Sends runtime commands; their errors have no common form, so the caller checks ``servers()`` afterwards.
     func run(_ commands: [String]) throws {
         // A line must fit HAProxy's buffer.
         for start in stride(from: 0, to: commands.count, by: 30) {
@@ -98,7 +98,7 @@ struct ProxySockets: Sendable {
         guard unsafe call(connect, socket, [UInt8(AF_UNIX), 0] + path.utf8 + [0]),
             unsafe send(socket.rawValue, line, line.count, Int32(MSG_NOSIGNAL)) == line.count
         else { throw .last("send a command to", path) }
-        // The master keeps the connection open until then.
+        // The master keeps the connection open until this side shuts it down.
         if name == "master" { shutdown(socket.rawValue, Int32(SHUT_WR)) }
         var answer: [UInt8] = []
         while answer.count < 64 << 20, case let bytes = try socket.read(upTo: 1 << 16), !bytes.isEmpty {
@@ -113,7 +113,7 @@ struct ProxySockets: Sendable {
         let family = bytes.count == 4 ? AF_INET : AF_INET6
         guard let socket = try? openSocket(family) else { return false }
         var on: Int32 = 1
-        unsafe setsockopt(socket.rawValue, SOL_SOCKET, SO_REUSEADDR, &on, 4)
+        unsafe setsockopt(socket.rawValue, SOL_SOCKET, SO_REUSEADDR, &on, socklen_t(MemoryLayout<Int32>.size))
         let zeros = [UInt8](repeating: 0, count: 4)
         let rest = family == AF_INET ? bytes + zeros + zeros : zeros + bytes + zeros
         return unsafe call(bind, socket, [UInt8(family), 0, UInt8(port >> 8), UInt8(port & 255)] + rest)

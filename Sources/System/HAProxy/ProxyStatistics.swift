@@ -6,12 +6,11 @@ package struct PoolSample: Sendable, Equatable {
         package var isEnabled = false
         /// Requests and connections that are open now.
         package var inFlight = 0
-        /// Counted from the start of the process.
+        /// The requests since the last sample.
         package var requests = 0
         /// Failed connections and responses, and responses with a status from 500.
         package var errors = 0
 
-        /// A server that the proxy does not have.
         package init() {}
     }
 
@@ -19,10 +18,9 @@ package struct PoolSample: Sendable, Equatable {
     package var servers: [String: Server] = [:]
     /// Requests that are held now.
     package var waiting = 0
-    /// How many responses began after how many milliseconds, rounded up to two significant digits.
+    /// A histogram of the milliseconds until a response began, rounded up to two significant digits.
     package var latencies: [Int: Int] = [:]
 
-    /// No traffic.
     package init() {}
 }
 
@@ -33,7 +31,7 @@ struct ServerStatistics: Equatable {
     var endpoint: String
     var isEnabled: Bool
     var inFlight = 0
-    /// Since the server was added to its process, as is ``errors``.
+    /// The requests since the server was added to its process; ``errors`` counts from then too.
     var requests = 0
     var errors = 0
     /// For how long the proxy's own check has been failing.
@@ -41,7 +39,7 @@ struct ServerStatistics: Equatable {
 
     /// Reads the servers of pools; nil unless the text is such a table.
     static func parse(_ text: String) -> [Self]? {
-        let rows = text.utf8.split(separator: 10).map { $0.split(separator: 44, omittingEmptySubsequences: false) }
+        let rows = text.utf8.split(separator: UInt8(ascii: "\n")).map { $0.split(separator: UInt8(ascii: ","), omittingEmptySubsequences: false) }
         guard text.hasPrefix("# pxname,svname,"), let head = rows.first else { return nil }
         let columns = Dictionary(head.enumerated().map { (String(Substring($1)), $0) }) { first, _ in first }
         return rows.dropFirst().compactMap { row in

@@ -3,7 +3,7 @@ package import FoundationEssentials
 
 /// The order of a list of jobs, which is the same for live and archived ones.
 package struct JobOrder: Sendable {
-    /// What is compared first.
+    /// The primary sort key.
     package enum Field: String, Sendable, CaseIterable { case submitted, name, ended }
 
     /// A job's place in the list; a page continues after it even when the job is gone.
@@ -12,7 +12,6 @@ package struct JobOrder: Sendable {
         package var name: String
         package var sortKey: JobSortKey
 
-        /// Takes the values as they are.
         package init(name: String = "", sortKey: JobSortKey) {
             self.name = name
             self.sortKey = sortKey
@@ -23,7 +22,6 @@ package struct JobOrder: Sendable {
     /// Whether the largest value comes first.
     package var isDescending: Bool
 
-    /// Takes the values as they are.
     package init(_ field: Field, isDescending: Bool = false) {
         self.field = field
         self.isDescending = isDescending
@@ -54,7 +52,7 @@ package struct ArchiveSearch: Sendable {
     package var states = Set(JobState.allCases)
     /// A part of the name, in lower case.
     package var name = ""
-    /// The array whose tasks are wanted; nil for jobs that are no tasks.
+    /// The array whose tasks are wanted; nil selects the jobs that are not array tasks.
     package var array: JobID?
     /// Whether numbered children, such as the runs of a schedule, are left out.
     package var omitsChildren = false
@@ -63,6 +61,6 @@ package struct ArchiveSearch: Sendable {
     /// This narrows a search without decoding.
     package var fragments: [[Data]] = []
 
-    /// Selects all jobs that are no tasks.
+    /// Selects all jobs that are not array tasks.
     package init(order: JobOrder) { self.order = order }
 }

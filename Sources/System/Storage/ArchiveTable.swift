@@ -5,7 +5,7 @@ import FoundationEssentials
 struct ArchiveTable: JobArchive {
     let store: StateStore
 
-    /// No migration: an older program refuses a file with one that it does not know, and overlooks a table.
+    /// Applied outside the migrations: an older release refuses an unknown migration, but ignores an unknown table.
     static let layout = """
         CREATE TABLE IF NOT EXISTS archive (
             number INTEGER PRIMARY KEY,
@@ -83,7 +83,7 @@ struct ArchiveTable: JobArchive {
                         "name = ? AND instr(record, ?) ORDER BY submitted DESC, number DESC",
                         [.text(name), .bytes(Array(part.utf8))]
                     )
-                // The identities of tasks begin with that of their array.
+                // Exclude tasks, whose IDs begin with that of their array.
                 case .idBeginning(let text):
                     ("id >= ? AND id < ? AND id NOT LIKE '%-%' ORDER BY id", [.text(text), .text(text + "~")])
                 case .submission(let text): ("submission = ?", [.text(text)])

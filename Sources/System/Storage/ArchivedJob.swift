@@ -1,28 +1,27 @@
 package import ClusterModel
 package import FoundationEssentials
 
-/// A job that has ended and left the replicated state, with what it is found by.
+/// A job that has ended and left the replicated state, with its search keys.
 package struct ArchivedJob: Sendable, Codable, Equatable {
-    /// From 1, the same on every agent.
+    /// The position in the archive, from 1; it is the same on every agent.
     package var number: UInt64
     package var id: JobID
-    /// The number that users know it by.
+    /// The job number that users see.
     package var jobNumber: Int?
-    /// Several may have had it.
+    /// The job's name, which need not be unique.
     package var name = ""
     /// The array that it is a task of.
     package var array: JobID?
-    /// Its submitter with the idempotency key.
+    /// The submitter and idempotency key.
     package var submission: String?
     package var state = JobState.completed
     package var submitted = Timestamp.epoch
     package var ended = Timestamp.epoch
-    /// What a list shows, so that no list reads records; opaque here.
+    /// The encoded row of a job list, so that lists need not decode records.
     package var summary = Data()
-    /// Opaque here.
+    /// The encoded job record.
     package var record = Data()
 
-    /// The rest is filled in afterwards.
     package init(number: UInt64, id: JobID) {
         self.number = number
         self.id = id
@@ -34,31 +33,31 @@ package struct ArchivedJob: Sendable, Codable, Equatable {
 /// Which archived jobs are wanted.
 package enum ArchiveQuery: Sendable {
     case id(JobID)
-    /// The newest first; only those whose record has this text in it, unless it is empty.
+    /// Jobs with a name, newest first; `containing` is text that their record must have.
     case name(String, containing: String = "")
     case idBeginning(String)
     case submission(String)
-    /// The greatest first.
+    /// Jobs up to a job number, in descending order.
     case jobNumber(upTo: Int)
-    /// In their order.
+    /// Jobs by archive number, in ascending order.
     case numbers(Range<UInt64>)
 }
 
 /// The ended jobs that an agent keeps; they come with ``StateBatch/archived``.
 package protocol JobArchive: Sendable {
-    /// At most `limit` jobs.
+    /// Returns at most `limit` matching jobs.
     func jobs(_ query: ArchiveQuery, limit: Int) async throws -> [ArchivedJob]
 
     /// The first `limit` summaries that a search selects.
     func summaries(_ search: ArchiveSearch, limit: Int) async throws -> [(key: JobOrder.Key, summary: Data)]
 
-    /// Those of these jobs that it does not hold.
+    /// Returns those of the jobs that are not in the archive.
     func unknown(among jobs: [JobID]) async throws -> [JobID]
 
     /// At most `limit` jobs that had ended by a moment, or have a number below one.
     func expired(endedBy time: Timestamp, orBelow number: UInt64, limit: Int) async throws -> [JobID]
 
-    /// The numbers that it need not ask others for: it holds these jobs, or they are forgotten.
+    /// The archive numbers that need not be fetched from other agents, because their jobs are here or purged.
     func settledNumbers() async throws -> RangeSet<UInt64>
 }
 

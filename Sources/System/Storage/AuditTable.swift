@@ -3,7 +3,7 @@ import StateCore
 
 /// Which audit entries are wanted; every filter that is given must match.
 package struct AuditQuery: Sendable {
-    /// Who did it.
+    /// The user or node that made the request.
     package var by: String?
     /// Words of the entry, or the names of its job and nodes.
     package var object = ""
@@ -42,7 +42,7 @@ enum AuditTable {
 
     /// The most words of a query that count.
     private static let wordLimit = 8
-    /// Fits a frame.
+    /// The size limit of a page, which must fit into one RPC frame.
     private static let pageByteLimit = 700 << 10
 
     static func write(_ entries: [AuditEntry], to database: Database) throws {
@@ -111,7 +111,7 @@ enum AuditTable {
         return database.changedRowCount
     }
 
-    /// At least one, and as many as fit a page.
+    /// Decodes at least one entry, and as many as fit a page.
     private static func decoded(_ rows: some Sequence<[UInt8]>) throws -> [AuditEntry] {
         var entries = [AuditEntry]()
         var byteCount = 0

@@ -1,7 +1,7 @@
 import CSQLite
 import FoundationEssentials
 
-/// What SQLite has refused.
+/// An error from SQLite.
 struct DatabaseError: Error {
     /// The extended result code; its low byte is the primary one.
     let code: Int32
@@ -10,12 +10,12 @@ struct DatabaseError: Error {
 
 /// One connection to SQLite, for one thread at a time.
 @safe final class Database {
-    /// What stands for a `?`.
+    /// A value that is bound to a `?` parameter.
     enum Value {
         case integer(Int64), real(Double), text(String?), bytes([UInt8])
     }
 
-    /// The row that a query stands on; columns count from 0, and NULL reads as zero or empty.
+    /// The current row of a query; columns count from 0, and NULL reads as zero or empty.
     @safe struct Row: ~Copyable {
         fileprivate let statement: OpaquePointer
 
@@ -33,10 +33,10 @@ struct DatabaseError: Error {
     }
 
     private var connection: OpaquePointer?
-    /// By their text, which holds no values: so there are few.
+    /// The prepared statements by their SQL; values are bound, so the cache stays small.
     private var statements: [String: OpaquePointer] = unsafe [:]
 
-    /// Waits up to 5 s for the lock of another connection, now and later.
+    /// Opens a connection with a busy timeout of five seconds.
     init(path: String, isReadOnly: Bool = false) throws(DatabaseError) {
         let mode = isReadOnly ? SQLITE_OPEN_READONLY : SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE
         try check(unsafe sqlite3_open_v2(path, &connection, mode | SQLITE_OPEN_NOMUTEX, nil))
@@ -52,7 +52,7 @@ struct DatabaseError: Error {
     /// Rows that the last statement has inserted, changed or deleted.
     var changedRowCount: Int { Int(unsafe sqlite3_changes(connection)) }
 
-    /// Runs statements that are needed once.
+    /// Runs statements without caching them.
     func run(script: String) throws(DatabaseError) { try check(unsafe sqlite3_exec(connection, script, nil, nil, nil)) }
 
     func execute(_ sql: String, _ values: Value...) throws { try forEachRow(sql, values) { _ in } }
@@ -70,7 +70,7 @@ struct DatabaseError: Error {
         return elements
     }
 
-    /// `body` must not run the same `sql`.
+    /// Runs a query and calls `body` for each row; `body` must not run the same `sql`.
     func forEachRow(_ sql: String, _ values: [Value] = [], _ body: (borrowing Row) throws -> Void) throws {
         let statement = unsafe try prepared(sql)
         defer {
@@ -85,7 +85,7 @@ struct DatabaseError: Error {
         }
     }
 
-    /// All of it or nothing, on one version of the file.
+    /// Runs `body` in a transaction, and rolls back if it throws.
     func transaction<Result>(writes: Bool = true, _ body: () throws -> Result) throws -> Result {
         try execute(writes ? "BEGIN IMMEDIATE" : "BEGIN")
         do {
@@ -93,7 +93,7 @@ struct DatabaseError: Error {
             try execute("COMMIT")
             return result
         } catch {
-            // After some failures, such as a full disk, SQLite has done so itself.
+            // After some failures, such as a full disk, SQLite has already rolled back.
             if unsafe sqlite3_get_autocommit(connection) == 0 { try? execute("ROLLBACK") }
             throw error
         }

@@ -5,11 +5,11 @@ import Synchronization
 ///
 /// They work on threads of their own, since a flush would hold up every task.
 final class DatabasePool: Sendable {
-    /// A connection with the work that waits for it, in order.
+    /// A connection and its serial work queue.
     private final class Lane: Sendable {
         let queue = DispatchQueue(label: "godwit.state")
         let waitingCount = Atomic(0)
-        /// Opened at its first use; the queue lets one at a time near it.
+        /// The connection, which is opened at its first use.
         private let state = Mutex<(database: Database?, isClosed: Bool)>((nil, false))
         private let open: @Sendable () throws -> sending Database
 
@@ -82,7 +82,7 @@ final class DatabasePool: Sendable {
         readers = path == Self.inMemory ? (writer, writer) : (reader(), reader())
     }
 
-    /// Sees what was committed before, and nothing that is committed meanwhile.
+    /// Runs `body` in a read transaction, on the less busy reader.
     func read<Value: Sendable>(_ body: @escaping @Sendable (Database) throws -> Value) async throws -> Value {
         let (first, second) = readers
         let isFirst = first.waitingCount.load(ordering: .relaxed) <= second.waitingCount.load(ordering: .relaxed)
@@ -101,9 +101,9 @@ final class DatabasePool: Sendable {
         try await writer.run(body)
     }
 
-    /// Does not wait; `body` is dropped when the pool is closed before its turn.
+    /// Queues work for the writer without waiting; it is dropped if the pool closes first.
     func enqueue(_ body: @escaping @Sendable (Database) -> Void) { writer.queue.async { try? self.writer.use(body) } }
 
-    /// After all that waits; the writer last, which then removes the WAL.
+    /// Closes the connections after their queued work; the writer closes last, which removes the WAL.
     func close() async { for lane in [readers.0, readers.1, writer] { await lane.close() } }
 }

@@ -1,13 +1,13 @@
 import Glibc
 import Synchronization
 
-/// Holds a folder for one process: two agents on one state would each overwrite what the other acknowledged.
+/// Locks a state folder for one process, since two agents would overwrite each other's acknowledged writes.
 ///
 /// The kernel drops the lock when the process ends, however it ends (flock(2)).
 final class FolderLock: Sendable {
     private let descriptor: Mutex<CInt>
 
-    /// Makes the folder (mode 0700) when it is missing, and takes it.
+    /// Creates the folder with mode 0700 if necessary, and locks it.
     init(folder: String) throws {
         try Self.makeFolder(folder)
         let path = "\(folder)/lock"
@@ -23,7 +23,7 @@ final class FolderLock: Sendable {
                 "Another agent\(holder) uses \(folder). Stop it first, or give this one a state folder of its own (folders.state)."
             )
         }
-        // Who holds it is for people only; the lock does not rest on it.
+        // The PID serves only the error message; the lock does not depend on it.
         let text = Array("\(getpid())\n".utf8)
         _ = ftruncate(opened, 0)
         _ = unsafe text.withUnsafeBytes { bytes in unsafe pwrite(opened, bytes.baseAddress, bytes.count, 0) }
@@ -32,12 +32,11 @@ final class FolderLock: Sendable {
 
     deinit { release() }
 
-    /// Gives the folder free; again does nothing.
+    /// Releases the lock; further calls do nothing.
     func release() {
         descriptor.withLock { descriptor in
             guard descriptor >= 0 else { return }
-            // Closing alone would leave it to a child that another thread is just starting, until that has executed its
-            // program.
+            // Unlock explicitly: a child that another thread has just forked shares the descriptor until its exec.
             flock(descriptor, LOCK_UN)
             Glibc.close(descriptor)
             descriptor = -1
@@ -70,7 +69,7 @@ final class FolderLock: Sendable {
         Glibc.close(opened)
     }
 
-    /// Makes one folder; the cause when that fails, 0 when it does not.
+    /// Creates one folder, and returns 0 or an errno.
     private static func makeOne(_ folder: String) -> CInt {
         unsafe mkdir(folder, 0o700) == 0 ? 0 : errno
     }

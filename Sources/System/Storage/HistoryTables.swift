@@ -1,6 +1,6 @@
 import ClusterModel
 
-/// Decisions with their reasons.
+/// The history of each job: decisions and their reasons.
 enum DecisionTable {
     /// Adds the column without a migration, which would lock earlier releases out; they leave it NULL.
     static func addReasonColumn(to database: Database) throws {
@@ -11,7 +11,7 @@ enum DecisionTable {
 
     static func write(_ numbered: NumberedDecision, to database: Database) throws {
         let decision = numbered.decision
-        // A number that JSON cannot hold tells nobody anything.
+        // JSON cannot hold infinities or NaN.
         let numbers = decision.numbers.filter(\.value.isFinite)
         var reason = decision.reason
         reason?.numbers = decision.reason?.numbers.filter(\.value.isFinite) ?? [:]
@@ -47,7 +47,7 @@ enum DecisionTable {
             var decision = Decision(
                 time: Timestamp(rawValue: row.integer(2)),
                 job: JobID(rawValue: row.text(1)),
-                // A kind that only a newer version knows is still a sentence worth reading.
+                // Keep the message of a kind that only a newer release knows.
                 kind: Decision.Kind(rawValue: row.text(3)) ?? .warned,
                 sentence: row.text(4),
                 numbers: try StateCoding.decode([Decision.Number].self, from: row.bytes(5))
@@ -77,7 +77,7 @@ enum DecisionTable {
     }
 }
 
-/// Samples, thinned with age.
+/// The resource samples of jobs, which are downsampled as they age.
 enum SampleTable {
     static func write(_ sample: JobSample, to database: Database) throws {
         try database.execute(

@@ -2,7 +2,7 @@ import ClusterModel
 import FoundationEssentials
 import Synchronization
 
-/// The twin of ``ArchiveTable``.
+/// An in-memory replacement for ``ArchiveTable``.
 final class InMemoryArchive: JobArchive {
     private let contents = Mutex((jobs: [JobID: ArchivedJob](), settled: RangeSet<UInt64>()))
 

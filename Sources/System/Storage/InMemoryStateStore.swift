@@ -1,7 +1,7 @@
 package import ClusterModel
 import Synchronization
 
-/// The twin without a disk: the same promises while the process lives, for tests and simulation.
+/// An in-memory store for tests and simulation, with all guarantees except durability.
 package final class InMemoryStateStore: StateStoring {
     private struct Contents: Sendable {
         var stored: StoredState

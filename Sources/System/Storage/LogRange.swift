@@ -1,6 +1,9 @@
 import ClusterModel
 
-/// What of the log is stored, and the rule by which batches may change it; both stores go by it.
+/// The bounds of the stored Raft log, and the validation of writes that both stores share.
+///
+/// The log has no gaps and continues its snapshot. New entries append to it or replace a suffix, but never an entry
+/// that the snapshot covers.
 struct LogRange: Sendable, Equatable {
     var member: UInt64?
     /// Index and term of the stored snapshot; 0 when there is none.
@@ -18,15 +21,15 @@ struct LogRange: Sendable, Equatable {
         lastIndex = stored.nextIndex - 1
     }
 
-    /// What must be deleted of the log before a batch is written.
+    /// The entries to delete before a batch is written.
     struct Deletion: Sendable, Equatable {
-        /// Everything up to here.
+        /// The last index of the prefix to delete.
         var through: UInt64?
-        /// Everything from here on.
+        /// The first index of the suffix to delete.
         var from: UInt64?
     }
 
-    /// Takes a batch, or throws and changes nothing; `term` tells that of a stored entry, nil when there is none.
+    /// Validates and applies a batch, or throws and changes nothing; `term` returns the term of a stored entry.
     mutating func take(_ batch: StateBatch, term: (UInt64) throws -> Term?) throws -> Deletion {
         var next = self
         var deletion = Deletion()
@@ -87,7 +90,7 @@ struct LogRange: Sendable, Equatable {
         member = number
     }
 
-    /// Whether the stored log holds the history that a snapshot ends.
+    /// Whether the stored log has the snapshot's last entry, with the same term.
     private func continues(_ snapshot: StoredSnapshot, term: (UInt64) throws -> Term?) throws -> Bool {
         if snapshot.index == snapshotIndex { return snapshotIndex == 0 || snapshot.term == snapshotTerm }
         guard snapshot.index <= lastIndex else { return false }

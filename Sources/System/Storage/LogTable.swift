@@ -1,8 +1,8 @@
 import ClusterModel
 
-/// The replicated state: member, hard state, snapshot and log.
+/// The tables of the replicated state: member ID, hard state, snapshot and log.
 ///
-/// Numbers that a peer chose are kept by their bits: no number that it sends may stop this process.
+/// Numbers from peers are stored as bit patterns, so that no value can cause an overflow trap.
 enum LogTable {
     // MARK: Writing
 
@@ -43,9 +43,9 @@ enum LogTable {
         _ = try trim(through: through, in: database)
     }
 
-    /// Deletes some of the oldest entries up to an index, and says whether more may be left.
+    /// Deletes a batch of the oldest entries up to an index, and returns whether more may be left.
     ///
-    /// Tens of thousands at once keep the log from being written for longer than a leader waits.
+    /// Deleting tens of thousands at once would block log writes for longer than a leader waits.
     static func trim(through: UInt64, in database: Database) throws -> Bool {
         let limit = 2000
         try delete("position <= min(?, (SELECT min(position) FROM log) + \(limit - 1))", through, from: database)

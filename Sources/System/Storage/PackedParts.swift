@@ -1,6 +1,6 @@
 import CLZ4
 
-/// Many encoded values as one string of bytes, each compressed by itself, so that they are never all in memory.
+/// A sequence of values that are compressed separately, so that only one is uncompressed in memory at a time.
 ///
 /// Layout: the byte 1, with which no JSON begins; then for each part its length, the length of its LZ4 block (4 bytes
 /// each, most significant first) and the block.
@@ -9,7 +9,6 @@ package struct PackedParts {
     package private(set) var bytes: [UInt8] = [1]
     private var offset = 1
 
-    /// Has no part yet.
     package init() {}
 
     /// Begins to read; nil when the bytes have another layout.
@@ -22,9 +21,9 @@ package struct PackedParts {
     package mutating func append(_ value: some Encodable) throws {
         let plain = try StateCoding.encode(value)
         let length = Int32(clamping: plain.count)
-        let room = LZ4_compressBound(Int32(clamping: plain.count))
-        var block = [UInt8](repeating: 0, count: Int(room))
-        let packed = unsafe LZ4_compress_default(plain, &block, length, room)
+        let capacity = LZ4_compressBound(Int32(clamping: plain.count))
+        var block = [UInt8](repeating: 0, count: Int(capacity))
+        let packed = unsafe LZ4_compress_default(plain, &block, length, capacity)
         guard packed > 0 else { throw StorageError(.failed, "\(plain.count) bytes are too many to be compressed.") }
         for number in [length, packed] { bytes += [24, 16, 8, 0].map { UInt8(truncatingIfNeeded: number >> $0) } }
         bytes += block[..<Int(packed)]
@@ -36,7 +35,7 @@ package struct PackedParts {
         let length = try number()
         let packed = try number()
         let block = Array(try take(Int(packed)))
-        // LZ4 packs no better than that.
+        // The compression ratio of LZ4 is at most 255.
         guard (0...255 * block.count).contains(Int(length)) else { throw damage }
         var plain = [UInt8](repeating: 0, count: Int(length))
         guard unsafe LZ4_decompress_safe(block, &plain, packed, length) == length else { throw damage }

@@ -24,7 +24,7 @@ enum ProvenanceTable {
         END;
         """
 
-    /// So that a page fits into one message.
+    /// The size limit of a page, which must fit into one message.
     private static let pageByteLimit = 512 << 10
 
     static func write(_ all: [RecordPage.Provenance], to database: Database) throws {
@@ -86,7 +86,7 @@ enum ProvenanceTable {
         try select(clause, each: [values], from: database)
     }
 
-    /// The same for one query with each list of values.
+    /// Runs the query once for each list of values, until a page is full.
     static func select(
         _ clause: String,
         each lists: [[Database.Value]],

@@ -10,18 +10,18 @@ package enum RecordSeries: String, Sendable, Codable, CaseIterable {
     case provenance
 }
 
-/// Records on their way into a ``RecordStore``, to another agent or into a backup.
+/// A batch of records for a ``RecordStore``, another agent or a backup.
 package struct RecordPage: Sendable, Codable, Equatable {
     /// A usage record with its number.
     package struct Usage: Sendable, Codable, Equatable {
-        /// Counts from 1, alike on all agents.
+        /// The record's number, which is the same on all agents.
         package var number: UInt64
         package var record: UsageRecord
     }
 
     /// A provenance record with its number.
     package struct Provenance: Sendable, Codable, Equatable {
-        /// Alike on all agents.
+        /// The record's number, which is the same on all agents.
         package var number: UInt64
         package var record: ProvenanceRecord
     }
@@ -32,7 +32,6 @@ package struct RecordPage: Sendable, Codable, Equatable {
     /// The numbers that the page accounts for: those without a record here are unused or have expired.
     private var ranges: [String: [Range<UInt64>]] = [:]
 
-    /// Accounts for nothing.
     package init() {}
 
     /// The first number of the usage records of a log entry, which changes fewer than 2^20 jobs.

@@ -17,7 +17,7 @@ package final class RecordStore: Sendable {
         \(ProvenanceTable.layout)
         """
 
-    /// Nil keeps everything in memory.
+    /// Without a folder, the records are kept in memory.
     init(folder: String?) {
         file = folder.map { "\($0)/records.sqlite" } ?? DatabasePool.inMemory
         pool = DatabasePool(path: file, layout: Self.layout)
@@ -54,7 +54,7 @@ package final class RecordStore: Sendable {
         }
     }
 
-    /// The numbers that no other agent need be asked for: their records are here, unused or expired.
+    /// The numbers that need not be fetched from other agents, because their records are here, unused or expired.
     package func numbers(of series: RecordSeries) async throws -> RangeSet<UInt64> {
         try await reading { try Self.held(series, in: $0) }
     }

@@ -1,6 +1,6 @@
-/// The layout of the file, and its growth from version to version.
+/// The database schema and its migrations.
 enum Schema {
-    /// Checks the file and brings it to the present layout.
+    /// Checks the file's integrity, and applies missing migrations.
     static func bringUp(_ pool: DatabasePool, file: String) async throws {
         let verdict = try await pool.writeWithoutTransaction { database in
             try database.rows("PRAGMA quick_check(1)") { $0.text(0) }.first ?? "no answer"
@@ -28,7 +28,7 @@ enum Schema {
         }
     }
 
-    /// They are never edited once they are released, only followed by new ones.
+    /// A released migration is never edited, only followed by new ones.
     private static let migrations: KeyValuePairs = [
         "1: log, snapshot, decisions, samples": """
         CREATE TABLE log (

@@ -1,11 +1,10 @@
 import FoundationEssentials
 
-/// How values of the replicated state become bytes: JSON with sorted keys.
+/// Encodes the values of the replicated state as JSON with sorted keys, so that equal values give equal bytes.
 ///
-/// Text that names its fields can be read by versions that know fewer or more of them, and by people with any SQLite
-/// tool; that is worth more than the bytes. Equal values give equal bytes.
+/// JSON is larger than a binary format, but releases with more or fewer fields can read it, and so can any SQLite tool.
 package enum StateCoding {
-    /// The bytes of a value; throws for numbers that JSON lacks (infinities), which the state refuses before.
+    /// Encodes a value; throws for infinities, which the state never accepts.
     package static func encode(_ value: some Encodable) throws -> [UInt8] {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]

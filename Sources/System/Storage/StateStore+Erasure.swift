@@ -1,6 +1,8 @@
-// What is deleted stays in free pages and in the WAL. The number stands in the file's header, as the version does.
+// Secure erasure: deleted data otherwise remains in free pages and in the WAL.
 extension StateStore {
-    /// Needs the size of the file once more, on the disk and in memory; writes wait meanwhile.
+    /// Rewrites the file, and records the erasure's number in its header.
+    ///
+    /// It needs the file's size again on disk and in memory, and blocks writes meanwhile.
     package func erase(noting number: Int) async throws {
         do {
             try await pool.writeWithoutTransaction { [file] database in

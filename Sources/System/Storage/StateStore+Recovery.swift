@@ -2,7 +2,7 @@ import ClusterModel
 import Glibc
 import Synchronization
 
-// What no running agent does: for `godwitd recover`, and before an upgrade.
+// Offline operations, for `godwitd recover` and before an upgrade.
 extension StateStore {
     /// Copies everything that is stored into a folder, which is made, as a store of its own; durable when it returns.
     ///

@@ -1,7 +1,7 @@
 import FoundationEssentials
 
 extension StateStore {
-    /// Notes that values may be stored in this version from now on, which older programs cannot read.
+    /// Records that the store may now contain a newer state format, which older releases cannot read.
     ///
     /// The first time, with `keepsCopy`, the store is copied before that, beside its folder; the copy is whole or
     /// absent. Only an agent that is alone has a use for one: a member that went back to it would forget its votes.
@@ -29,7 +29,7 @@ extension StateStore {
         try? FileManager.default.removeItem(atPath: partial)
         defer { try? FileManager.default.removeItem(atPath: partial) }
         try await copy(to: partial)
-        // Of an upgrade that was taken back: the older program has worked on since.
+        // An existing copy is from an upgrade that was rolled back, and is out of date.
         try? FileManager.default.removeItem(atPath: kept)
         try FileManager.default.moveItem(atPath: partial, toPath: kept)
         try Self.flush(folder.deletingLastPathComponent().path)

@@ -1,7 +1,7 @@
 package import ClusterModel
 import Synchronization
 
-/// What upkeep has to look at, so that it does not read everything each time.
+/// The changes since the last maintenance run, so that a run need not read everything.
 struct Upkeep: Sendable {
     /// Up to where each band is thinned; nil before the first run, which looks at everything.
     var thinned: [Timestamp]?
@@ -22,7 +22,7 @@ struct Upkeep: Sendable {
 }
 
 extension StateStore {
-    /// Looks at what is new since the last run, and at everything on the first.
+    /// Downsamples and trims the history that has changed since the last run; the first run visits all of it.
     package func maintain(now: Timestamp) async throws {
         let work = upkeep.withLock { upkeep in
             let work = upkeep
@@ -38,7 +38,7 @@ extension StateStore {
             return (band: band, from: from)
         }
         do {
-            // Found beside the writer, which the log needs. The samples of archived jobs stay as they are.
+            // Search on a reader, to leave the writer to the log. The samples of archived jobs stay as they are.
             var sampled = work.sampled
             if work.thinned == nil {
                 let found = try await archive.unknown(among: pool.read(SampleTable.jobs))

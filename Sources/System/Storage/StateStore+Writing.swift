@@ -1,6 +1,8 @@
 import Synchronization
 
-/// What waits for the disk.
+/// The writes that wait for the next group commit.
+///
+/// One transaction runs at a time, and takes the waiting writes in order. Their callers resume only after its flush.
 struct WriteQueue: Sendable {
     enum Work: Sendable {
         case batch(StateBatch)
@@ -15,7 +17,7 @@ struct WriteQueue: Sendable {
     var waiting: [Waiter] = []
     var isWriting = false
     var isClosed = false
-    /// What is durable.
+    /// The bounds of the durable log.
     var range: LogRange
     var transactions = 0
     var batches = 0
@@ -24,13 +26,13 @@ struct WriteQueue: Sendable {
 }
 
 extension StateStore {
-    /// Batches that one transaction takes at most: bounds how long the first waits for the last.
+    /// The most batches in one transaction, which bounds the latency of the first.
     private static let batchesPerTransaction = 1024
 
-    /// Joins the batches that wait for the disk; the next transaction takes them all.
+    /// Queues a batch for the next group commit, and returns when it is durable.
     package func commit(_ batch: StateBatch) async throws { try await write(.batch(batch)) }
 
-    /// Waits among the batches, and shares a transaction with them; a long log is deleted between later ones.
+    /// Commits a snapshot in order with the batches, and then trims the log in short transactions.
     package func save(_ snapshot: StoredSnapshot, keeping count: Int) async throws {
         try await write(.compaction(snapshot, keeping: count))
         let through = snapshot.index - min(snapshot.index, UInt64(max(0, count)))
@@ -61,7 +63,7 @@ extension StateStore {
         }
     }
 
-    /// Writes what waits in one transaction.
+    /// Commits the waiting writes in one transaction.
     private func writeWaiting(_ database: Database) {
         let (taken, durable) = queue.withLock { queue in
             let taken = queue.waiting.prefix(Self.batchesPerTransaction)
@@ -88,7 +90,7 @@ extension StateStore {
             }
         } catch {
             let failure = StorageError.from(error, doing: "write", file: file)
-            // What was refused is its caller's mistake, whatever became of the others.
+            // A refused batch keeps its own error.
             outcomes = taken.indices.map { $0 < outcomes.count ? outcomes[$0] ?? failure : failure }
         }
         for (waiter, outcome) in zip(taken, outcomes) {
@@ -98,7 +100,7 @@ extension StateStore {
             queue.isWriting = !queue.waiting.isEmpty
             return queue.isWriting
         }
-        // Behind whatever else waits for the connection: upkeep and the end get their turn under any load.
+        // Queue again rather than loop, so that maintenance and closing get their turn under any load.
         if isMore { pool.enqueue { [self] in writeWaiting($0) } }
     }
 
@@ -145,7 +147,7 @@ extension StateStore {
             try await pool.writeWithoutTransaction { _ in }
             isDone = queue.withLock { !$0.isWriting && $0.waiting.isEmpty }
         }
-        // So that the file alone is the whole state, for whoever copies it. What cannot be moved now stays durable in
+        // The file alone then has the whole state, for anyone who copies it. After a failure, the data stays durable in
         // the WAL.
         try? await pool.writeWithoutTransaction { try $0.emptyWAL() }
         await pool.close()

@@ -1,11 +1,11 @@
 package import ClusterModel
 
-/// Where a node keeps what must survive: the log and snapshot of the replicated state, decisions and samples.
+/// A node's durable storage: the Raft log and snapshot, and the decisions and samples of jobs.
 ///
 /// Commands, hard state and snapshots are opaque bytes here. Everything is durable when the call that wrote it returns.
 /// There is one writer that numbers the log; any number of tasks may read.
 package protocol StateStoring: Sendable {
-    /// Everything of the replicated state: who the log belongs to, hard state, snapshot and log.
+    /// Loads the member ID, hard state, snapshot and log.
     func load() async throws -> StoredState
 
     /// Writes a batch, all of it or nothing, and returns when it is durable.
@@ -42,7 +42,7 @@ package protocol StateStoring: Sendable {
     /// Thins old samples by `SampleBand.all` and bounds the decisions kept for each job.
     func maintain(now: Timestamp) async throws
 
-    /// Rewrites the files so that nothing is left in them of what was deleted, and then notes the number.
+    /// Rewrites the files so that no deleted data remains, and then records the erasure's number.
     func erase(noting number: Int) async throws
 
     /// The number that the last erasure noted; 0 before the first.
@@ -51,7 +51,7 @@ package protocol StateStoring: Sendable {
     /// Sizes and counts, for metrics and `godwit status`.
     func statistics() async throws -> StorageStatistics
 
-    /// Waits for what is being written, then gives the folder free; later calls throw.
+    /// Finishes pending writes and unlocks the folder; later calls throw.
     func close() async throws
 }
 
@@ -59,7 +59,7 @@ extension StateStoring {
     /// Replaces the log before and at the snapshot's index by the snapshot and keeps nothing of it.
     package func save(_ snapshot: StoredSnapshot) async throws { try await save(snapshot, keeping: 0) }
 
-    /// Says which member of the Raft group the log belongs to, once and for ever.
+    /// Binds the log permanently to one member of the Raft group.
     ///
     /// The same number again changes nothing. Two members that share a log would vote twice.
     ///
@@ -84,7 +84,6 @@ package struct StorageStatistics: Sendable, Equatable {
     /// The last index that is durable.
     package var lastIndex: UInt64 = 0
 
-    /// Counts nothing.
     package init() {}
 }
 
@@ -137,7 +136,6 @@ package struct StorageError: Error, Sendable, CustomStringConvertible {
     package var code: Code
     package var description: String
 
-    /// Takes the values as they are.
     package init(_ code: Code, _ description: String) {
         self.code = code
         self.description = description

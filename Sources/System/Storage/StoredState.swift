@@ -1,20 +1,18 @@
 package import ClusterModel
 
-/// What a store holds of the replicated state.
+/// The persistent part of the replicated state.
 package struct StoredState: Sendable, Equatable {
     /// The member of the Raft group that the log belongs to; nil before `StateStoring.found(member:)`.
     package var member: UInt64?
     /// The newest hard state in the caller's encoding; nil when none was written.
     package var hardState: [UInt8]?
-    /// nil in a new folder, or before the first snapshot.
+    /// The latest snapshot; nil before the first one.
     package var snapshot: StoredSnapshot?
-    /// What a compaction kept of the log that the snapshot replaces: by rising index, without gaps, up to the
-    /// snapshot's index.
+    /// The entries up to the snapshot's index that compaction has kept, in order and without gaps.
     package var retained: [LogEntry]
-    /// By rising index, without gaps, from the snapshot's index + 1 (or 1).
+    /// The entries after the snapshot, in order and without gaps.
     package var entries: [LogEntry]
 
-    /// Takes the values as they are.
     package init(
         member: UInt64? = nil,
         hardState: [UInt8]? = nil,
@@ -35,16 +33,14 @@ package struct StoredState: Sendable, Equatable {
 
 /// The state as of a log index.
 package struct StoredSnapshot: Sendable, Equatable {
-    /// 0 where nothing was replaced yet, and only the metadata means something: the membership that a group was founded
-    /// with.
+    /// The last index that the snapshot covers; 0 for the initial one, which holds only the founding membership.
     package var index: UInt64
     package var term: Term
-    /// What the group must know about the snapshot, its membership above all, in the caller's encoding; opaque here.
+    /// Raft's metadata, chiefly the membership, in the caller's encoding.
     package var metadata: [UInt8]
     /// The whole state in the caller's encoding; opaque here.
     package var state: [UInt8]
 
-    /// Takes the values as they are.
     package init(index: UInt64, term: Term, metadata: [UInt8] = [], state: [UInt8]) {
         self.index = index
         self.term = term
@@ -55,13 +51,12 @@ package struct StoredSnapshot: Sendable, Equatable {
 
 /// One command of the log.
 package struct LogEntry: Sendable, Equatable {
-    /// From 1, without gaps.
+    /// The entry's position in the log, from 1.
     package var index: UInt64
     package var term: Term
-    /// In the caller's encoding; opaque here.
+    /// The command in the caller's encoding.
     package var command: [UInt8]
 
-    /// Takes the values as they are.
     package init(index: UInt64, term: Term, command: [UInt8]) {
         self.index = index
         self.term = term
@@ -69,7 +64,7 @@ package struct LogEntry: Sendable, Equatable {
     }
 }
 
-/// What is written together.
+/// A set of changes that is written atomically.
 package struct StateBatch: Sendable, Equatable {
     /// Says which member the log belongs to; see `StateStoring.found(member:)`.
     package var member: UInt64?
@@ -81,7 +76,7 @@ package struct StateBatch: Sendable, Equatable {
     /// from the same history (Raft, section 7 and figure 13); otherwise the whole log goes. It must not be older than
     /// the stored snapshot.
     package var snapshot: StoredSnapshot?
-    /// Without gaps; they replace everything of the log from the first one's index on (Raft, section 5.3).
+    /// Consecutive entries, which replace the log from the first one's index on (Raft, section 5.3).
     ///
     /// The first index is above that of the snapshot, and at most one above the last of the log.
     package var entries: [LogEntry] = []
@@ -91,12 +86,11 @@ package struct StateBatch: Sendable, Equatable {
     package var samples: [JobSample] = []
     /// Each replaces the archived job of the same number or identity.
     package var archived: [ArchivedJob] = []
-    /// Further numbers of the archive that nobody need be asked for any more.
+    /// Further archive numbers that need not be fetched from other agents.
     package var settled: [Range<UInt64>] = []
     /// Jobs whose decisions, samples and archived records are deleted.
     package var forgotten: [JobID] = []
 
-    /// Writes nothing.
     package init(
         member: UInt64? = nil,
         hardState: [UInt8]? = nil,

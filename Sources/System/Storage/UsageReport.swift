@@ -23,7 +23,7 @@ package struct UsageReport: Sendable {
     }
 
     let period: Range<Timestamp>
-    /// No set, which would hash several times for each row.
+    /// An array, because a set would hash several times for each row.
     private let dimensions: [Dimension]
     private let includes: @Sendable (Key) -> Bool
     /// The sums so far.
@@ -64,7 +64,7 @@ package struct UsageReport: Sendable {
 }
 
 extension UsageRecord {
-    /// What it has on each day of a period.
+    /// Splits the record's usage within a period by day.
     func days(in period: Range<Timestamp>) -> [(UsageReport.Key, UsageAmounts)] {
         guard !period.isEmpty, start < period.upperBound, end >= period.lowerBound else { return [] }
         return (max(start, period.lowerBound).day...min(end, period.upperBound).day).compactMap { day in

@@ -76,7 +76,7 @@ enum UsageTable {
             )
             report.add(amounts(row, from: 5), to: key)
         }
-        // The sums include records that were written after the caller took its state.
+        // The daily sums include records that are newer than the caller's state, so those are subtracted.
         try database.forEachRow("SELECT * FROM usage WHERE number >= ?", [.number(number)]) { row in
             var late = record(row)
             late.amounts = late.amounts.scaled(resources: -1, outcomes: -1)

@@ -1,22 +1,21 @@
 import Glibc
 
-/// Room on the disk for the write-ahead log before it is needed.
+/// Preallocates the write-ahead log.
 ///
-/// A flush of a file that has grown must write the file system's journal too; within room that was written before, it
-/// writes the data alone. Measured on ext4: half the time, and a hundredth at the 99th percentile when other programs
-/// use the journal as well. SQLite begins the WAL anew within the file each time that its pages are in the database, so
-/// this is needed once only.
+/// Flushing a file that has grown also writes the file system's journal, while overwriting allocated blocks writes only
+/// the data. On ext4, that halves the time of a flush, and cuts the 99th percentile to a hundredth when other programs
+/// use the journal. SQLite reuses the file after each WAL checkpoint, so one allocation is enough.
 enum WALReserve {
-    /// What SQLite gathers before it moves pages to the database (1000 of them), and a transaction of as much again.
+    /// Enough for the 1000 pages between two WAL checkpoints, and a transaction of the same size.
     static let byteCount = 8 << 20
-    /// What is left of a WAL that one transaction, such as a large snapshot, has made longer.
+    /// The size to which SQLite truncates a WAL that a large transaction has grown.
     static let byteLimit = 16 << 20
-    /// Of the free space; less is better left to the log itself.
+    /// The reserve may take at most one part in this many of the free space.
     private static let largestShare = 16
 
-    /// Fills the rest of a WAL with zeros, which no frame begins with; SQLite stops reading at the first of them.
+    /// Extends the WAL with zeros, at which SQLite stops reading.
     ///
-    /// Only while nobody writes to the database. Where there is no room, things go on without it.
+    /// No connection may write meanwhile. It does nothing on a nearly full disk.
     static func fill(database: String) {
         let file = unsafe open("\(database)-wal", O_WRONLY | O_CLOEXEC)
         guard file >= 0 else { return }
@@ -35,7 +34,7 @@ enum WALReserve {
             guard written > 0 else { break }
             offset += written
         }
-        // Unflushed, the first commits would pay for it.
+        // Otherwise the first commits would have to flush the zeros.
         fdatasync(file)
     }
 }
