@@ -116,7 +116,7 @@ import Testing
         try await TestNode.run { node in
             let running = try await node.runtime.start(node.request("a-1", ["/probe", "count"]) { $0.cpuLimit = 0.5 })
             _ = try await node.line(of: running.id) { $0 == "count 3" }
-            // A runc that does not come to the dump before this test says so.
+            // A runc wrapper that delays the dump until the test releases it.
             let hold = "\(node.folder)/hold"
             var configuration = node.configuration
             configuration.runc = "\(node.folder)/runc"

@@ -4,7 +4,7 @@ import Testing
 @testable import Containers
 
 struct CRIUCgroupMountsTests {
-    /// Each mount is its root, its place, its file system and the options of that.
+    /// Each mount is given as its root, mount point, file system type and superblock options.
     private func links(_ memberships: String, _ mounts: (String, String, String, String)...) throws -> [String: String]?
     {
         let lines = mounts.enumerated().map { "\($0 + 2) 1 0:\($0) \($1.0) \($1.1) rw - \($1.2) none \($1.3)\n" }

@@ -2,7 +2,7 @@ import Containers
 import LinuxSystem
 import Testing
 
-/// What CRIU knows about the kernel is asked for once.
+/// CRIU probes the kernel only once.
 struct CRIUKernelCacheTests {
     @Test func laterRunsOfCRIUFindTheAnswers() async throws {
         let criu = try #require(await NodeFacts.shared.value.criu?.tool.path)

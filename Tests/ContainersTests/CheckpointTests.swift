@@ -175,7 +175,7 @@ struct CheckpointTests {
             _ = try await node.line(of: running.id) { $0 == "ready" }
             let folder = try node.memoryFolder()
             let dump = try await node.runtime.checkpoint(running.id, CheckpointOptions(folder: folder))
-            // Only the init lies in it.
+            // The layer contains only godwit-init.
             #expect(dump.layerBytes <= .kibibytes(64))
             #expect(FileSystem.exists("\(folder)/layer.tar"))
         }
@@ -310,7 +310,7 @@ struct CheckpointTests {
         }
     }
 
-    /// The program stops between the look at it and the dump.
+    /// The program is stopped between the search for obstacles and the dump.
     @Test func `A dump that the freezer holds up lets the container run when it is given up`() async throws {
         try await TestNode.run { node in
             let script = """
@@ -335,7 +335,7 @@ struct CheckpointTests {
             let running = try await runtime.start(node.request("a-1", ["/probe", "count"]))
             _ = try await node.line(of: running.id) { $0 == "count 3" }
             let cgroup = try runtime.cgroup(of: running.id)
-            // With the other version nothing is held up.
+            // The v2 freezer does not block CRIU.
             guard cgroup.freezerHoldsTracers else { return }
             let place = "/sys/fs/cgroup/freezer\(node.slice.path)/a-1/freezer.state"
             try #require(FileSystem.exists(place))

@@ -4,7 +4,7 @@ import Testing
 
 @testable import Containers
 
-/// What a container gets for its GPUs, with device files of the kernel's own that stand for the drivers'.
+/// The specification edits for GPUs, with ordinary kernel devices in place of the drivers' files.
 @Suite struct DeviceEditsTests {
     private func withNode(_ body: (_ folder: String) throws -> Void) throws {
         let folder = "/tmp/godwit-test-devices-\(getpid())-\(UInt32.random(in: 0..<UInt32.max))"

@@ -5,7 +5,7 @@ import Glibc
 import LinuxSystem
 import Testing
 
-/// What ordinary programs have open goes on after a restore.
+/// The resources that ordinary programs have open survive a restore.
 @Suite struct EverydayProgramTests {
     private func count(_ line: String?) -> Int? { line?.split(separator: " ").last.flatMap { Int($0) } }
 

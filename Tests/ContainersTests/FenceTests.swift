@@ -4,8 +4,7 @@ import Glibc
 import LinuxSystem
 import Testing
 
-/// The promises of the fence to containers whose agent takes no part any more; how a lease is counted is the matter of
-/// ``LeaseTests``.
+/// The shim enforces the lease without an agent; ``LeaseTests`` covers the timing.
 @Suite(.timeLimit(.minutes(5)))
 struct FenceTests {
     /// Writes a lease of this length from now on and returns its end.
@@ -16,7 +15,7 @@ struct FenceTests {
         return end
     }
 
-    /// Longer than any test, however busy the machine is: what is to end gets a shorter one later.
+    /// A lease that outlasts any test; a test that needs an expiry shortens it later.
     private let long = Duration.seconds(3600)
 
     /// Waits until the shim has frozen a container.
@@ -43,7 +42,7 @@ struct FenceTests {
             try lend(long, node)
             let running = try await node.runtime.start(fenced(node.request("a-1", ["/probe", "count"])))
             _ = try await node.line(of: running.id) { $0 == "count 3" }
-            // More than a shim takes to look at it again, so that it waits for this very moment.
+            // Longer than the shim's polling interval, so that it sets its timer for this expiry.
             let end = try lend(.seconds(6), node)
             try await awaitFreeze(of: running.id, node.runtime)
             #expect(BootClock.nanoseconds() >= end)

@@ -1,6 +1,6 @@
 import Testing
 
-/// What a shim makes of the lease file, on a clock of the tests' own.
+/// How the shim interprets the lease file, on a simulated clock.
 ///
 /// `Shim/` has links to its source, since the module of an embedded program cannot be imported.
 struct LeaseTests {

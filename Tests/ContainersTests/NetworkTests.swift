@@ -4,7 +4,7 @@ import Glibc
 import LinuxSystem
 import Testing
 
-/// How long peers wait is measured where a busy machine is told apart: by the scenario NetworkedContainers.
+/// The scenario NetworkedContainers measures the delay for peers, because it can detect a busy machine.
 @Suite(.timeLimit(.minutes(5)))
 struct NetworkTests {
     static let network = ContainerNetwork(
@@ -42,14 +42,14 @@ struct NetworkTests {
         }
     }
 
-    /// Else everything else on that node would be cut off from who knows the bridge by its address.
+    /// A changed MAC address would cut off every peer that has cached the old one.
     @Test(arguments: [false, true])
     func `The bridge keeps its address while containers come and go`(hasOtherPorts: Bool) async throws {
         try await TestBridges.run { bridges in
             let bridge = bridges.first
             let place = bridge.namespace ?? ""
             for (port, last) in [("wire", 1), ("client", 2)] {
-                // Interfaces of machines have such addresses seldom, those that the kernel draws now and then.
+                // Such MAC addresses are rare in hardware, but the kernel sometimes generates them.
                 let change = hasOtherPorts ? "address fe:ff:00:00:00:0\(last)" : "nomaster"
                 try await bridges.ip("-n \(place) link set \(port) \(change)")
             }
@@ -129,7 +129,7 @@ struct NetworkTests {
         }
     }
 
-    /// Nobody sends a datagram again, as a connection would.
+    /// Uses UDP, so that retransmissions cannot hide a loss.
     @Test func `What arrives while a container is held comes to it afterwards, once and in order`() async throws {
         try await TestBridges.run { bridges in
             try await TestNode.run(bridge: bridges.first) { node in
@@ -138,7 +138,7 @@ struct NetworkTests {
                 )
                 _ = try await node.line(of: running.id) { $0 == "ready" }
                 let texts = (0...20).map { "datagram \($0)" }
-                // The first one has the sender ask where that address is.
+                // The first datagram triggers the ARP request.
                 try await bridges.send(texts[...0], to: Self.network.address.address)
                 _ = try await node.line(of: running.id) { $0 == texts[0] }
                 try await node.runtime.lockNetwork(of: running.id)
@@ -218,7 +218,7 @@ struct NetworkTests {
         }
     }
 
-    /// Nor does anybody send these again.
+    /// Uses UDP, so that retransmissions cannot hide a loss.
     @Test func `What arrives for a container on its way comes to it where it goes on, once and in order`()
         async throws
     {
@@ -253,7 +253,7 @@ struct NetworkTests {
         }
     }
 
-    /// With all of its memory, and before it.
+    /// Runs with a full memory copy and with post-copy.
     @Test(arguments: [false, true])
     func `A connection follows its container from node to node`(_ isLazy: Bool) async throws {
         try await TestBridges.run { bridges in

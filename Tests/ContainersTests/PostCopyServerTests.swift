@@ -6,8 +6,7 @@ import LinuxSystem
 import Synchronization
 import Testing
 
-/// The memory of a dump, taken out of its folder and served from a copy; slowly, since a test wants to see what happens
-/// before all is there.
+/// Serves a dump's pages slowly from a copy, so that tests can observe a partial transfer.
 final class FilePages: PageSource {
     struct Gone: Error {}
 
@@ -59,21 +58,21 @@ final class FilePages: PageSource {
         guard !isOver, let map = memory.processes[process],
             let found = map.place(of: address, pageCount: min(pageCount, 64))
         else { throw Gone() }
-        // What CRIU fetches of its own accord comes slowly, what the container waits for at once.
+        // Background requests are delayed; page faults are served immediately.
         if pageCount > 1, isHeldUp.load(ordering: .relaxed) { _ = poll(nil, 0, 50) }
         output += try bytes(of: map.pagesFile, at: found.offset, count: Int(found.pageCount) * 4096)
         return Int(found.pageCount)
     }
 
     func release() { isHeldUp.store(false, ordering: .relaxed) }
-    /// Lets so many more reads have what they ask for.
+    /// Makes reads fail after this many more.
     func end(afterReads count: Int) { limit.withLock { $0 = count } }
     func prefetch(process: UInt64, address: UInt64) {}
     func close() { closings.add(1, ordering: .relaxed) }
 }
 
 @Suite struct PostCopyServerTests {
-    /// A container of two processes, dumped and gone, and what its memory is served from.
+    /// Dumps and removes a container with two processes, and returns its page source.
     private func dumped(
         _ node: TestNode,
         megabytes: Int,
@@ -95,7 +94,7 @@ final class FilePages: PageSource {
             image: node.image,
             folder: options.folder
         )
-        // As the agent's are: the shim then waits for the program that fetches memory and for the end of a lease.
+        // Fenced like the agent's containers, so that the shim watches both the page daemon and the lease.
         (request.pages, request.isFenced) = (pages, true)
         return (request, pages)
     }
@@ -214,7 +213,7 @@ final class FilePages: PageSource {
     }
 }
 
-/// A container moves to another one while most of its memory stays where it was, until it is asked for.
+/// The source side of a post-copy migration.
 @Suite struct FrozenMemoryTests {
     @Test func `A container goes on elsewhere before its memory has left, and all of it comes`() async throws {
         try await TestNode.run { node in
@@ -254,7 +253,7 @@ final class FilePages: PageSource {
             let first = try await node.runtime.start(node.request("a-1", ["/probe", "remember", "4"]))
             _ = try await node.line(of: first.id) { $0 == "count 3" }
             let folder = try node.memoryFolder()
-            // Its descriptors go with it, and the guard says what an agent that is killed cannot.
+            // Dropping the result closes its descriptors, as the agent's death would, so the guard aborts the dump.
             _ = try await node.runtime.dumpLazily(first.id, folder: folder)
             while try FileSystem.readText("\(folder)/work/dump.log", limit: 1 << 20).contains("Dumping FAILED") == false
             {
@@ -310,7 +309,7 @@ final class FilePages: PageSource {
             let folder = try node.memoryFolder()
             let (_, memory) = try await node.runtime.dumpLazily(first.id, folder: folder)
             let log = try node.runtime.logs(of: first.id)
-            // What it said last may still be on its way through the shim.
+            // The last output may still be passing through the shim.
             var end: LogPosition
             repeat {
                 end = try log.tail(1).end
@@ -329,13 +328,13 @@ final class FilePages: PageSource {
                 }
             }
             if isElsewhere {
-                // Also of a memory that cannot be had any more nothing stays.
+                // Completing must clean up even if the memory is no longer available.
                 try? await memory.complete()
                 #expect(!first.process.isAlive)
             } else {
                 await memory.abort()
                 try await node.runtime.thaw(first.id)
-                // Without its shim nobody takes what it says.
+                // Without the shim, no output reaches the log.
                 guard victim != .shim else { return }
                 #expect(try await node.line(of: first.id, after: end) { $0.hasPrefix("count") } != nil)
             }
@@ -355,7 +354,7 @@ final class FilePages: PageSource {
             let program = (try? FileSystem.readLine("/proc/\(pid)/comm")) ?? ""
             switch victim {
             case .criu:
-                // runc tells it by messages what to do: whose it is, only its parent shows.
+                // CRIU's command line does not name the container, so identify it by its parent.
                 guard command(pid).contains("swrk"), let status = try? FileSystem.readText("/proc/\(pid)/status"),
                     let line = status.split(separator: "\n").first(where: { $0.hasPrefix("PPid:") })
                 else { return false }

@@ -5,7 +5,7 @@ import Testing
 
 @testable import Containers
 
-/// What runc and CRIU really say is understood; `Recorded/record` writes it down anew for another version.
+/// Checks the explanations against real logs of runc and CRIU; `Recorded/record` records another version.
 @Suite struct RecordedFailureTests {
     private static let folder = FileSystem.parent(of: #filePath) + "/Recorded"
 
@@ -79,7 +79,7 @@ import Testing
         }
     }
 
-    /// A limit that is too low only for a moment, and folders that only their server refuses, no script makes.
+    /// The script cannot reproduce a briefly exceeded limit, or a refusal by a file server.
     @Test func `What nobody can provoke is at least among the words of runc`() async throws {
         let runc = try Tool("runc").path
         for words in ["OOM-killed", "chdir to cwd"] {

@@ -58,7 +58,7 @@ import Testing
             try await node.shell("cp -r \(node.image.rootFolder) root && echo 44:x:45: >root/etc/group")
             let image = try await node.images.prepare(.rootFolder(path: node.allowed + "/root"))
             do {
-                // A newer runc takes the number for a number.
+                // A newer runc does not look up a numeric group by name.
                 let running = try await node.runtime.start(node.confinedRequest(["environment"]) { $0.image = image })
                 let line = try await node.line(of: running.id) { $0.hasPrefix("user ") }
                 #expect(line == "user 1234 1235 44")
@@ -179,7 +179,7 @@ import Testing
         }
     }
 
-    /// As the account 0, since CRIU needs CAP_SYS_RESOURCE for any other.
+    /// Runs as Unix user 0, because CRIU needs CAP_SYS_RESOURCE for any other.
     @Test(arguments: ["timer", "watch", "semaphore", "output"])
     func `A restore judges the paths anew`(thing: String) async throws {
         try await TestNode.confined { node in

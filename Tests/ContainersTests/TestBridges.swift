@@ -178,7 +178,7 @@ final class EchoClient: Sendable {
         }
     }
 
-    /// How things stand.
+    /// The current counters.
     var now: State { state.withLock { $0 } }
 
     /// Waits until so many more bytes have come back, or something is wrong.

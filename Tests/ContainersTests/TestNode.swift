@@ -4,7 +4,7 @@ import Glibc
 import LinuxSystem
 import Testing
 
-/// The bound for what ends by itself: only what hangs reaches it, however busy the machine is.
+/// A timeout that only a hang reaches, even on a busy machine.
 let testTimeout = Duration.seconds(240)
 
 /// A node of its own for one test: folders, a cgroup and a runtime, all of which are gone afterwards.

@@ -5,7 +5,7 @@ import Testing
 
 @testable import ImageStore
 
-/// Checkpoints as tars: out of one cluster and into another, and nothing else than what was exported.
+/// Export and import of checkpoints between clusters, and the rejection of altered archives.
 struct ArchiveTests {
     let scratch: Scratch
     static let document = Array("{\"name\": \"counting\"}\n".utf8)

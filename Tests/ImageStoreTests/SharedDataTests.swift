@@ -5,7 +5,7 @@ import Testing
 
 @testable import ImageStore
 
-/// Generations that share what did not change: little is stored and sent, and any of them can go.
+/// Deduplication between generations, each of which must stay removable.
 struct SharedDataTests {
     let scratch: Scratch
     static let keys: [UInt64: [UInt8]] = [1: noise(32, seed: 77)]

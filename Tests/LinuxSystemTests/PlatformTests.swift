@@ -5,7 +5,7 @@ import Testing
 
 @testable import LinuxSystem
 
-/// What a machine says of itself is what its kernel says.
+/// The reported platform agrees with the kernel's.
 struct PlatformTests {
     @Test func everyNumberedFeatureHasItsPlaceInCPUID() {
         #expect(Set(CPUIDBit.all.keys) == Set(ProcessorFeatures.names(of: "amd64")))

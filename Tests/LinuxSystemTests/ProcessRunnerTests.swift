@@ -76,7 +76,7 @@ import Testing
 
     @Test func `a time limit ends the program and what it started`() async throws {
         var told: Int32?
-        // Where the shell does not come to say its number, since the machine is busy, there is more time.
+        // Retry with a longer timeout if a busy machine kills the shell before it prints its PID.
         for seconds in [1, 5, 25, 100] where told == nil {
             let command = shell("sleep 3600 & echo $!; wait")
             let result = try await ProcessRunner.run(command, timeout: .seconds(seconds))

@@ -74,10 +74,10 @@ final class Event: Sendable {
     func happen() { state.store(true, ordering: .sequentiallyConsistent) }
 }
 
-/// The bound for what ends by itself: only what hangs reaches it, however busy the machine is.
+/// A timeout that only a hang reaches, even on a busy machine.
 let testTimeout = Duration.seconds(240)
 
-/// Asks until the answer is yes; a test fails where it asks, not here.
+/// Polls until the condition holds or the time is up; the caller asserts on the result.
 func eventually(within limit: Duration = testTimeout, _ condition: () throws -> Bool) async rethrows -> Bool {
     let start = MonotonicClock.nanoseconds()
     while try !condition() {
