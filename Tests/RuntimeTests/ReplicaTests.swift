@@ -194,6 +194,17 @@ struct ReplicaTests {
         #expect(heard.withLock { $0 } == [JobID(rawValue: "job1aaaaaaaa")])
     }
 
+    @Test func waitReturnsTheFirstMatchingStateOrNil() async throws {
+        let replica = try await Self.replica(InMemoryStateStore())
+        let missing = try await replica.wait(within: .milliseconds(2), every: .milliseconds(1)) { $0.jobCount == 1 }
+        #expect(missing == nil)
+        let found = try await replica.wait(within: .seconds(60)) { state in
+            if state.jobCount == 0 { try await replica.propose(Self.submission(1)) }
+            return state.jobCount == 1
+        }
+        #expect(found?.jobCount == 1)
+    }
+
     @Test func aStateOfANewerFormatIsRefused() async throws {
         let snapshot = StoredSnapshot(index: 1, term: Term(rawValue: 1), state: Array(#"{"formatVersion":99}"#.utf8))
         let store = InMemoryStateStore(StoredState(snapshot: snapshot))

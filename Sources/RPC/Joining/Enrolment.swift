@@ -60,7 +60,7 @@ package struct Enrolment: Sendable {
             throw RPCFailure(.invalid, "specify the agents to contact, with cluster.join or --join")
         }
         var mayBeGranted = FileSystem.exists(keyFile)
-        defer { if !mayBeGranted { try? FileSystem.removeAll(keyFile) } }
+        defer { if !mayBeGranted { bestEffort("remove an unused key") { try FileSystem.removeAll(keyFile) } } }
         let pending = try PendingCertificate(of: credential, for: wanted, keyFile: keyFile)
         let tls = try TLSContext(.client, credential)
         let began = ContinuousClock.now

@@ -29,7 +29,7 @@ extension AgentProgram {
         do {
             try await recover(store, stored, folder: folder, configuration, isConfirmed: isConfirmed)
         } catch {
-            try? await store.close()
+            await bestEffort("close the state store") { try await store.close() }
             throw error
         }
         try await store.close()

@@ -89,7 +89,7 @@ extension AgentProgram {
             _ = try await store.upgrade(to: ClusterState.newestVersion, keepsCopy: false)
             try await store.commit(beginning(of: recovery))
         } catch {
-            try? await store.close()
+            await bestEffort("close the state store") { try await store.close() }
             throw error
         }
         try await store.close()

@@ -57,10 +57,12 @@ extension AgentProgram {
                 try asOwner(of: home, contexts) { try contexts.save(name, identity: user, agents: [agent]) }
                 try setup.write(node)
             } catch {
-                if !hasAuthority { try? FileSystem.removeAll(issuer) }
-                try? asOwner(of: home, contexts) {
-                    try contexts.remove(name)
-                    try contexts.use(previous)
+                if !hasAuthority { bestEffort("remove the new CA") { try FileSystem.removeAll(issuer) } }
+                bestEffort("restore the previous context") {
+                    try asOwner(of: home, contexts) {
+                        try contexts.remove(name)
+                        try contexts.use(previous)
+                    }
                 }
                 throw error
             }

@@ -130,7 +130,7 @@ struct GPUSelfTest {
         } catch { result = .failure(error) }
         worker.close()
         _ = try await CUDAHelper.waitForExit(of: worker.process, within: timeout)
-        try? await cgroup.remove()
+        await bestEffort("remove the test cgroup") { try await cgroup.remove() }
         return try result.get()
     }
 
@@ -198,7 +198,7 @@ struct GPUSelfTest {
         let folder =
             "\(FileSystem.parent(of: configuration.checkpoints.tmpfs))/godwit-gpu-test-\(UInt64.random(in: 0 ... .max))"
         try FileSystem.createFolder(folder, mode: 0o700)
-        defer { try? FileSystem.removeAll(folder) }
+        defer { bestEffort("remove the test folder") { try FileSystem.removeAll(folder) } }
         let (worker, driver) = try await suspendedWorker(on: device)
         defer { worker.close() }
         let pid = worker.process.pid

@@ -116,7 +116,7 @@ struct NodeSetup {
         } catch {
             // A key that the cluster may have granted stays for the next try.
             for folder in made.reversed() where (try? FileSystem.list(folder)) == [] {
-                try? FileSystem.removeAll(folder)
+                bestEffort("remove a new folder") { try FileSystem.removeAll(folder) }
             }
             throw error
         }
@@ -140,9 +140,11 @@ struct NodeSetup {
         } catch {
             if let old {
                 let mode = FileSystem.status(configurationFile)?.mode ?? 0o644
-                try? FileSystem.writeAtomically(old.bytes, to: configurationFile, mode: mode)
+                bestEffort("restore the configuration file") {
+                    try FileSystem.writeAtomically(old.bytes, to: configurationFile, mode: mode)
+                }
             } else {
-                try? FileSystem.removeAll(configurationFile)
+                bestEffort("remove the new configuration file") { try FileSystem.removeAll(configurationFile) }
             }
             throw error
         }

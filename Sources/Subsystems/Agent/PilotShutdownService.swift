@@ -27,7 +27,9 @@ struct PilotShutdownService: Service {
         let end = ContinuousClock.now + (isDrained ? Self.drainedLimit : Self.limit)
         // The jobs must not come back here, and their checkpoints must not wait for the answer.
         let notice = Task(name: "pilot.reclaim") {
-            _ = try? await replica.propose(.machine(.reclaim(node, time: WallClock.now())))
+            await bestEffort("report the end of the allocation") {
+                try await replica.propose(.machine(.reclaim(node, time: WallClock.now())))
+            }
         }
         defer { notice.cancel() }
         await controller.stopJobsForShutdown(within: Self.limit)

@@ -19,8 +19,10 @@ struct ShutdownService: Service {
         guard let notifier, limit > .zero, await controller.hasContainers, await notifier.isMachineShuttingDown() else {
             return
         }
-        try? notifier.send(.needsTime(limit + Self.stopTime))
-        try? notifier.send(.status("takes checkpoints of its jobs before the shutdown"))
+        bestEffort("notify systemd of the shutdown") { try notifier.send(.needsTime(limit + Self.stopTime)) }
+        bestEffort("notify systemd of the shutdown") {
+            try notifier.send(.status("takes checkpoints of its jobs before the shutdown"))
+        }
         await controller.stopJobsForShutdown(within: limit)
     }
 }

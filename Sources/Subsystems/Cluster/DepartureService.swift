@@ -120,7 +120,11 @@ package final class DepartureService: Service {
                 throw RPCFailure(.unavailable, "whether node \(node) has left is not known: \(error)")
             }
         } catch {
-            if cordons { _ = try? await replica.propose(.node(.undrain(node: node, by: user, time: now()))) }
+            if cordons {
+                await bestEffort("uncordon the node") {
+                    try await replica.propose(.node(.undrain(node: node, by: user, time: now())))
+                }
+            }
             throw error
         }
         logger.notice("node.leaving", metadata: ["by": "\(user)"])
@@ -148,6 +152,7 @@ package final class DepartureService: Service {
                 let heir = others.map { RaftMemberID(rawValue: $0.member) }.first { membership.contains($0) }
                 guard let heir else { throw RPCFailure(.unavailable, "no other node has caught up yet; try again") }
                 if await shareKeys(to: [heir]) {
+                    // Fails while an earlier change is in progress. The loop retries, and throws at the deadline.
                     _ = try? await replica.changeMembership(MembershipChange([.voter(heir)]))
                 }
             }
@@ -166,7 +171,9 @@ package final class DepartureService: Service {
         let heirs = members.filter { $0 != replica.member }.map(\.rawValue).filter { state.sealingKey(of: $0) != nil }
         guard !heirs.isEmpty, let shares = try? keys.commands(beforeVoteOf: heirs, in: state) else { return false }
         if shares.isEmpty { return true }
-        _ = try? await replica.propose(shares, in: replica.status.term)
+        await bestEffort("share the keys with the next leader") {
+            try await replica.propose(shares, in: replica.status.term)
+        }
         return false
     }
 

@@ -1,5 +1,6 @@
 package import HTTPClient
 internal import ClusterModel
+internal import LinuxSystem
 
 /// Machines that are servers of an OpenStack cloud.
 ///
@@ -181,7 +182,9 @@ package struct OpenStackProvider: Provider {
     /// Chooses one of the servers with the same mark; the others are deleted, now or by a later call.
     private func sole(of servers: [NovaServer]) async -> NovaServer? {
         let staying = servers.filter { !$0.isEnding }.sorted { ($0.created ?? "", $0.id) < ($1.created ?? "", $1.id) }
-        for twin in staying.dropFirst() where twin.id != staying[0].id { try? await delete(twin.id) }
+        for twin in staying.dropFirst() where twin.id != staying[0].id {
+            await bestEffort("delete a duplicate server") { try await delete(twin.id) }
+        }
         return staying.first ?? servers.first
     }
 

@@ -65,10 +65,12 @@ struct ExecCall {
 
     /// Removes its secrets, and those of agents that were killed during a call.
     func removeSecrets(in folder: String) {
-        try? FileSystem.removeAll("\(folder)/\(secretsName)")
+        bestEffort("remove a provider's secret files") { try FileSystem.removeAll("\(folder)/\(secretsName)") }
         for name in (try? FileSystem.list(folder)) ?? [] where name.hasPrefix(Self.prefix) {
             guard let maker = Int32(name.dropFirst(Self.prefix.count).prefix { $0 != "-" }) else { continue }
-            if !FileSystem.exists("/proc/\(maker)") { try? FileSystem.removeAll("\(folder)/\(name)") }
+            if !FileSystem.exists("/proc/\(maker)") {
+                bestEffort("remove a provider's secret files") { try FileSystem.removeAll("\(folder)/\(name)") }
+            }
         }
     }
 

@@ -50,7 +50,7 @@ package actor SlurmProvider: Provider {
             try FileSystem.removeAll(log(of: machine))
             try store(PilotRecord(since: now()), of: machine)
         } catch {
-            try? FileSystem.removeAll(own)
+            bestEffort("remove a pilot's folder") { try FileSystem.removeAll(own) }
             throw ProviderError(.refused, "\(error)")
         }
         withoutPilots.remove(machine.owner)
@@ -58,11 +58,13 @@ package actor SlurmProvider: Provider {
             let id = try await queue.commands.submit(request)
             // It may have been given up meanwhile. Without the ID the token still finds it.
             let isCancelled = record(of: machine)?.isCancelled ?? true
-            try? store(PilotRecord(since: now(), id: id, isCancelled: isCancelled), of: machine)
+            bestEffort("store a pilot's job ID") {
+                try store(PilotRecord(since: now(), id: id, isCancelled: isCancelled), of: machine)
+            }
         } catch {
             // A later list tells whether an uncertain submission has made a job.
             guard error.kind != .uncertain else { return }
-            try? FileSystem.removeAll(own)
+            bestEffort("remove a pilot's folder") { try FileSystem.removeAll(own) }
             throw ProviderError(error.kind == .refused ? .refused : .uncertain, error.description)
         }
     }
@@ -104,7 +106,9 @@ package actor SlurmProvider: Provider {
                 listed: listing.began
             )
             cancellations += verdict.cancellations
-            if verdict.isForgotten { try? FileSystem.removeAll(folder(of: mark)) }
+            if verdict.isForgotten {
+                bestEffort("remove a pilot's folder") { try FileSystem.removeAll(folder(of: mark)) }
+            }
             if case .failed(let why) = verdict.condition {
                 found.append(FoundMachine(mark, .failed(why + lastWords(of: mark))))
             } else if let condition = verdict.condition {
@@ -114,7 +118,7 @@ package actor SlurmProvider: Provider {
         guard !cancellations.isEmpty, handled != listing.began else { return found }
         handled = listing.began
         // A failed cancellation is retried after the next listing.
-        for id in cancellations { try? await queue.commands.cancel(id) }
+        for id in cancellations { await bestEffort("cancel a pilot") { try await queue.commands.cancel(id) } }
         return found
     }
 
