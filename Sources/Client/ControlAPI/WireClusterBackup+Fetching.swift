@@ -15,7 +15,10 @@ extension WireClusterBackup {
 var state = Data()
         var pages = [Data]()
         var pageBytes = 0
-        let request = WireClusterBackupRequest.with { ($0.publicKey, $0.withRecords) = (Data(publicKey), withRecords) }
+        let request = WireClusterBackupRequest.with { 
+$0.publicKey = Data(publicKey)
+$0.withRecords = withRecords
+ }
         try await agent.follow(.clusterBackup, request) { reply in
             pages += reply.recordPages
             pageBytes += reply.recordPages.reduce(0) { $0 + $1.count }
@@ -28,8 +31,10 @@ var state = Data()
             throw RPCFailure(.internal, "the agent sent an incomplete backup; nothing was written, try again")
         }
         self.init()
-        (privateKey, content) = (Data(secret), first)
-        (content.state, content.recordPages) = (state, pages)
+        privateKey = Data(secret)
+content = first
+        content.state = state
+content.recordPages = pages
     }
 
     /// The content of a backup file.

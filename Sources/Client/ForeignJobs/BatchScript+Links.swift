@@ -36,7 +36,9 @@ extension BatchScript {
                 guard said.insert(place).inserted, mount(link.destination, at: target, for: place, line, isNamed)
                 else { return }
             }
-            (place, rest, hops) = ("/", (target.split(separator: "/").map(String.init) + rest)[...], hops + 1)
+            place = "/"
+rest = (target.split(separator: "/").map(String.init) + rest)[...]
+hops += 1
         }
     }
 

@@ -24,7 +24,8 @@ struct Placement {
     var origin = (line: 0, subject: "")
 
     init(_ source: Source, at target: String, for field: Field? = nil) {
-        (self.source, self.target) = (source, absolute(target, from: "/"))
+        self.source = source
+self.target = absolute(target, from: "/")
         origin = field.map { ($0.line, $0.path) } ?? (0, self.target)
     }
 

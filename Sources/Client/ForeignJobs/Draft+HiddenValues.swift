@@ -53,7 +53,8 @@ extension Draft {
             remark(line, path, name.hasPrefix("NOMAD_META_") ? nil : .secrets, reason)
         }
         guard (command + arguments).contains(where: { wordsWithValues[$0] != nil }) else { return }
-        (command, arguments) = (command.map(template), arguments.map(template))
+        command = command.map(template)
+arguments = arguments.map(template)
         set("expandCommand", .bare("true"), because: "other users do not see the values of env")
     }
 

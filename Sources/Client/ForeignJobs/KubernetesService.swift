@@ -258,9 +258,11 @@ struct KubernetesService {
         ] {
             let (probe, target): (HealthCheck.Probe, Field?)
             if let http = field["httpGet"], http["scheme"]?.text ?? "HTTP" == "HTTP" {
-                (probe, target) = (.http(path: http["path"]?.text ?? "/"), http["port"])
+                probe = .http(path: http["path"]?.text ?? "/")
+target = http["port"]
             } else if let socket = field["tcpSocket"] {
-                (probe, target) = (.tcp, socket["port"])
+                probe = .tcp
+target = socket["port"]
             } else if let command = field["exec"]?["command"] {
                 probe = .command(command.texts)
                 target = nil

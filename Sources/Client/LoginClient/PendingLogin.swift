@@ -30,7 +30,9 @@ package struct PendingLogin: Sendable {
     ///
     /// - Throws: `RPCFailure`.
     package init(provider: WireLoginClient, redirect: String?) async throws {
-        (self.provider, key, state) = (provider, try TokenKey.random(), base64URL(try SecureRandom.bytes(24)))
+        self.provider = provider
+key = try TokenKey.random()
+state = base64URL(try SecureRandom.bytes(24))
         let named = OpenIDProvider(
             issuer: provider.issuer,
             clientID: provider.clientID,

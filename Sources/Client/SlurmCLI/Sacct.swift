@@ -48,7 +48,8 @@ package struct Sacct {
             if let moment = caller.clock.moment(text, isPast: true) { return moment }
             throw SlurmError("Invalid time specification: \(text); write one such as 2027-01-31T09:00 or now-2days")
         }
-        (self.arguments, until) = (arguments, try arguments["endtime"].map(moment))
+        self.arguments = arguments
+until = try arguments["endtime"].map(moment)
         known = Self.fields(caller, memory: try Self.memoryFormat(arguments))
         selection = try SlurmSelection(arguments, jobs: arguments.list("jobs"), caller: caller)
         let isNamed = !selection.specifiers.isEmpty

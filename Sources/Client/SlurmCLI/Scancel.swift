@@ -20,9 +20,8 @@ package struct Scancel {
     /// Reads the command line; without job numbers or `--user` it selects only the caller's jobs.
     package init(_ words: [String], caller: SlurmCaller) throws(SlurmError) {
         let arguments = try SlurmArguments(words, table: Self.table)
-        (self.arguments, selection) = (
-            arguments, try SlurmSelection(arguments, jobs: arguments.operands, caller: caller)
-        )
+        self.arguments = arguments
+selection = try SlurmSelection(arguments, jobs: arguments.operands, caller: caller)
         let given = Self.filters.filter(arguments.has)
         // An unset shell variable must not select everything.
         if let empty = given.first(where: { $0 != "me" && arguments.list($0).joined().allSatisfy(\.isWhitespace) }) {

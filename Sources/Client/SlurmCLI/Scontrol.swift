@@ -49,7 +49,8 @@ package struct Scontrol {
     package init(_ words: [String], caller: SlurmCaller) throws(SlurmError) {
         let arguments = try SlurmArguments(words, table: Self.table)
         try caller.requireCluster(among: arguments["clusters"])
-        (clock, isOneLiner) = (caller.clock, arguments.has("oneliner"))
+        clock = caller.clock
+isOneLiner = arguments.has("oneliner")
         let verb = arguments.operands.first?.lowercased() ?? ""
         let rest = Array(arguments.operands.dropFirst())
         switch verb {

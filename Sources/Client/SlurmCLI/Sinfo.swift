@@ -54,7 +54,9 @@ package struct Sinfo {
             long: arguments["Format"],
             among: Self.columns
         )
-        (self.arguments, clock, names) = (arguments, caller.clock, Set(try HostList.names(arguments["nodes"])))
+        self.arguments = arguments
+clock = caller.clock
+names = Set(try HostList.names(arguments["nodes"]))
     }
 
     /// The output for a cluster.

@@ -64,7 +64,8 @@ package var isUp = true
         package var accounts: [String] = []
 
         package init(_ name: String, nodes: [Node]) {
-            (self.name, self.nodes) = (name, nodes.map { (sortKey($0.name), $0) }.sorted { $0.0 < $1.0 }.map(\.1))
+            self.name = name
+self.nodes = nodes.map { (sortKey($0.name), $0) }.sorted { $0.0 < $1.0 }.map(\.1)
         }
     }
 

@@ -45,7 +45,8 @@ struct JobSpecifier: Sendable {
         let (whole, step) = text.halves(at: ".")
         let (job, tasks) = whole.halves(at: "_")
         let list = tasks.flatMap { $0 == "*" ? nil : $0.filter { !"[]".contains($0) }.halves(at: "%").head }
-        (self.job, self.step) = (JobNumber(job)?.description ?? job, step)
+        self.job = JobNumber(job)?.description ?? job
+self.step = step
         indices = list.flatMap { try? TaskIndices(text: $0) }
         // The ID of a task or of a schedule's run is that of its parent, a dash and an index.
         let isID = job.halves(at: "-").head.count == 12 && isLabel(job)
@@ -102,8 +103,11 @@ package struct SlurmSelection: Sendable {
         try self.init(jobs: jobs.joined(separator: ","))
         try caller.requireCluster(among: arguments["clusters"])
         users = arguments.has("me") ? [caller.user] : arguments.list("user").map(caller.user(named:))
-        (names, partitions, accounts) = (arguments.list("name"), arguments.list("partition"), arguments.list("account"))
-        (reservations, nodes) = (arguments.list("reservation"), try HostList.names(arguments["nodelist"]))
+        names = arguments.list("name")
+partitions = arguments.list("partition")
+accounts = arguments.list("account")
+        reservations = arguments.list("reservation")
+nodes = try HostList.names(arguments["nodelist"])
         for word in arguments.list("state").map({ $0.uppercased() }) {
             let found = SlurmJob.State.allCases.filter { ["ALL", $0.code, $0.rawValue].contains(word) }
             guard !found.isEmpty || Self.otherStates.contains(word[...]) else {

@@ -76,7 +76,8 @@ struct GodwitWeb: AsyncParsableCommand {
         if !local, certificate == nil, let folder = environmentVariable("CREDENTIALS_DIRECTORY"),
             FileSystem.exists(folder + "/web_tls.crt")
         {
-            (certificate, key) = (folder + "/web_tls.crt", folder + "/web_tls.key")
+            certificate = folder + "/web_tls.crt"
+key = folder + "/web_tls.key"
         }
         guard local != (url != nil) else { throw ValidationError("Give --url for a shared server, or --local") }
         if local, ca != nil || certificate != nil || allowPlainHttp {

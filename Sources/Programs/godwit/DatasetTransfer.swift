@@ -63,7 +63,9 @@ final class DatasetTransfer {
             }
             var scan = WireDatasetScanRequest()
             var digest = ""
-            (scan.node, scan.name, scan.source) = (opened.node, request.name, source)
+            scan.node = opened.node
+scan.name = request.name
+scan.source = source
             scan.allowWithdrawn = allowsWithdrawn
             try await agent.stream(.datasetScan, scan) {
                 digest = $0.manifest

@@ -1,6 +1,7 @@
 package import JobModel
 import ClusterState
 import FunctionPlanning
+import LinuxSystem
 import Raft
 import Replication
 import Secrets
@@ -64,7 +65,8 @@ actor FunctionRunner {
 
     /// Takes note that the source may have something new.
     func hint() {
-        (hasEvent, report.lastEvent) = (true, dependencies.now())
+        hasEvent = true
+report.lastEvent = dependencies.now()
         calls.wake()
     }
 
@@ -78,7 +80,9 @@ actor FunctionRunner {
         do {
             let (listing, summary) = try await dependencies.listing(of: function, trigger)
             planner.receive(listing)
-            (report.summary, report.lastListing, report.listingError) = (summary, dependencies.now(), nil)
+            report.summary = summary
+report.lastListing = dependencies.now()
+report.listingError = nil
             for group in listing.skipped.groups {
                 report.summary.skipped.add(count: group.count, named: group.names, because: group.cause)
             }

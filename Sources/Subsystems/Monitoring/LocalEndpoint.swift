@@ -15,7 +15,9 @@ package struct LocalEndpoint: Sendable {
         state: @escaping @Sendable () async -> ClusterState = { ClusterState() },
         problems: @escaping @Sendable () async -> [Problem]
     ) {
-        (self.registry, self.state, self.problems) = (registry, state, problems)
+        self.registry = registry
+self.state = state
+self.problems = problems
     }
 
     /// Answers one request.

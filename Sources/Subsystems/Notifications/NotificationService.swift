@@ -1,3 +1,4 @@
+import LinuxSystem
 package import SubsystemCore
 package import JobModel
 package import ClusterState
@@ -45,7 +46,10 @@ package actor NotificationService: Service {
         now: @escaping @Sendable () -> Timestamp
     ) {
         self.unsealed = unsealed
-        (self.replica, self.notifier, self.pauses, self.now) = (replica, notifier, pauses, now)
+        self.replica = replica
+self.notifier = notifier
+self.pauses = pauses
+self.now = now
     }
 
     package nonisolated func run() async throws {

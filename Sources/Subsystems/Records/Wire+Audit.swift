@@ -7,8 +7,11 @@ extension WireClusterEvent {
     /// An entry of the audit log.
     package init(_ entry: AuditEntry) {
         self.init()
-        (timeUnixSeconds, source, index) = (entry.time.seconds, "audit", entry.sequence)
-        (by, sentence) = (entry.by, entry.what)
+        timeUnixSeconds = entry.time.seconds
+source = "audit"
+index = entry.sequence
+        by = entry.by
+sentence = entry.what
         if let origin = entry.origin {
             agent = origin.agent.rawValue
             address = origin.address

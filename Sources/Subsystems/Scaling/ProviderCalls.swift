@@ -127,13 +127,18 @@ extension Launch {
             memory: settings.memory.rawValue,
             seeds: seeds
         )
-        (gpus, timeLimit, isOwned) = (settings.gpus, settings.timeLimit, settings.owner != nil)
+        gpus = settings.gpus
+timeLimit = settings.timeLimit
+isOwned = settings.owner != nil
     }
 }
 
 extension FoundMachine {
     fileprivate var wire: WireProviderReply.Found {
-        var found = WireProviderReply.Found.with { ($0.name, $0.token) = (mark.name, mark.token) }
+        var found = WireProviderReply.Found.with { 
+$0.name = mark.name
+$0.token = mark.token
+ }
         switch condition {
         case .running: found.condition = "running"
         case .reclaimed: found.condition = "reclaimed"

@@ -125,7 +125,10 @@ package struct SecretKeeper: Sendable {
         if case .checking = use, key.isPerJob == true, !keys.canOpen(key) { return nil }
         key.secret = try await retrying(for: Self.defaultTimeout) { [number = key.number] limit in
             if let secret = try secret(number, of: job, in: await replica.state) { return secret }
-            let request = WireCheckpointKeyRequest.with { ($0.job, $0.number) = (job.rawValue, number) }
+            let request = WireCheckpointKeyRequest.with { 
+$0.job = job.rawValue
+$0.number = number
+ }
             let reply = try await link.call(.checkpointKey, request, on: leader(opening: number), timeout: limit)
             return SecretBytes([UInt8](reply.secret))
         }
@@ -140,7 +143,10 @@ package struct SecretKeeper: Sendable {
         let state = await replica.state
         let member = replica.member.rawValue
         guard state.has(.encryptedSecrets), state.sealingKey(of: member) != keys.publicKey else { return }
-        let request = WireSealingKeyRequest.with { ($0.member, $0.publicKey) = (member, keys.publicKey) }
+        let request = WireSealingKeyRequest.with { 
+$0.member = member
+$0.publicKey = keys.publicKey
+ }
         if await replica.leadingTerm != nil { return try await take(request, from: node) }
         _ = try await link.call(.sealingKey, request, on: otherLeader(), timeout: .seconds(5))
     }

@@ -225,8 +225,10 @@ extension WireTriggerListRequest {
 extension WireTriggerObject {
     fileprivate init(_ object: SourceObject) {
         self.init()
-        (name, version) = (object.name, object.version)
-        (sizeBytes, arrivedUnixNanoseconds) = (object.size.rawValue, object.arrived.rawValue)
+        name = object.name
+version = object.version
+        sizeBytes = object.size.rawValue
+arrivedUnixNanoseconds = object.arrived.rawValue
         createdUnixNanoseconds = object.created?.rawValue ?? 0
     }
 }

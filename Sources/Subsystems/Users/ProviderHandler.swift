@@ -57,7 +57,8 @@ struct ProviderHandler: Sendable {
     private func reply() async -> WireAccessLoginReply {
         let state = await store.replica.state
         return .with { reply in
-            (reply.providers, reply.cluster) = (state.users.providers.map(\.wire), node.cluster.rawValue)
+            reply.providers = state.users.providers.map(\.wire)
+reply.cluster = node.cluster.rawValue
             reply.addresses = state.seeds(at: node.site)
             reply.caFingerprint = store.trust?.tls.bundle.ownAuthority?.fingerprintDigits ?? ""
         }

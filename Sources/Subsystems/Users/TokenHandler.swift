@@ -36,7 +36,9 @@ struct TokenHandler: Sendable {
             created: now,
             expires: try Self.expiry(request, limit: request.isLink ? maker.expires : maker.limit, now: now)
         )
-        (key.name, key.origins, key.grantLimit) = (request.name, maker.origins, key.expires)
+        key.name = request.name
+key.origins = maker.origins
+key.grantLimit = key.expires
         key.authenticated = maker.authenticated
         if role == .read, await store.replica.state.mayUse(.limitedReadKeys) {
             key.makerSeesAll = call.peer.right?.permissions.contains(.viewAll) == true

@@ -27,9 +27,14 @@ extension LoginProvider {
     /// The public settings, which a client needs to log in.
     var client: WireLoginClient {
         .with { wire in
-            (wire.name, wire.issuer, wire.clientID, wire.scopes) = (name, issuer, clientID, scopes)
-            (wire.caPem, wire.redirectPort) = (authorities ?? "", UInt32(redirectPort))
-            (wire.allowsDeviceFlow, wire.usesUserinfo) = (allowsDeviceFlow, usesUserinfo)
+            wire.name = name
+wire.issuer = issuer
+wire.clientID = clientID
+wire.scopes = scopes
+            wire.caPem = authorities ?? ""
+wire.redirectPort = UInt32(redirectPort)
+            wire.allowsDeviceFlow = allowsDeviceFlow
+wire.usesUserinfo = usesUserinfo
         }
     }
 

@@ -95,7 +95,8 @@ final class JobFileUpload {
     private let agent: PooledConnection
 
     init(_ options: WireJobFileOptions, _ call: APICall) async throws {
-        (self.options, agent) = (options, try call.agent)
+        self.options = options
+agent = try call.agent
         let folder = options.folder.isEmpty ? "/upload" : options.folder
         guard folder.hasPrefix("/"), let parts = UploadedFiles.parts(of: folder) else {
             throw APIError(.badRequest, "the parameter folder must be an absolute path without '..'")

@@ -48,6 +48,8 @@ struct Field: Sendable {
         try? message.decodeMessage(decoder: &probe)
         // Only this field is set, so the JSON begins with its name.
         guard let kind = probe.kind, let json = try? message.jsonString() else { return nil }
-        (name, self.kind, shape) = (String(json.dropFirst(2).prefix { $0 != "\"" }), kind, probe.shape)
+        name = String(json.dropFirst(2).prefix { $0 != "\"" })
+self.kind = kind
+shape = probe.shape
     }
 }

@@ -39,9 +39,11 @@ struct Parameter: Sendable {
         var expected = "a whole number in its range"
         switch field.kind {
         case .flag:
-            (value, expected) = (["true", "false"].contains(text) ? .literal(text) : [], "true or false")
+            value = ["true", "false"].contains(text) ? .literal(text) : []
+expected = "true or false"
         case .number:
-            (value, expected) = (Double(text).flatMap { $0.isFinite ? .literal("\($0)") : nil } ?? [], "a number")
+            value = Double(text).flatMap { $0.isFinite ? .literal("\($0)") : nil } ?? []
+expected = "a number"
         case .enumeration: expected = "a known name"
         default: break
         }

@@ -114,7 +114,10 @@ struct TESCall {
 
     private func cancel(_ job: TESJob) async throws {
         do {
-            _ = try await ask(.jobCancel, .with { ($0.job.nameOrID, $0.graceSeconds) = (job.id, Self.graceSeconds) })
+            _ = try await ask(.jobCancel, .with { 
+$0.job.nameOrID = job.id
+$0.graceSeconds = Self.graceSeconds
+ })
         } catch let failure as RPCFailure where failure.code == .conflict {
             // Engines cancel tasks that have just ended.
             guard try await requireJob(job.id).hasEnded else { throw failure }

@@ -135,7 +135,10 @@ final class WorkspaceProxy: Sendable {
     }
 
     private static func state(_ session: Session, _ agent: PooledConnection, isUsed: Bool) async throws -> String {
-        try await agent.call(.workspaceShow, .with { ($0.workspace, $0.isUsed) = (session.workspace, isUsed) }).state
+        try await agent.call(.workspaceShow, .with { 
+$0.workspace = session.workspace
+$0.isUsed = isUsed
+ }).state
     }
 
     private static func wake(_ session: Session, _ agent: PooledConnection) async throws {
@@ -143,7 +146,10 @@ final class WorkspaceProxy: Sendable {
         guard try await state(session, agent, isUsed: true) != "running" else { return }
         let workspace = try await agent.call(
             .workspaceOpen,
-            .with { ($0.workspace, $0.waitSeconds) = (session.workspace, 5) }
+            .with { 
+$0.workspace = session.workspace
+$0.waitSeconds = 5
+ }
         )
         guard workspace.state != "running" else { return }
         throw APIError(.serviceUnavailable, "The work space is \(workspace.state). \(workspace.message)")

@@ -95,7 +95,10 @@ struct AccessRelax: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        let request = WireAccessGatesRequest.with { ($0.gates, $0.open) = (settings.map(\.wireName), true) }
+        let request = WireAccessGatesRequest.with { 
+$0.gates = settings.map(\.wireName)
+$0.open = true
+ }
         return try await options.printAccess(.accessGates, request, in: context)
     }
 }
@@ -143,7 +146,11 @@ struct AccessPathAdd: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireAccessPathRequest()
-        request.path = .with { ($0.path, $0.user, $0.isWritable) = (path, user ?? "", writable) }
+        request.path = .with { 
+$0.path = path
+$0.user = user ?? ""
+$0.isWritable = writable
+ }
         return try await options.printAccess(.accessPath, request, in: context)
     }
 }
@@ -173,7 +180,10 @@ struct AccessPathRemove: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireAccessPathRequest()
-        request.path = .with { ($0.path, $0.user) = (path, user ?? "") }
+        request.path = .with { 
+$0.path = path
+$0.user = user ?? ""
+ }
         request.remove = true
         return try await options.printAccess(.accessPath, request, in: context)
     }
@@ -228,7 +238,12 @@ struct AccessUnixUserSet: GodwitCommand {
     func run(in context: CommandContext) async throws -> ExitStatus {
         let (uid, gid) = try numbers()
         var request = WireAccessAccountRequest()
-        request.account = .with { ($0.user, $0.uid, $0.gid, $0.groups) = (user, uid, gid, group) }
+        request.account = .with { 
+$0.user = user
+$0.uid = uid
+$0.gid = gid
+$0.groups = group
+ }
         request.allowRoot = allowRoot
         return try await options.printAccess(.accessAccount, request, in: context)
     }
@@ -251,7 +266,10 @@ struct AccessUnixUserRemove: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        let request = WireAccessAccountRequest.with { ($0.account.user, $0.remove) = (user, true) }
+        let request = WireAccessAccountRequest.with { 
+$0.account.user = user
+$0.remove = true
+ }
         return try await options.printAccess(.accessAccount, request, in: context)
     }
 }
@@ -282,7 +300,11 @@ struct OpenAddressArguments: ParsableArguments {
 
     func request(remove: Bool) -> WireAccessAddressRequest {
         var request = WireAccessAddressRequest()
-        request.address = .with { ($0.network, $0.port, $0.node) = (address.name, UInt32(address.port), node ?? "") }
+        request.address = .with { 
+$0.network = address.name
+$0.port = UInt32(address.port)
+$0.node = node ?? ""
+ }
         request.remove = remove
         return request
     }
@@ -428,7 +450,10 @@ struct AccessVoters: GodwitCommand {
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        let request = WireAccessVotersRequest.with { ($0.nodes, $0.anyNode) = (nodes, anyNode) }
+        let request = WireAccessVotersRequest.with { 
+$0.nodes = nodes
+$0.anyNode = anyNode
+ }
         return try await options.printAccess(.accessVoters, request, in: context)
     }
 }

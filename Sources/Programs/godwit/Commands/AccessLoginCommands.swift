@@ -209,7 +209,10 @@ struct AccessLoginUnmap: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await options.ask(.accessLogin, .with { ($0.name, $0.unmap) = (name, group) }, in: context) {
+        try await options.ask(.accessLogin, .with { 
+$0.name = name
+$0.unmap = group
+ }, in: context) {
             $0.providers($1)
         }
     }
@@ -228,7 +231,10 @@ struct AccessLoginRemove: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await options.ask(.accessLogin, .with { ($0.name, $0.remove) = (name, true) }, in: context) {
+        try await options.ask(.accessLogin, .with { 
+$0.name = name
+$0.remove = true
+ }, in: context) {
             $0.providers($1)
         }
     }

@@ -93,7 +93,8 @@ private final class ArchiveFile {
     private var descriptor: Int32
 
     init(_ path: String, replaces: Bool) throws {
-        (self.path, temporary) = (path, "\(path).\(getpid()).partial")
+        self.path = path
+temporary = "\(path).\(getpid()).partial"
         if !replaces, unsafe access(path, F_OK) == 0 {
             throw CommandFailure(.failure, "\(path) already exists; name another file, or overwrite it with --force")
         }

@@ -45,14 +45,17 @@ struct DatasetSourceOptions: ParsableArguments {
         transfer.allowsWithdrawn = allowWithdrawn
         let (reply, verb): (WireDatasetTransferReply, String)
         if let source, !shared, login == nil {
-            (reply, verb) = (try await transfer.upload(source), "sent")
+            reply = try await transfer.upload(source)
+verb = "sent"
         } else if let source {
             var referred = WireDatasetSource()
             referred.place = shared ? absolute(source, from: "/") : source
             referred.login = login ?? ""
-            (reply, verb) = (try await transfer.scan(referred), "read")
+            reply = try await transfer.scan(referred)
+verb = "read"
         } else {
-            (reply, verb) = (try await request.create ? transfer.create() : transfer.scan(nil), "read")
+            reply = try await request.create ? transfer.create() : transfer.scan(nil)
+verb = "read"
         }
         try options.print(reply, in: context) { _ in
             guard reply.version > 0 else { return ["data set \(name) is created, without a version"] }
@@ -179,7 +182,10 @@ extension DatasetWithdraw {
     func searchFiles(in context: CommandContext) async throws -> WireDatasetCommitRequest {
         let found = try await options.withConnection(in: context) { agent in
             var search = WireDatasetSearchRequest()
-            search.node = try await agent.call(.datasetOpen, .with { ($0.name, $0.purpose) = (name, .search) }).node
+            search.node = try await agent.call(.datasetOpen, .with { 
+$0.name = name
+$0.purpose = .search
+ }).node
             search.name = name
             search.paths = files
             search.dryRun = dryRun

@@ -37,7 +37,13 @@ struct JobSelection: ParsableArguments {
     }
 
     func request(_ verb: String) -> WireJobSteerRequest {
-        .with { ($0.verb, $0.jobs, $0.labels, $0.states, $0.user) = (verb, jobs, label.byKey, state, user ?? "") }
+        .with { 
+$0.verb = verb
+$0.jobs = jobs
+$0.labels = label.byKey
+$0.states = state
+$0.user = user ?? ""
+ }
     }
 }
 

@@ -56,7 +56,9 @@ private var repeatsUntil = -Double.infinity
     /// Notes that the log is read again from its start; `isTail`: the first read left out earlier lines.
     mutating func begin(isTail: Bool = false) {
         known = isTail && time == firstTime ? .max : count
-        (repeatedTime, repeatsUntil, isBeginning) = (time, latest, true)
+        repeatedTime = time
+repeatsUntil = latest
+isBeginning = true
     }
 
     /// Those of these lines that were not read before.
@@ -72,7 +74,8 @@ private var repeatsUntil = -Double.infinity
                 return false
             }
             count = line.timeUnixSeconds == time ? count + 1 : 1
-            (time, latest) = (line.timeUnixSeconds, max(latest, line.timeUnixSeconds))
+            time = line.timeUnixSeconds
+latest = max(latest, line.timeUnixSeconds)
             return true
         }
     }

@@ -150,7 +150,9 @@ struct RunOptions: ParsableArguments {
             job.resources.gpus = Job.GPUs(count: gpus ?? 1, share: gpuMemory?.rawValue, checkpoint: gpuCheckpoint)
         }
         job.resources.sharedMemory = shmSize?.rawValue
-        (job.hostname, job.attended, job.pull) = (hostname, isAttended ? true : nil, pull)
+        job.hostname = hostname
+job.attended = isAttended ? true : nil
+job.pull = pull
         job.secrets =
             secret.isEmpty
             ? nil
@@ -175,7 +177,11 @@ struct RunOptions: ParsableArguments {
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
         let content = try encoder.encode(job)
         let folder = try File.workingDirectory()
-        return .with { ($0.name, $0.content, $0.workingDirectory) = ("<run>", content, folder) }
+        return .with { 
+$0.name = "<run>"
+$0.content = content
+$0.workingDirectory = folder
+ }
     }
 }
 
@@ -214,7 +220,9 @@ private struct Job: Encodable {
                     "-v \(text): write /path:/target, ./path:/target or VOLUME:/target, with :ro to only read"
                 )
             }
-            (source, target, readOnly) = (parts[0], parts[1], parts.last == "ro")
+            source = parts[0]
+target = parts[1]
+readOnly = parts.last == "ro"
         }
     }
 

@@ -207,9 +207,10 @@ struct ScaleSet: GodwitCommand {
         func list(_ text: String) -> [String] {
             text == "none" ? [""] : text.split(separator: ",").map { trimmed(String($0)) }
         }
-        (wire.name, wire.via, wire.options, wire.labels) = (
-            name, machines.via, machines.option.byKey, machines.label.byKey
-        )
+        wire.name = name
+wire.via = machines.via
+wire.options = machines.option.byKey
+wire.labels = machines.label.byKey
         set(\.provider, machines.provider)
         set(\.vcpus, machines.cpus)
         set(\.memoryBytes, machines.memory)

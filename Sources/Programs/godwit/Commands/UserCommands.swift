@@ -101,7 +101,10 @@ struct UserEnable: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await options.ask(.userDisable, .with { ($0.name, $0.enable) = (name, true) }, in: context) { _, _ in
+        try await options.ask(.userDisable, .with { 
+$0.name = name
+$0.enable = true
+ }, in: context) { _, _ in
             ["user \(name) is enabled"]
         }
     }

@@ -169,9 +169,9 @@ extension SlurmClient {
             call.namesakes = Set(selection.select(try await jobs(selection)).map(\.wholeReference)).sorted()
         }
         var source = WireDocument()
-        (source.name, source.content, source.workingDirectory) = (
-            call.defaultName, Data(script.bytes), try File.workingDirectory()
-        )
+        source.name = call.defaultName
+source.content = Data(script.bytes)
+source.workingDirectory = try File.workingDirectory()
         var submission = Submission(source, by: context.submitter, now: context.now, sleep: context.sleep) {
             try await context.connect(Self.request)
         }

@@ -24,24 +24,37 @@ extension SlurmJob {
         let job = row.job
         func label(_ key: Label) -> String { row.labels[key.rawValue] ?? "" }
         func given(_ seconds: Double) -> Int? { seconds > 0 ? Int(whole: seconds) : nil }
-        (id, number, user, priority) = (job.id, Int(clamping: job.number), job.user, Int(job.priority))
+        id = job.id
+number = Int(clamping: job.number)
+user = job.user
+priority = Int(job.priority)
         array = (try? TaskIndices(text: row.indices)).map {
             Tasks(number: Int(clamping: row.arrayNumber), indices: $0, isGroup: row.isGroup, atOnce: Int(row.atOnce))
         }
         name =
             row.labels[Label.name.rawValue] ?? (array != nil && !row.isGroup ? splitIndex(job.name)?.parent : nil)
             ?? job.name
-        (comment, command, output, error) = (label(.comment), label(.command), label(.output), label(.error))
+        comment = label(.comment)
+command = label(.command)
+output = label(.output)
+error = label(.error)
         systemComment = job.warningText
         partition = job.queue.isEmpty ? SlurmCluster.implicitPartition : job.queue
-        (account, reservation, folder, requeues) = (
-            job.account, job.reservation, row.workingDirectory, row.restartsWhenLost
-        )
-        (nodeCount, cpus, gpus) = (Int(row.nodeCount), Int(whole: row.vcpus.rounded(.up)), Int(row.gpus))
-        (mebibytes, timeLimit) = (Int(row.memoryLimitBytes >> 20), given(job.longestRunSeconds))
-        (submitted, end) = (Int(whole: job.submittedUnixSeconds), given(job.endedUnixSeconds))
-        (notBefore, deadline) = (given(row.notBeforeUnixSeconds), given(row.notAfterUnixSeconds))
-        (elapsed, cpuMilliseconds) = (Int(whole: job.runSeconds), Int(whole: job.consumedCpuSeconds * 1000))
+        account = job.account
+reservation = job.reservation
+folder = row.workingDirectory
+requeues = row.restartsWhenLost
+        nodeCount = Int(row.nodeCount)
+cpus = Int(whole: row.vcpus.rounded(.up))
+gpus = Int(row.gpus)
+        mebibytes = Int(row.memoryLimitBytes >> 20)
+timeLimit = given(job.longestRunSeconds)
+        submitted = Int(whole: job.submittedUnixSeconds)
+end = given(job.endedUnixSeconds)
+        notBefore = given(row.notBeforeUnixSeconds)
+deadline = given(row.notAfterUnixSeconds)
+        elapsed = Int(whole: job.runSeconds)
+cpuMilliseconds = Int(whole: job.consumedCpuSeconds * 1000)
         dependencies = row.dependencies.map {
             "\(Self.conditions[$0.on] ?? "after"):\($0.job)(\($0.isBroken ? "failed" : "unfulfilled"))"
         }
@@ -50,16 +63,17 @@ extension SlurmJob {
             reason = row.isHeldByAdministrator ? "JobHeldAdmin" : Self.reasons[job.waitReason.code] ?? "Resources"
             start = given(max(job.estimate.startUnixSeconds, row.notBeforeUnixSeconds))
         } else {
-            (reason, nodes) = (Self.failures[state] ?? "None", row.nodes)
+            reason = Self.failures[state] ?? "None"
+nodes = row.nodes
             start = given(job.startedUnixSeconds) ?? (state.isFinal ? nil : now)
         }
         guard state.isFinal else { return }
-        (exitCode, signal) = (
-            Int(whole: row.exit.numbers["exitCode"] ?? 0), Int(whole: row.exit.numbers["signal"] ?? 0)
-        )
+        exitCode = Int(whole: row.exit.numbers["exitCode"] ?? 0)
+signal = Int(whole: row.exit.numbers["signal"] ?? 0)
         guard state == .failed, exitCode == 0 else { return }
         // Scripts take 0:0 for a success.
-        (reason, exitCode) = ("JobLaunchFailure", signal == 0 ? 1 : 0)
+        reason = "JobLaunchFailure"
+exitCode = signal == 0 ? 1 : 0
     }
 }
 
@@ -104,13 +118,16 @@ extension SlurmCluster {
 extension SlurmCluster.Node {
     fileprivate init(_ node: WireNode) {
         self.init()
-        (name, address) = (
-            node.name, String(node.address[..<(node.address.lastIndex(of: ":") ?? node.address.endIndex)])
-        )
-        (cpus, mebibytes, gpus) = (max(1, Int(whole: node.capacityVcpus)), Int(node.memoryBytes >> 20), node.gpus.count)
+        name = node.name
+address = String(node.address[..<(node.address.lastIndex(of: ":") ?? node.address.endIndex)])
+        cpus = max(1, Int(whole: node.capacityVcpus))
+mebibytes = Int(node.memoryBytes >> 20)
+gpus = node.gpus.count
         allocatedCPUs = min(cpus, Int(whole: node.requestedVcpus.rounded(.up)))
-        (allocatedMebibytes, allocatedGPUs) = (Int(node.requestedMemoryBytes >> 20), Int(node.requestedGpus))
-        (freeMebibytes, load) = (max(0, mebibytes - Int(node.memoryUsedBytes >> 20)), Int(whole: node.usedVcpus * 100))
+        allocatedMebibytes = Int(node.requestedMemoryBytes >> 20)
+allocatedGPUs = Int(node.requestedGpus)
+        freeMebibytes = max(0, mebibytes - Int(node.memoryUsedBytes >> 20))
+load = Int(whole: node.usedVcpus * 100)
         isDraining = ["cordoned", "draining"].contains(node.state)
         isDown = !isDraining && node.state != "alive"
         features = node.labels.map { $0.value == "true" ? $0.key : "\($0.key)=\($0.value)" }.sorted()

@@ -35,10 +35,19 @@ struct AccessService: Sendable {
         reply.accounts = policy.accounts.filter { isShown(UserID(rawValue: $0.key)) }.sorted { $0.key < $1.key }.map {
             user,
             account in
-            .with { ($0.user, $0.uid, $0.gid, $0.groups) = (user, account.uid, account.gid, account.groups) }
+            .with { 
+$0.user = user
+$0.uid = account.uid
+$0.gid = account.gid
+$0.groups = account.groups
+ }
         }
         reply.addresses = policy.openAddresses.map { open in
-            .with { ($0.network, $0.port, $0.node) = ("\(open.network)", UInt32(open.port), open.node?.rawValue ?? "") }
+            .with { 
+$0.network = "\(open.network)"
+$0.port = UInt32(open.port)
+$0.node = open.node?.rawValue ?? ""
+ }
         }
         reply.defaultImage = policy.scripts?.image ?? ""
         reply.runsOnNodes = policy.scripts?.runsOnNodes ?? false
@@ -55,7 +64,11 @@ struct AccessService: Sendable {
             }
         }
         reply.imageRules = policy.imageRules.map { rule in
-            .with { ($0.scope, $0.key, $0.signatures) = (rule.scope, rule.key ?? "", rule.signatures ?? "") }
+            .with { 
+$0.scope = rule.scope
+$0.key = rule.key ?? ""
+$0.signatures = rule.signatures ?? ""
+ }
         }
         reply.owners = policy.ownerRules.filter { isShown($0.user) }.map { rule in
             .with {

@@ -6,6 +6,7 @@ import Copies
 import FoundationEssentials
 import ImageStore
 import JobModel
+import LinuxSystem
 import Logging
 import Methods
 import Peers

@@ -281,7 +281,8 @@ private final class HolderChecks: Sendable {
             reply.holders = checks.map { copy, check, problem in
                 .with { holder in
                     holder.node = copy.node.rawValue
-                    (holder.checkedBytes, holder.totalBytes) = (check.progress.checked, check.progress.total)
+                    holder.checkedBytes = check.progress.checked
+holder.totalBytes = check.progress.total
                     let member = copy.member.map { "member \($0): " } ?? ""
                     holder.problem = (problem ?? check.result?.problem).map { member + $0 } ?? ""
                     holder.state =

@@ -46,7 +46,11 @@ struct GraphHandler: Sendable {
         {
             let record = records.remove(at: next)
             let summary = record.wireSummary(status: nil, now: now())
-            var job = WireGraphJob.with { ($0.name, $0.id, $0.state) = (summary.name, summary.id, summary.state) }
+            var job = WireGraphJob.with { 
+$0.name = summary.name
+$0.id = summary.id
+$0.state = summary.state
+ }
             if summary.hasCounts { job.counts = summary.counts }
             job.after = (record.flow?.awaited ?? []).compactMap { awaited in
                 positions[awaited.job].map { WireGraphEdge(from: $0, awaited.reference, awaited.on) }
@@ -81,7 +85,11 @@ struct GraphHandler: Sendable {
 
 extension WireGraphEdge {
     fileprivate init(from: Int, _ job: String, _ on: JobSpecification.Dependency.Condition) {
-        self = .with { ($0.from, $0.job, $0.on) = (UInt32(from), job, on.rawValue) }
+        self = .with { 
+$0.from = UInt32(from)
+$0.job = job
+$0.on = on.rawValue
+ }
     }
 }
 

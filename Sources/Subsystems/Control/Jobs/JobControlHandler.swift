@@ -53,7 +53,8 @@ struct JobControlHandler: Sendable {
         }
         let changed = try await apply(control, for: jobs.map(\.id))
         let names = jobs.filter { changed.contains($0.id) }.map(\.name)
-        (reply.changedCount, reply.unchangedCount) = (UInt32(names.count), UInt32(jobs.count - names.count))
+        reply.changedCount = UInt32(names.count)
+reply.unchangedCount = UInt32(jobs.count - names.count)
         reply.changed = Array(names.prefix(Self.listedLimit))
         if control.verb == .pause || control.verb == .resume {
             reply.pending = try await pending(changed.union(jobs.map(\.id)))

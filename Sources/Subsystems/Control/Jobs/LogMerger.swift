@@ -28,7 +28,8 @@ actor LogMerger {
     /// Returns when these lines are merged; there must be at least one.
     func add(_ lines: [WireLogLine], from source: Int) async throws {
         let (signal, drained) = AsyncStream.makeStream(of: Void.self)
-        (sources[source].lines, sources[source].drained) = (lines[...], drained)
+        sources[source].lines = lines[...]
+sources[source].drained = drained
         try await merge()
         for await _ in signal {}
         try Task.checkCancellation()

@@ -109,7 +109,8 @@ let acceptance = try await deadlines.propose(keepingGuarantees: [command], else:
                 return eligible.count == 1
                     ? "node \(record.node) has" : "the largest node that may run it, \(record.node), has"
             }
-            (memory, vcpus) = ((mostMemory.memory, subject(mostMemory)), (mostCPUs.vcpus, subject(mostCPUs)))
+            memory = (mostMemory.memory, subject(mostMemory))
+vcpus = (mostCPUs.vcpus, subject(mostCPUs))
         }
         let name = record.specification.name
         let others = state.activeJobs.filter { $0.id != record.id && $0.state.mayHaveContainer && $0.node == holder }

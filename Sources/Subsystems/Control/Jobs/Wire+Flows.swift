@@ -15,7 +15,8 @@ extension JobRecord {
             if instance == nil { summary.counts = .init() }
         }
         if let function {
-            (summary.kind, summary.state) = ("function", shownState.rawValue)
+            summary.kind = "function"
+summary.state = shownState.rawValue
             summary.counts.done = UInt32(clamping: function.completed)
         }
         guard let counts else { return }

@@ -55,5 +55,9 @@ extension ServiceView {
 }
 
 extension WorkspaceTemplate {
-    var wire: WireWorkspaceTemplate { .with { ($0.name, $0.summary, $0.text) = (name, summary, text) } }
+    var wire: WireWorkspaceTemplate { .with { 
+$0.name = name
+$0.summary = summary
+$0.text = text
+ } }
 }

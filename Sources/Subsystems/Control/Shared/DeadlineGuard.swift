@@ -1,3 +1,4 @@
+import LinuxSystem
 import Placement
 import ClusterState
 import ControlMessages

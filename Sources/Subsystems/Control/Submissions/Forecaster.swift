@@ -61,6 +61,10 @@ struct Forecaster: Sendable {
 
 extension Estimate {
     var wire: WireEstimate {
-        .with { ($0.position, $0.startUnixSeconds, $0.isRough) = (UInt32(clamping: position), start ?? 0, isRough) }
+        .with { 
+$0.position = UInt32(clamping: position)
+$0.startUnixSeconds = start ?? 0
+$0.isRough = isRough
+ }
     }
 }

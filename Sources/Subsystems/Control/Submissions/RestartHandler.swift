@@ -82,7 +82,11 @@ struct RestartHandler: Sendable {
             let names = dependents.prefix(5).map(\.specification.name).joined(separator: ", ")
             message += " Restarted to follow it: \(names)\(dependents.count > 5 ? " and others" : "")."
         }
-        return .with { ($0.id, $0.name, $0.message) = (result?.id.rawValue ?? "", name, message) }
+        return .with { 
+$0.id = result?.id.rawValue ?? ""
+$0.name = name
+$0.message = message
+ }
     }
 
     func trigger(_ request: WireJobTriggerRequest, _ call: RPCCall) async throws -> WireJobTriggerReply {
@@ -91,7 +95,11 @@ struct RestartHandler: Sendable {
         // A request that was repeated after a change of leader has started the newest run.
         let newest = try await replica.job(schedule.id)?.flow?.schedule?.last ?? 0
         let run = try await replica.resolve((acceptance.submitted ?? schedule.id.child(newest)).rawValue)
-        return .with { ($0.id, $0.name, $0.message) = (run.id.rawValue, run.specification.name, run.message) }
+        return .with { 
+$0.id = run.id.rawValue
+$0.name = run.specification.name
+$0.message = run.message
+ }
     }
 
     private struct Restart {
