@@ -9,7 +9,7 @@ import Testing
         try ContainerRuntime(node.configuration, slice: node.slice, criu: await NodeFacts.shared.value.criu)
     }
 
-    @Test func `Another runtime finds a running container and learns its end`() async throws {
+    @Test func `A new runtime adopts a running container and sees its exit`() async throws {
         try await TestNode.run { node in
             let running = try await node.runtime.start(node.request("a-1", ["/probe", "terminate"]))
             _ = try await node.line(of: running.id) { $0 == "ready" }
@@ -21,7 +21,7 @@ import Testing
         }
     }
 
-    @Test func `An end that no agent saw is on record`() async throws {
+    @Test func `An exit without an agent is recorded`() async throws {
         try await TestNode.run { node in
             let running = try await node.runtime.start(node.request("a-1", ["/probe", "terminate"]))
             _ = try await node.line(of: running.id) { $0 == "ready" }
@@ -40,7 +40,7 @@ import Testing
         }
     }
 
-    @Test func `The shim does not end with the signals that end an agent`() async throws {
+    @Test func `The shim ignores the signals that stop an agent`() async throws {
         try await TestNode.run { node in
             let running = try await node.runtime.start(node.request("a-1", ["/probe", "terminate"]))
             _ = try await node.line(of: running.id) { $0 == "ready" }
@@ -53,7 +53,7 @@ import Testing
         }
     }
 
-    @Test func `A container whose shim was killed is still found, and its end is unknown`() async throws {
+    @Test func `A container whose shim was killed is adopted, and its exit status is unknown`() async throws {
         try await TestNode.run { node in
             let running = try await node.runtime.start(node.request("a-1", ["/probe", "wait"]))
             let shim = try FileSystem.readText("\(node.folder)/state/containers/a-1/shim")
@@ -160,7 +160,7 @@ import Testing
         }
     }
 
-    @Test func `What does not end of an interrupted dump is killed`() async throws {
+    @Test func `The processes of an interrupted dump are killed after a timeout`() async throws {
         try await TestNode.run { node in
             let running = try await node.runtime.start(node.request("a-1", ["/probe", "wait"]))
             let folder = try node.memoryFolder()
@@ -183,7 +183,7 @@ import Testing
         }
     }
 
-    @Test func `Of a container whose making was cut short, what is left tells whether it may have run`() async throws {
+    @Test func `Adoption finds out whether a container with an interrupted start may have run`() async throws {
         try await TestNode.run { node in
             let running = try await node.runtime.start(node.request("a-1", ["/probe", "wait"]))
             _ = try await node.runtime.stop(running.id, grace: .zero)

@@ -24,7 +24,7 @@ struct CRIUCgroupMountsTests {
         #expect(hybrid == ["cpu,cpuacct": "/c/time", "cpuset": "/c/set", "systemd": "/c/init", "unified": "/c/two"])
     }
 
-    @Test func `There is no yard where a hierarchy is not mounted, only in part, or covered`() throws {
+    @Test func `There are no links if a hierarchy is unmounted, partly mounted or hidden`() throws {
         #expect(try links("1:pids:/\n0::/\n", ("/", "/c", "cgroup2", "rw")) == nil)
         #expect(try links("0::/a\n", ("/a", "/c", "cgroup2", "rw")) == nil)
         #expect(try links("0::/a\n", ("/", "/c", "cgroup2", "rw"), ("/a", "/c", "cgroup2", "rw")) == nil)

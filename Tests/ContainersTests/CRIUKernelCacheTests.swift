@@ -4,7 +4,7 @@ import Testing
 
 /// CRIU probes the kernel only once.
 struct CRIUKernelCacheTests {
-    @Test func laterRunsOfCRIUFindTheAnswers() async throws {
+    @Test func `CRIU finds its cached kernel probe`() async throws {
         let criu = try #require(await NodeFacts.shared.value.criu?.tool.path)
         #expect(await CRIUKernelCache.renew(["/no/criu/here", criu]) == nil)
         let log = "/tmp/godwit-test-kernel-cache-\(UInt32.random(in: 0..<UInt32.max)).log"

@@ -24,7 +24,7 @@ struct CheckpointTests {
         }
     }
 
-    @Test func `CRIU starts while the container runs, and one that is called off then dumps nothing`() async throws {
+    @Test func `CRIU starts before the freeze, and an aborted checkpoint dumps nothing`() async throws {
         try await TestNode.run { node in
             let running = try await node.runtime.start(node.request("a-1", ["/probe", "count"]) { $0.cpuLimit = 0.5 })
             _ = try await node.line(of: running.id) { $0 == "count 3" }
@@ -46,7 +46,7 @@ struct CheckpointTests {
         }
     }
 
-    @Test func `What a job changes of its container holds after a restore too, as far as the node allows`() async throws
+    @Test func `Container settings survive a restore if the node allows them`() async throws
     {
         try await TestNode.run { node in
             var job = JobSpecification(name: "a", kind: .batch, image: .rootFolder(path: "/"))
@@ -242,7 +242,7 @@ struct CheckpointTests {
         #expect(last == "flows")
     }
 
-    @Test func `A program that is just being added is no obstacle, and is awaited`() async throws {
+    @Test func `A checkpoint waits for an exec command that is starting`() async throws {
         try await TestNode.run { node in
             let id = try await node.runtime.start(node.request("a-1", ["/probe", "wait"])).id
             _ = try await node.line(of: id) { $0 == "ready" }
@@ -260,7 +260,7 @@ struct CheckpointTests {
 
     /// Only its own network namespace knows a socket.
     @Test(arguments: [false, true])
-    func `A socket of the node stands in the way, one within the container does not`(hasNetwork: Bool) async throws {
+    func `An external Unix socket prevents a checkpoint, and an internal one does not`(hasNetwork: Bool) async throws {
         let network = hasNetwork ? NetworkTests.network : nil
         try await TestBridges.run { bridges in
             try await TestNode.run(bridge: bridges.first) { node in
@@ -311,7 +311,7 @@ struct CheckpointTests {
     }
 
     /// The program is stopped between the search for obstacles and the dump.
-    @Test func `A dump that the freezer holds up lets the container run when it is given up`() async throws {
+    @Test func `Cancelling a dump that the freezer blocks thaws the container`() async throws {
         try await TestNode.run { node in
             let script = """
                 #!/bin/sh

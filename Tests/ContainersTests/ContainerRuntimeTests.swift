@@ -17,7 +17,7 @@ import Testing
         }
     }
 
-    @Test func `What hastens a start leaves no process, neither at the shim nor in the slice`() async throws {
+    @Test func `Warming up the cgroup lock leaves no process behind`() async throws {
         try await TestNode.run { node in
             let running = try await node.runtime.start(node.request("a-1", ["/probe", "wait"]))
             let shim = try FileSystem.readText("\(node.folder)/state/containers/a-1/shim").split(separator: " ")[1]
@@ -29,7 +29,7 @@ import Testing
         }
     }
 
-    @Test func `A signal that ends the program is told as such`() async throws {
+    @Test func `An exit by a signal is reported as such`() async throws {
         try await TestNode.run { node in
             let (exit, _) = try await node.runToEnd("a-1", ["abort"])
             // Without an init the program cannot be ended by its own abort's signal, and falls back to SIGSEGV.
@@ -40,7 +40,7 @@ import Testing
         }
     }
 
-    @Test func `Memory over the limit is told apart from a program's own failure`() async throws {
+    @Test func `An OOM kill is distinguished from a program's own failure`() async throws {
         try await TestNode.run { node in
             let (exit, _) = try await node.runToEnd("a-1", ["memory"]) { $0.memoryLimit = .mebibytes(32) }
             #expect(exit.cause == .signal(SIGKILL))
@@ -49,7 +49,7 @@ import Testing
         }
     }
 
-    @Test func `A memory limit leaves no swap, and the kernel ends jobs before the machine's own programs`()
+    @Test func `A memory limit forbids swap, and the OOM killer prefers jobs to host processes`()
         async throws
     {
         try await TestNode.run { node in
@@ -122,7 +122,7 @@ import Testing
         }
     }
 
-    @Test func `What cannot be started leaves nothing and says what to correct`() async throws {
+    @Test func `A failed start is cleaned up and names the remedy`() async throws {
         try await TestNode.run { node in
             func failure(
                 _ command: [String],
@@ -179,7 +179,7 @@ import Testing
         }
     }
 
-    @Test func `Stopping asks first and kills when the grace is over`() async throws {
+    @Test func `Stopping sends the stop signal, and SIGKILL after the grace period`() async throws {
         try await TestNode.run { node in
             let polite = try await node.runtime.start(node.request("a-1", ["/probe", "terminate"]))
             _ = try await node.line(of: polite.id) { $0 == "ready" }

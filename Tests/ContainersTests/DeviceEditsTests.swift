@@ -58,7 +58,7 @@ import Testing
     }
 
     @Test(arguments: ["nvidia.yaml", "nvidia.yml", "nvidia.json"])
-    func `A CDI specification may be YAML or JSON, and is its maker's own`(name: String) throws {
+    func `A CDI specification may be YAML or JSON, and applies to one vendor`(name: String) throws {
         let yaml = """
             cdiVersion: 0.7.0
             kind: nvidia.com/gpu

@@ -36,7 +36,7 @@ struct DiskWatchTests {
         #expect(rounds == [[], [a], []])
     }
 
-    @Test mutating func `On a full disk the largest without a reservation goes, and only while one grows`() {
+    @Test mutating func `On a full disk the largest unlimited container is killed, but only while one grows`() {
         watch.add(a, of: ada, limit: .gibibytes(50))
         for id in [b, c] { watch.add(id, of: ada, limit: nil) }
         let roomy = killed([a: 9000, b: 500, c: 100], free: 3000)

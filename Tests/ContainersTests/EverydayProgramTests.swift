@@ -10,7 +10,7 @@ import Testing
     private func count(_ line: String?) -> Int? { line?.split(separator: " ").last.flatMap { Int($0) } }
 
     @Test(arguments: ["timer", "watch", "semaphore", "output"])
-    func `A program goes on with what it had open`(thing: String) async throws {
+    func `A restored program keeps its open resources`(thing: String) async throws {
         try await TestNode.run { node in
             let out = "\(node.folder)/out"
             try FileSystem.createFolder(out)
@@ -41,7 +41,7 @@ import Testing
         }
     }
 
-    @Test func `A connection that was not accepted yet does not stand in the way`() async throws {
+    @Test func `A connection in the accept queue does not prevent a checkpoint`() async throws {
         try await TestNode.run { node in
             let running = try await node.runtime.start(node.request("a-1", ["/probe", "listen"]))
             let port = try #require(

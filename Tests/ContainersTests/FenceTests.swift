@@ -37,7 +37,7 @@ struct FenceTests {
         return try ContainerRuntime(configuration, slice: node.slice, criu: await NodeFacts.shared.value.criu)
     }
 
-    @Test func `A container is frozen when its lease expires, and only the agent's word thaws it`() async throws {
+    @Test func `A container is frozen when its lease expires, and only the agent thaws it`() async throws {
         try await TestNode.run { node in
             try lend(long, node)
             let running = try await node.runtime.start(fenced(node.request("a-1", ["/probe", "count"])))
@@ -78,7 +78,7 @@ struct FenceTests {
         }
     }
 
-    @Test func `An end of its own under a lease is its own`() async throws {
+    @Test func `A normal exit under a lease is not reported as fenced`() async throws {
         try await TestNode.run { node in
             try lend(long, node)
             let running = try await node.runtime.start(fenced(node.request("a-1", ["/probe", "terminate"])))
@@ -88,7 +88,7 @@ struct FenceTests {
         }
     }
 
-    @Test func `Where no lease was ever written, there is none that could be over`() async throws {
+    @Test func `A missing lease file does not fence a container`() async throws {
         try await TestNode.run { node in
             let running = try await node.runtime.start(fenced(node.request("a-1", ["/probe", "exit", "4"])))
             let exit = try await node.runtime.exit(of: running.id)
@@ -96,7 +96,7 @@ struct FenceTests {
         }
     }
 
-    @Test func `A container without a lease is not touched by one that is over`() async throws {
+    @Test func `An unfenced container ignores an expired lease`() async throws {
         try await TestNode.run { node in
             try lend(.zero, node)
             let running = try await node.runtime.start(node.request("a-1", ["/probe", "count"]))
@@ -120,7 +120,7 @@ struct FenceTests {
     }
 
     @Test(arguments: [true, false])
-    func `A runc that hangs keeps nothing running that it has started`(hasState: Bool) async throws {
+    func `The fence kills a hung runc and everything that it started`(hasState: Bool) async throws {
         try await TestNode.run { node in
             // Starts the container and never comes back, as on a machine whose disk hangs.
             let forgetting = hasState ? "" : #"rm -r "$2/a-1"; "#
@@ -169,7 +169,7 @@ struct FenceTests {
         }
     }
 
-    @Test func `A container is frozen without a lease although a disk that hangs holds up its log`() async throws {
+    @Test func `An expired lease freezes a container even while its log blocks`() async throws {
         try await TestNode.run { node in
             // Whoever opens such a file to write waits for a reader.
             let script = """
@@ -194,7 +194,7 @@ struct FenceTests {
         }
     }
 
-    @Test func `A restored container is fenced as one that was started`() async throws {
+    @Test func `A restored container is fenced too`() async throws {
         try await TestNode.run { node in
             let first = try await node.runtime.start(node.request("a-1", ["/probe", "count"]))
             _ = try await node.line(of: first.id) { $0 == "count 3" }

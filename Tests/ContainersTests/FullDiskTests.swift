@@ -4,7 +4,7 @@ import LinuxSystem
 import Testing
 
 @Suite struct FullDiskTests {
-    @Test func `A full disk costs lines of output, but not the container or the record of its end`() async throws {
+    @Test func `A full disk drops log lines, but keeps the container and its exit record`() async throws {
         try await TestNode.run { node in
             let small = "\(node.folder)/small"
             try FileSystem.createFolder(small)

@@ -5,7 +5,7 @@ import LinuxSystem
 import Testing
 
 struct GivenFilesTests {
-    @Test func `A link in what was given leads no later file out of the container`() async throws {
+    @Test func `A link in one input file cannot redirect another out of the container`() async throws {
         try await TestNode.run { node in
             let (given, outside) = ("\(node.folder)/given", "\(node.folder)/outside")
             for folder in [given, outside] { try FileSystem.createFolder(folder) }

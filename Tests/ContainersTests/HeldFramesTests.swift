@@ -6,7 +6,7 @@ struct HeldFramesTests {
         [UInt8](repeating: UInt8(truncatingIfNeeded: number), count: length)
     }
 
-    @Test func `What does not fit takes the place of the oldest, in order and counted`() {
+    @Test func `A full buffer drops and counts the oldest frames`() {
         var ring = FrameRing(limit: 1000)
         for number in 0..<5000 { ring.append(frame(number)) }
         #expect(ring.byteCount == 1000)

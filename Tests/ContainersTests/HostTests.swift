@@ -17,7 +17,7 @@ struct HostTests {
         return try ContainerRuntime(configuration, slice: node.slice, criu: await NodeFacts.shared.value.criu)
     }
 
-    @Test func `A container that ends with the machine has not ended by itself`() async throws {
+    @Test func `An exit during a shutdown is marked as such`() async throws {
         try await TestNode.run { node in
             let running = try await node.runtime.start(node.request("a-1", ["/probe", "terminate"]))
             _ = try await node.line(of: running.id) { $0 == "ready" }
@@ -30,7 +30,7 @@ struct HostTests {
         }
     }
 
-    @Test func `A container that is not in its cgroup is killed, with both places named`() async throws {
+    @Test func `A container in the wrong cgroup is killed, and the error names both cgroups`() async throws {
         try await TestNode.run { node in
             let other = try node.slice.create("other")
             let list = try #require(other.processList)

@@ -115,7 +115,7 @@ import Testing
         }
     }
 
-    @Test func `What is not an image is told apart from what is missing`() async throws {
+    @Test func `An invalid image is distinguished from a missing one`() async throws {
         try await TestNode.run { node in
             let layout = try await makeLayout(node)
             #expect(try await failure(node, .rootFolder(path: "/does/not/exist")).code == .imageMissing)
@@ -160,7 +160,7 @@ import Testing
         }
     }
 
-    @Test func `Collection removes the longest unused images and keeps those in use`() async throws {
+    @Test func `Garbage collection evicts the least recently used images and keeps those in use`() async throws {
         try await TestNode.run { node in
             var keys: [ImageKey] = []
             for index in 0..<3 {
@@ -181,7 +181,7 @@ import Testing
         }
     }
 
-    @Test func `A full disk while unpacking is told as such and leaves nothing`() async throws {
+    @Test func `A full disk during unpacking is reported and cleaned up`() async throws {
         try await TestNode.run { node in
             let archive = "\(node.folder)/root.tar"
             _ = try await ProcessRunner.run(

@@ -158,7 +158,7 @@ import Testing
         return bytes + content
     }
 
-    @Test func `An image of Apptainer is told by its content, and a bad one says what is wrong`() async throws {
+    @Test func `A SIF image is recognized by its content, and an invalid one is explained`() async throws {
         try await withForms { folder, images in
             let script = """
                 mkdir -p root/bin root/.singularity.d && cp /bin/sh root/bin/ && cp /bin/true root/.singularity.d/runscript
@@ -209,14 +209,14 @@ import Testing
         }
     }
 
-    @Test func `What may be a path without its beginning is told so`() {
+    @Test func `A reference that looks like a relative path gets a hint`() {
         #expect(ImageCache.fetchRemedy("docker://images/tool:1").hasSuffix("write ./images/tool:1."))
         for other in ["docker://python:3", "docker://ghcr.io/a/b", "docker://localhost:5000/a", "oci:/a/b"] {
             #expect(ImageCache.fetchRemedy(other).hasSuffix("--authfile /root/.config/containers/auth.json`."))
         }
     }
 
-    @Test func `An image is asked for by its digest alone`() {
+    @Test func `A reference by digest has no tag`() {
         let digest = "sha256:12ab"
         for (name, exact) in [
             ("a:5000/b:1", "a:5000/b"), ("a:5000/b", "a:5000/b"), ("a:5000/b:1@sha256:00", "a:5000/b"), ("b:1", "b"),
@@ -251,7 +251,7 @@ import Testing
         """
 
     @Test(arguments: ["v2s2", "oci"])
-    func `An image whose tag has moved is fetched again by what its registry calls it`(format: String) async throws {
+    func `An image whose tag has moved is pulled again by digest`(format: String) async throws {
         try await withForms { folder, _ in
             _ = try await shell("\(Self.registry)\npush red \(format)", in: folder)
             func node(_ name: String) throws -> ImageCache {
@@ -289,7 +289,7 @@ import Testing
         }
     }
 
-    @Test func `What is kept of an image is read again, and was one line once`() {
+    @Test func `An image pin is read in both its current and its one-line form`() {
         let image = PinnedImage(ImageKey(rawValue: "sha256-12ab"), registryDigest: "sha256:34cd")
         #expect(image.text == "sha256-12ab\nsha256:34cd\n")
         #expect(PinnedImage(text: image.text) == image)

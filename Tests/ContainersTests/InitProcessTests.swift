@@ -6,7 +6,7 @@ import Testing
 @testable import Containers
 
 @Suite struct InitProcessTests {
-    @Test func `A program that knows nothing of signals ends at once when it is asked to`() async throws {
+    @Test func `A program without signal handlers exits on the stop signal`() async throws {
         try await TestNode.run { node in
             let running = try await node.runtime.start(
                 node.request("a-1", ["/probe", "wait"]) { $0.processLimit = 64 }
@@ -50,7 +50,7 @@ import Testing
         #expect(InitProcess.redirecting(["tini"], "stdin", to: "/in") == [path, "--stdin=/in", "--exec", "tini"])
     }
 
-    @Test func `Only what can surely be run gets an init before it`() throws {
+    @Test func `Only a program that is known to be executable is wrapped in the init`() throws {
         let folder = "/tmp/godwit-init-test-\(getpid())"
         defer { try? FileSystem.removeAll(folder) }
         for name in ["image/bin", "image/work", "data"] { try FileSystem.createFolder("\(folder)/\(name)") }

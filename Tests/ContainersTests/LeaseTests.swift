@@ -19,7 +19,7 @@ struct LeaseTests {
         return nil
     }
 
-    @Test func `Whoever goes on extending keeps it alive, and it ends when the last lease does`() {
+    @Test func `A renewed lease stays valid until its last expiry`() {
         var lease = Lease(boot: Self.boot)
         let stopped = 60 * Self.second
         let last = end(of: &lease) { now in self.lease(until: min(now, stopped) + 6 * Self.second) }
@@ -37,7 +37,7 @@ struct LeaseTests {
         #expect(lease.isOver(at: 8 * Self.second) { nil })
     }
 
-    @Test func `Between two looks the file is left alone`() {
+    @Test func `The lease file is not read between checks`() {
         var lease = Lease(boot: Self.boot)
         #expect(!lease.isOver(at: 0) { self.lease(until: 60 * Self.second) })
         var hasRead = false
@@ -48,7 +48,7 @@ struct LeaseTests {
         #expect(!isOver && !hasRead)
     }
 
-    @Test func `A lease that becomes unlimited is no end`() {
+    @Test func `A lease that becomes unlimited does not expire`() {
         var lease = Lease(boot: Self.boot)
         #expect(!lease.isOver(at: 0) { self.lease(until: Self.second) })
         #expect(end(of: &lease, from: Self.second) { _ in Array("none\n".utf8) } == nil)
@@ -61,7 +61,7 @@ struct LeaseTests {
         #expect(end(of: &lease, from: lease.nextCheck) { _ in text.map { Array($0.utf8) } } == 12 * Self.second)
     }
 
-    @Test func `A lease of another boot is over, and where none was ever written there is none`() {
+    @Test func `A lease from another boot has expired, and a missing one is unlimited`() {
         var lease = Lease(boot: Self.boot)
         #expect(lease.isOver(at: 1) { self.lease(until: .max, boot: "another") })
         var none = Lease(boot: Self.boot)

@@ -6,7 +6,7 @@ import Testing
 
 @Suite(.timeLimit(.minutes(5)))
 struct MaskedFoldersTests {
-    @Test func `Only covers are left out, and those of a restore always`() throws {
+    @Test func `Only masks are omitted from a dump, and restored masks always are`() throws {
         let text = """
             2 1 0:2 / /proc/acpi ro - tmpfs tmpfs ro
             3 1 8:1 /state/a-2/godwit-mask-scsi /proc/scsi ro - ext4 /dev/sda rw
@@ -26,7 +26,7 @@ struct MaskedFoldersTests {
         )
     }
 
-    @Test func `Covers that share one tmpfs stay in the dump`() throws {
+    @Test func `Masks that share one tmpfs stay in the dump`() throws {
         let text = """
             2 1 0:2 / /proc/acpi ro - tmpfs tmpfs ro
             3 1 0:2 / /sys/firmware ro - tmpfs tmpfs ro

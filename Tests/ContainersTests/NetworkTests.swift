@@ -69,7 +69,7 @@ struct NetworkTests {
         }
     }
 
-    @Test func `What an agent left locked when it was killed goes on with the next one`() async throws {
+    @Test func `Adoption unlocks a network that a killed agent left locked`() async throws {
         try await TestBridges.run { bridges in
             try await TestNode.run(bridge: bridges.first) { node in
                 let running = try await node.runtime.start(
@@ -102,7 +102,7 @@ struct NetworkTests {
     @Test(arguments: [
         (nil, "not configured"), ("godwit-none", "no interface godwit-none"), ("lo", "lo is not a bridge"),
     ])
-    func `A node whose bridge will not do says why, and what to do`(name: String?, detail: String) async {
+    func `An unusable bridge is reported with a remedy`(name: String?, detail: String) async {
         let report = await ContainerBridge.capability(name)
         #expect(report.name == "network.bridge" && !report.isPresent && !report.isRequired)
         #expect(report.detail == detail)
@@ -130,7 +130,7 @@ struct NetworkTests {
     }
 
     /// Uses UDP, so that retransmissions cannot hide a loss.
-    @Test func `What arrives while a container is held comes to it afterwards, once and in order`() async throws {
+    @Test func `Buffered frames are delivered once and in order`() async throws {
         try await TestBridges.run { bridges in
             try await TestNode.run(bridge: bridges.first) { node in
                 let running = try await node.runtime.start(
@@ -173,7 +173,7 @@ struct NetworkTests {
         }
     }
 
-    @Test func `Without room to hold what arrives, nothing is lost either, but peers wait until they send again`()
+    @Test func `Without buffer space, peers recover by retransmission`()
         async throws
     {
         try await TestBridges.run { bridges in
@@ -219,7 +219,7 @@ struct NetworkTests {
     }
 
     /// Uses UDP, so that retransmissions cannot hide a loss.
-    @Test func `What arrives for a container on its way comes to it where it goes on, once and in order`()
+    @Test func `Frames buffered during a migration reach the destination once and in order`()
         async throws
     {
         try await TestBridges.run { bridges in

@@ -32,7 +32,7 @@ import Testing
         return [OCIImage.dockerNameAnnotation: "docker.io/library/\(name)", OCIImage.nameAnnotation: tag]
     }
 
-    @Test func `Of several images in a tar the one that is named is taken, and none by chance`() throws {
+    @Test func `The named image of a tar is selected, and an ambiguous name is rejected`() throws {
         try Self.run([Self.saved("app:latest"), Self.saved("db:latest"), Self.saved("db:1")]) { layout throws in
             #expect(try layout.image("db:latest").digest == "sha256:1")
             #expect(try layout.image("docker.io/library/app:latest").digest == "sha256:0")

@@ -33,7 +33,7 @@ struct OutputPlanTests {
         #expect(plan.missing.isEmpty && plan.warnings.isEmpty)
     }
 
-    @Test func `What selects nothing is missing`() throws {
+    @Test func `A path without matches is reported as missing`() throws {
         let absent = ["/r/*.txt", "/absent", "/absent/*", "/top.log/*"]
         #expect(try plan(absent + ["/r/a.csv"]).missing == absent)
     }

@@ -138,7 +138,7 @@ final class FilePages: PageSource {
         }
     }
 
-    @Test func `Memory that cannot be had ends the container before it sees anything else in its place`() async throws {
+    @Test func `A failed page source kills the container before it reads wrong memory`() async throws {
         try await TestNode.run { node in
             let (request, pages) = try await dumped(node, megabytes: 16)
             let running = try await node.runtime.restore(request)
@@ -157,7 +157,7 @@ final class FilePages: PageSource {
         }
     }
 
-    @Test func `The container ends before the program that fetches its memory is gone`() async throws {
+    @Test func `The container is killed before its page daemon exits`() async throws {
         try await TestNode.run { node in
             let (request, _) = try await dumped(node, megabytes: 48)
             let running = try await node.runtime.restore(request)
@@ -190,7 +190,7 @@ final class FilePages: PageSource {
         }
     }
 
-    @Test func `A restore whose memory cannot be had at all fails with what its source says`() async throws {
+    @Test func `A restore with unavailable pages fails with the source's error`() async throws {
         try await TestNode.run { node in
             let (request, pages) = try await dumped(node, megabytes: 4, readLimit: 0)
             await #expect(throws: FilePages.Gone.self) {
@@ -215,7 +215,7 @@ final class FilePages: PageSource {
 
 /// The source side of a post-copy migration.
 @Suite struct FrozenMemoryTests {
-    @Test func `A container goes on elsewhere before its memory has left, and all of it comes`() async throws {
+    @Test func `A post-copy migration resumes first and then transfers all memory`() async throws {
         try await TestNode.run { node in
             let first = try await node.runtime.start(node.request("a-1", ["/probe", "remember", "24"]))
             _ = try await node.line(of: first.id) { $0 == "count 3" }
@@ -248,7 +248,7 @@ final class FilePages: PageSource {
         }
     }
 
-    @Test func `When the agent is gone, the container stands still as it was`() async throws {
+    @Test func `The agent's death leaves a lazily dumped container frozen and intact`() async throws {
         try await TestNode.run { node in
             let first = try await node.runtime.start(node.request("a-1", ["/probe", "remember", "4"]))
             _ = try await node.line(of: first.id) { $0 == "count 3" }
@@ -269,7 +269,7 @@ final class FilePages: PageSource {
         }
     }
 
-    @Test func `A move that is called off leaves the container as it was`() async throws {
+    @Test func `An aborted migration leaves the container intact`() async throws {
         try await TestNode.run { node in
             let first = try await node.runtime.start(node.request("a-1", ["/probe", "remember", "4"]))
             _ = try await node.line(of: first.id) { $0 == "count 3" }
@@ -299,7 +299,7 @@ final class FilePages: PageSource {
     enum Victim: String, CaseIterable { case criu, runc, shim }
 
     @Test(arguments: Victim.allCases, [true, false])
-    func `Whoever is killed while memory is held, the container stands still until its end or its thaw`(
+    func `A lazily dumped container stays frozen if a process of the dump is killed`(
         victim: Victim,
         isElsewhere: Bool
     ) async throws {

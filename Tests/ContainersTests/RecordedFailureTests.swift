@@ -42,7 +42,7 @@ import Testing
         "memory-too-small": "its processes were killed before they ran",
     ]
 
-    @Test func `Each failure of CRIU is told in words that fit`() throws {
+    @Test func `Each recorded failure of CRIU gets the right explanation`() throws {
         for log in try Self.logs("criu") {
             let isDump = Self.dumps[log.name] != nil
             let error = CRIULog.failure(
@@ -62,7 +62,7 @@ import Testing
         }
     }
 
-    @Test func `What is in the way of a restore says nothing against the checkpoint`() throws {
+    @Test func `An obstacle to a restore does not mark the checkpoint as damaged`() throws {
         for log in try Self.logs("criu") where Self.dumps[log.name] == nil {
             let error = CRIULog.failure(.restoreFailed, "It failed", log: log.path, complaint: "")
             switch error.restoreProblem {
@@ -72,7 +72,7 @@ import Testing
         }
     }
 
-    @Test func `CRIU says everything that is looked for`() throws {
+    @Test func `Every known CRIU error appears in a recorded log`() throws {
         let lines = try Self.logs("criu").flatMap { CRIULog.errors(in: try FileSystem.readText($0.path)) }
         for cause in CRIULog.causes {
             #expect(lines.contains { cause.meaning(of: $0) != nil }, "\(cause.marks) is never said")
@@ -80,7 +80,7 @@ import Testing
     }
 
     /// The script cannot reproduce a briefly exceeded limit, or a refusal by a file server.
-    @Test func `What nobody can provoke is at least among the words of runc`() async throws {
+    @Test func `Errors that cannot be reproduced appear in runc's executable`() async throws {
         let runc = try Tool("runc").path
         for words in ["OOM-killed", "chdir to cwd"] {
             let found = try await Tool("grep").run(
@@ -91,7 +91,7 @@ import Testing
         }
     }
 
-    @Test func `Each failure of runc is told in words that fit`() throws {
+    @Test func `Each recorded failure of runc gets the right explanation`() throws {
         let words = [
             "program-not-in-path": "The image has no program \"x\"",
             "program-missing": "The image has no program \"x\"",

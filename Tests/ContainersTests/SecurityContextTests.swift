@@ -8,7 +8,7 @@ import Testing
 
 /// A node gives a job no more than administrators allow, whatever its paths have become.
 @Suite struct SecurityContextTests {
-    @Test func `A job that sees the node runs as its account and can become no other`() async throws {
+    @Test func `A job with host mounts runs as its Unix user and cannot become another`() async throws {
         try await TestNode.confined { node in
             let running = try await node.runtime.start(node.confinedRequest([]) { $0.user = "root" })
             _ = try await node.line(of: running.id) { $0 == "ready" }
@@ -22,7 +22,7 @@ import Testing
         }
     }
 
-    @Test func `Links and closed folders lead nowhere`() async throws {
+    @Test func `Links and inaccessible folders give no access`() async throws {
         try await TestNode.confined { node in
             try FileSystem.link(node.allowed + "/out", to: "../other")
             try FileSystem.link(node.allowed + "/image", to: node.image.rootFolder)
@@ -66,7 +66,7 @@ import Testing
         }
     }
 
-    @Test func `A further program gets no more than the account, whatever the job has written`() async throws {
+    @Test func `An exec command gets only the Unix user's permissions, whatever the job has written`() async throws {
         try await TestNode.confined { node in
             try await node.shell("cp -r \(node.image.rootFolder) root && chown 1234 root/etc")
             let image = try await node.images.prepare(.rootFolder(path: node.allowed + "/root"))
@@ -85,7 +85,7 @@ import Testing
         }
     }
 
-    @Test func `What was checked is mounted, also when its path was swapped since`() async throws {
+    @Test func `The checked file is mounted even if its path was swapped`() async throws {
         try await TestNode.confined { node in
             try await node.shell("mkdir in && touch in/checked")
             let image = try await node.images.prepare(.rootFolder(path: node.allowed + "/in"))
@@ -116,7 +116,7 @@ import Testing
         }
     }
 
-    @Test func `What is Godwit's own is no job may access`() async throws {
+    @Test func `No job may access the agent's private paths`() async throws {
         try await TestNode.confined { node in
             try await node.shell(
                 "mkdir -p disk keys above/alias && touch keys/node.pem && ln -s ../state link && ln -s ../allowed/disk ../state/checkpoints"
@@ -138,7 +138,7 @@ import Testing
         }
     }
 
-    @Test func `Archives and layouts are read as the account, also when the node has them unpacked`() async throws {
+    @Test func `Archives and layouts are read as the Unix user, even if they are cached`() async throws {
         try await TestNode.confined { node in
             try await node.shell(
                 "tar -cf root.tar -C \(node.image.rootFolder) . && umoci init --layout oci && umoci new --image oci:a"
@@ -181,7 +181,7 @@ import Testing
 
     /// Runs as Unix user 0, because CRIU needs CAP_SYS_RESOURCE for any other.
     @Test(arguments: ["timer", "watch", "semaphore", "output"])
-    func `A restore judges the paths anew`(thing: String) async throws {
+    func `A restore checks the paths again`(thing: String) async throws {
         try await TestNode.confined { node in
             let start = node.confinedRequest(["every-day", thing]) { $0.securityContext = node.securityContext(uid: 0) }
             let first = try await node.runtime.start(start)

@@ -7,7 +7,7 @@ import Testing
 
 /// What a container's users may do, whatever umask the agent was started with; the shipped unit has 077.
 @Suite struct UserTests {
-    @Test func `A user who is not root can enter all folders that the agent made for him`() async throws {
+    @Test func `A non-root user can enter all folders that the agent created`() async throws {
         // A process of its own, since the umask is that of a process: this program again, told by its environment what
         // to do.
         let program = try FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")

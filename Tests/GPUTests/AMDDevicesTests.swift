@@ -54,7 +54,7 @@ import Testing
         #expect(processes == [.init(id: 77, memory: .mebibytes(1)), .init(id: 812, memory: .mebibytes(2))])
     }
 
-    @Test func `files that are missing or odd are values that are not known`() throws {
+    @Test func `missing or invalid files give unknown values`() throws {
         try folder.write("class/drm/card0/device/vendor", "0x1002\n")
         try folder.write("class/drm/card0/device/mem_info_vram_total", "1048576\n")
         try folder.write("class/drm/card0/device/gpu_busy_percent", "busy\n")

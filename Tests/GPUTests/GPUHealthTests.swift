@@ -27,7 +27,7 @@ import Testing
         }
     }
 
-    @Test func `errors take a device out, and it returns`() {
+    @Test func `errors quarantine a device until it recovers`() {
         check("harmless", (0, 13, nil, .healthy), (1, 69, nil, .healthy), (2, 63, nil, .healthy))
         check("unlisted", (0, 145, .nothing, .healthy), (1, 145, .drain, .keepsJobs), (2, 145, nil, .failed))
         check("critical", (0, 62, .nothing, .failed), (9, nil, .nothing, .failed), (10, nil, .nothing, .healthy))

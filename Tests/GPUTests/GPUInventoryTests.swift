@@ -24,7 +24,7 @@ import Testing
         #expect(!report.isPresent && report.name == "gpu" && report.cost.hasSuffix("."))
     }
 
-    @Test func `devices of both makers`() async throws {
+    @Test func `devices of both vendors are listed`() async throws {
         try folder.write("sys/class/drm/card3/device/vendor", "0x1002\n")
         try folder.write("sys/class/drm/card3/device/mem_info_vram_total", "1048576\n")
         let inventory = try inventory(library: folder.stub())
@@ -59,14 +59,14 @@ import Testing
         #expect(await inventory.capability().detail.contains("Driver Not Loaded"))
     }
 
-    @Test func `a driver that hangs costs one thread and is told within the limit`() async throws {
+    @Test func `a hung driver blocks one thread and is reported within the timeout`() async throws {
         let inventory = try inventory(library: folder.stub("HANGING"), timeout: .milliseconds(100))
         for _ in 0..<3 {
             await #expect(throws: GPUError.hanging(seconds: 1)) { try await inventory.devices() }
         }
     }
 
-    @Test func `many ask at once and all are answered`() async throws {
+    @Test func `concurrent queries are all answered`() async throws {
         let inventory = try inventory(library: folder.stub())
         try await withThrowingTaskGroup(of: Int.self) { group in
             for _ in 0..<50 { group.addTask { try await inventory.devices().count } }

@@ -5,7 +5,7 @@ import ResourceSamples
 import Testing
 
 @Suite struct NVIDIAToolTests {
-    @Test func `the answer of nvidia-smi, with what it does not know`() throws {
+    @Test func `output of nvidia-smi with unknown values is parsed`() throws {
         let text = """
             0, GPU-0a, NVIDIA H100 80GB HBM3, 37, 81559, 10240, 41, 123.45
             1, GPU-1b, NVIDIA A100, [N/A], 40960, 0, 30, [Not Supported]

@@ -9,7 +9,7 @@ import Testing
 
     init() throws { folder = try TemporaryFolder() }
 
-    @Test func `a present driver tells everything`() throws {
+    @Test func `a current driver reports every value`() throws {
         let library = try NVML(path: folder.stub())
         #expect(library.driverVersion == "580.95.05")
         let devices = try library.devices()

@@ -31,7 +31,7 @@ struct DumpStreamTests {
 
     private func path(_ folder: URL, _ name: String) -> String { folder.appending(path: name).path() }
 
-    @Test func aDumpArrivesAsItLeftAlsoInParts() async throws {
+    @Test func `A streamed dump arrives unchanged, also in parts`() async throws {
         let (from, to) = (try folder(), try folder())
         defer { for folder in [from, to] { try? FileManager.default.removeItem(at: folder) } }
         try fill(from)
@@ -54,7 +54,7 @@ struct DumpStreamTests {
         }
     }
 
-    @Test func whatIsNotWhatWasReadIsRefused() async throws {
+    @Test func `A corrupt piece is rejected`() async throws {
         let (from, to) = (try folder(), try folder())
         defer { for folder in [from, to] { try? FileManager.default.removeItem(at: folder) } }
         try fill(from)

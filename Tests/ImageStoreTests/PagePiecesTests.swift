@@ -10,14 +10,14 @@ struct PagePiecesTests {
     }
 
     @Test(arguments: [1, 64, 65, 200])
-    func pagesComeAsTheyWere(_ count: Int) async throws {
+    func `Pages survive a round trip`(_ count: Int) async throws {
         let bytes = Array(Self.pages[..<(count * 4096)])
         let pieces = try await PagePieces.encode { bytes }
         #expect(try await PagePieces.decode(pieces, byteCount: bytes.count) == bytes)
         #expect(pieces.reduce(0) { $0 + $1.stored.count } < max(1, bytes.count / 4))
     }
 
-    @Test func whatIsDamagedOrBesideThePointIsRefused() async throws {
+    @Test func `Corrupt or unrequested pages are rejected`() async throws {
         let bytes = Self.pages
         let pieces = try await PagePieces.encode { bytes }
         var wrong: [[DumpPiece]] = [pieces, pieces, pieces]

@@ -24,7 +24,7 @@ import Testing
         }
     }
 
-    @Test func `weight, quota and limits are what the kernel then says`() async throws {
+    @Test func `weight, quota and limits reach the kernel`() async throws {
         try await withSlice { slice in
             let cgroup = try slice.create("limits")
             try cgroup.setCPUQuota(1.5)
@@ -125,7 +125,7 @@ import Testing
         }
     }
 
-    @Test func `the quota is felt, and told by the sample`() async throws {
+    @Test func `a quota throttles, and the sample reports it`() async throws {
         try await withSlice { slice in
             let cgroup = try slice.create("quota")
             try cgroup.setCPUQuota(0.1)
@@ -146,7 +146,7 @@ import Testing
         }
     }
 
-    @Test func `memory over the limit kills, and the sample tells`() async throws {
+    @Test func `exceeding the memory limit kills, and the sample reports it`() async throws {
         try await withSlice { slice in
             let cgroup = try slice.create("memory")
             try cgroup.setMemoryLimit(.mebibytes(24))
@@ -191,7 +191,7 @@ import Testing
         }
     }
 
-    @Test func `pressure is not known, instead of zero, while nobody is there to wait`() async throws {
+    @Test func `pressure is unknown instead of zero for an empty cgroup`() async throws {
         try await withSlice { slice in
             let cgroup = try slice.create("pressure")
             let sampler = try cgroup.makeSampler()

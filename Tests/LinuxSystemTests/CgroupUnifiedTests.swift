@@ -117,7 +117,7 @@ final class UnifiedTree: Sendable {
         #expect(try tree.read("/godwit/job", "cgroup.freeze") == "0")
     }
 
-    @Test func `a freeze that does not happen is undone and told`() async throws {
+    @Test func `a freeze that times out is undone and reported`() async throws {
         let cgroup = cgroup
         let error = await #expect(throws: SystemError.self) { try await cgroup.freeze(timeout: .milliseconds(40)) }
         #expect(error?.code == ETIMEDOUT)
@@ -145,7 +145,7 @@ final class UnifiedTree: Sendable {
         #expect(sample.cpuPressure?.some.tenSeconds == 12.43)
     }
 
-    @Test func `of a cgroup that sleeps memory is read every fifth time, and at once when it has run`() throws {
+    @Test func `an idle cgroup's memory is read every fifth time, and immediately after it has run`() throws {
         let sampler = try cgroup.makeSampler()
         #expect(try sampler.sample().memory == .mebibytes(256))
         try tree.write("/godwit/job", "memory.current", "4096\n")
@@ -156,7 +156,7 @@ final class UnifiedTree: Sendable {
         #expect(try sampler.sample().memory == .bytes(8192))
     }
 
-    @Test func `a cgroup that waits in vain for a processor shows that within two readings`() throws {
+    @Test func `a starved cgroup shows CPU pressure within two samples`() throws {
         let sampler = try cgroup.makeSampler()
         _ = try sampler.sample()
         for share in 90..<100 {
@@ -166,7 +166,7 @@ final class UnifiedTree: Sendable {
         }
     }
 
-    @Test func `whose want of memory killed is in the events`() throws {
+    @Test func `memory events distinguish a cgroup's OOM from the machine's`() throws {
         #expect(try !cgroup.makeSampler().sample().isMachineOutOfMemory)
         try tree.write("/godwit/job", "memory.events", "low 0\nhigh 0\nmax 52\noom 0\noom_kill 1\n")
         #expect(try cgroup.makeSampler().sample().isMachineOutOfMemory)
@@ -193,7 +193,7 @@ final class UnifiedTree: Sendable {
         #expect(error?.description.contains("memory.current") ?? false)
     }
 
-    @Test func `the slice hands down the controllers that its parent has`() throws {
+    @Test func `the slice enables the controllers that its parent has`() throws {
         try slice.setUp()
         // A plain file holds the last of the writes, which are one for each controller.
         #expect(try tree.read("", "cgroup.subtree_control") == "+pids")
@@ -201,7 +201,7 @@ final class UnifiedTree: Sendable {
         #expect(try slice.names() == ["job"])
     }
 
-    @Test func `a controller that is not handed down is named`() throws {
+    @Test func `a controller that the parent lacks is named`() throws {
         try tree.write("/godwit", "cgroup.controllers", "cpu pids\n")
         let error = #expect(throws: SystemError.self) { try slice.setUp() }
         #expect(error?.description.contains("controller memory") ?? false)

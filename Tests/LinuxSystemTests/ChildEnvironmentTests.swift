@@ -8,7 +8,7 @@ struct ChildEnvironmentTests {
         ("NOTIFY_SOCKET=/run/systemd/notify", true), ("LISTEN_FDS=1", true), ("WATCHDOG_USEC=1", true),
         ("HTTPS_PROXY=http://proxy:3128", false), ("MY_NOTIFY_SOCKET=x", false),
     ])
-    func `What systemd tells the agent reaches no child`(variable: String, isWithheld: Bool) {
+    func `The variables of systemd reach no child`(variable: String, isWithheld: Bool) {
         #expect(ProcessRunner.isOfServiceManager(variable) == isWithheld)
     }
 

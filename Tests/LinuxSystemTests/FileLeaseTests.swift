@@ -2,7 +2,7 @@ import LinuxSystem
 import Testing
 
 struct FileLeaseTests {
-    @Test func `a program that opens the file waits until the gate is opened`() async throws {
+    @Test func `a program that opens the file blocks until the lease is released`() async throws {
         let folder = try TemporaryFolder()
         let path = folder.path + "/options"
         // A child that another test starts would hold this process's descriptor for a moment, and prevent the lease.
@@ -19,7 +19,7 @@ struct FileLeaseTests {
         #expect(try await result.outputText == "written while it waits")
     }
 
-    @Test func `a file that somebody has open has no gate`() throws {
+    @Test func `an open or missing file cannot be leased`() throws {
         let folder = try TemporaryFolder()
         let file = try FileSystem.create(folder.path + "/open", mode: 0o600)
         #expect(FileLease(folder.path + "/open") == nil)

@@ -14,7 +14,7 @@ import Testing
     }
 
     @Test(arguments: ["", "6", "x.y", ".1", "six.1"])
-    func `what is no release`(release: String) {
+    func `an invalid release is rejected`(release: String) {
         #expect(VersionNumber(parsing: release) == nil)
     }
 

@@ -54,7 +54,7 @@ import Testing
         #expect(try !Mounts.isMountPoint(target))
     }
 
-    @Test func `all that is mounted within a folder is taken off, and nothing beside it`() throws {
+    @Test func `unmounting a folder's mounts leaves others alone`() throws {
         let target = folder("target")
         try FileSystem.createFolder(folder("target-2"))
         try Mounts.tmpfs(on: folder("target-2"), size: .mebibytes(1))

@@ -95,7 +95,7 @@ import Testing
     }
 
     @Test(arguments: [("3.17.1", false), ("4.1.1", false), ("4.2", true), ("4.2.1", true)])
-    func `only a CRIU with today's page server restores before the memory is there`(version: String, can: Bool) {
+    func `lazy restores need the current page server protocol`(version: String, can: Bool) {
         let tool = ToolFacts(path: "/criu", version: VersionNumber(parsing: version), banner: version)
         var criu = CRIUFacts(tool: tool, works: true, hasLazyPages: true, complaint: "")
         #expect((criu.pageServerObstacle == nil) == can)
@@ -110,7 +110,7 @@ import Testing
         ("tar (GNU tar) 1.34", VersionNumber(1, 34)), ("umoci version 0.4.7+ds-3+b7", VersionNumber(0, 4, 7)),
         ("GitID: v4.2", VersionNumber(4, 2)),
     ])
-    func `versions in what programs say about themselves`(banner: String, version: VersionNumber) {
+    func `versions are parsed from banners`(banner: String, version: VersionNumber) {
         #expect(NodeProbe.version(in: banner) == version)
     }
 }

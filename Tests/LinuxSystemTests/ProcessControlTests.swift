@@ -18,7 +18,7 @@ import Testing
         #expect(ProcessIdentity(of: pid) != identity)
     }
 
-    @Test func `a process that got the number later is another one`() throws {
+    @Test func `a reused PID is another process`() throws {
         let present = ProcessIdentity.current
         let earlier = ProcessIdentity(pid: present.pid, startTicks: present.startTicks - 1, boot: present.boot)
         let otherBoot = ProcessIdentity(pid: present.pid, startTicks: present.startTicks, boot: "of yesterday")
@@ -56,7 +56,7 @@ import Testing
         #expect(ProcessIdentity(of: -1) == nil)
     }
 
-    @Test func `exits read as people say them`() {
+    @Test func `exits have readable descriptions`() {
         #expect(ProcessExit.exited(code: 3).description == "exit status 3")
         #expect(ProcessExit.signalled(number: 11, hasDumpedCore: true).description == "signal 11, core dumped")
         #expect(ProcessExit.exited(code: 0).isSuccess)

@@ -3,7 +3,7 @@ import Testing
 @testable import LinuxSystem
 
 @Suite struct ProcessMemoryTests {
-    @Test func `only code of files is let go of`() {
+    @Test func `only file-backed code is released`() {
         let maps = """
             55d0-55e0 r--p 00000000 fe:00 5441771    /usr/bin/godwitd
             55e000-5600000 r-xp 00010000 fe:00 5441771    /usr/bin/godwitd

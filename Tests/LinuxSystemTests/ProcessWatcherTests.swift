@@ -13,7 +13,7 @@ import Testing
         #expect(kill(pid, 0) == -1)
     }
 
-    @Test func `tells that a stranger ended, but not how`() async throws {
+    @Test func `reports the exit of a process that is not a child, without a status`() async throws {
         let ends = try OwnedDescriptor.pipe()
         let gate = try OwnedDescriptor.pipe()
         // It ends when it is told to, so that it is still there when its identity is read.
