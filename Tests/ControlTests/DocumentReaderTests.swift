@@ -7,7 +7,7 @@ import Testing
 @testable import Control
 
 /// Documents of users become jobs, or every problem with its place; and jobs become documents again.
-struct DocumentShellTests {
+struct DocumentReaderTests {
     private static let shell = DocumentReader()
 
     @Test func relativePathsStartWhereTheUserStood() throws {
