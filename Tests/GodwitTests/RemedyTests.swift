@@ -200,10 +200,10 @@ struct RemedyTests {
 
     @Test func `Every word leads to a command that exists, and hides none`() {
         let names = Set(HelpTests.entries.map { $0.words.dropFirst().joined(separator: " ") })
-        for (word, command) in ForeignWords.commands {
+        for (word, command) in CommandSuggestions.commands {
             #expect(names.contains(command) && !names.contains(word), "\(word): \(command)")
         }
-        for (group, verbs) in ForeignWords.verbs {
+        for (group, verbs) in CommandSuggestions.verbs {
             for (word, verb) in verbs {
                 #expect(names.contains("\(group) \(verb)") && !names.contains("\(group) \(word)"), "\(group) \(word)")
             }

@@ -23,7 +23,7 @@ struct ScaleRenderingTests {
         let style = Presentation.reader(width: 120)
         let parts = [
             style.scaleStatus(reply), style.machineClass("large", reply), style.scalePlan(reply),
-            style.scaleStory(reply),
+            style.scaleHistory(reply),
         ]
         let text = parts.map { $0.joined(separator: "\n") + "\n" }.joined(separator: "---\n")
         #expect(!text.contains("\u{1B}"))

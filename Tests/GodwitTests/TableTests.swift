@@ -23,7 +23,7 @@ struct TableTests {
         let all = [
             style.jobTable(jobs), style.nodeTable([Scene.node]), style.jobDetail(Scene.shown),
             style.status(Scene.status),
-            style.nodeDetail(.with { $0.node = Scene.node }), style.story(Scene.finished),
+            style.nodeDetail(.with { $0.node = Scene.node }), style.historyLines(Scene.finished),
         ]
         // Tables keep what identifies a row even where it does not fit.
         for line in all.joined() where width >= 60 { #expect(columns(of: line) <= width, "\(line)") }
@@ -62,14 +62,14 @@ struct TableTests {
     @Test func cluster() throws { try expectGolden(text(Presentation.reader().status(Scene.status)), "status.txt") }
 
     @Test func stories() throws {
-        try expectGolden(text(Presentation.reader(width: 100).story(Scene.explanation)), "job-explain-running.txt")
+        try expectGolden(text(Presentation.reader(width: 100).historyLines(Scene.explanation)), "job-explain-running.txt")
         try expectGolden(
-            text(Presentation.reader(width: 80, now: noon + 100).story(Scene.finished)),
+            text(Presentation.reader(width: 80, now: noon + 100).historyLines(Scene.finished)),
             "job-explain-finished.txt"
         )
         var failed = WireJobExplainReply()
         failed.job = Scene.failed
-        try expectGolden(text(Presentation.reader(width: 80).story(failed)), "job-explain-failed.txt")
+        try expectGolden(text(Presentation.reader(width: 80).historyLines(failed)), "job-explain-failed.txt")
     }
 
     @Test func aStoryFoldsOnlyLongRunsOfOneKind() {
@@ -121,10 +121,10 @@ struct TableTests {
             Scene.decision(3, 41, .resized, "Raised by the policy.", ["previousVCPUs": 1, "allocationVCPUs": 2]),
             Scene.decision(4, 42, .resized, "Resized by bob.", ["allocationVCPUs": 2]),
         ]
-        let brief = text(Presentation.reader(width: 200).story(reply))
+        let brief = text(Presentation.reader(width: 200).historyLines(reply))
         #expect(brief.contains("Started 0.10 s") && brief.contains("Resized by bob."))
         #expect(!brief.contains("Raised by the policy."))
         #expect(brief.split(separator: "It has no deadline and uses idle CPU.").count == 2, "once")
-        #expect(text(Presentation.reader(width: 100).story(reply, tellsAll: true)).contains("Raised by the policy."))
+        #expect(text(Presentation.reader(width: 100).historyLines(reply, includesAll: true)).contains("Raised by the policy."))
     }
 }

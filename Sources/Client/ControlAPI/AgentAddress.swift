@@ -1,6 +1,6 @@
 import Transport
 
-/// Where an agent answers.
+/// The host and port of an agent.
 package struct AgentAddress: Sendable, Hashable, CustomStringConvertible {
     /// The control plane's port unless told otherwise.
     package static let defaultPort = 7420

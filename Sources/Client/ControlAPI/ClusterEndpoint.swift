@@ -16,7 +16,6 @@ package struct ClusterEndpoint: Sendable {
     /// Which agents are known to be revoked; nil remembers none.
     package var revocations: RevocationFile?
 
-    /// Takes the values as they are.
     package init(cluster: ClusterID, authorities: [Certificate], agents: [AgentAddress]) {
         self.cluster = cluster
         self.authorities = authorities

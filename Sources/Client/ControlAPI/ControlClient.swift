@@ -15,8 +15,9 @@ package final class ControlClient: Sendable {
     package let rpc: RPCClient
     private let signer: any Signer
 
-    /// Of all clients in this process that were given no other; made when first used, and never ended: what a
-    /// connection leaves may still want to be freed on it.
+    /// The event loop of all clients that were given no other.
+    ///
+    /// It is never shut down, because a closed connection may still free resources on it.
     private static let sharedLoop: any EventLoopGroup = MultiThreadedEventLoopGroup(numberOfThreads: 1)
 
     private init(_ rpc: RPCClient, _ signer: any Signer) {
@@ -24,7 +25,7 @@ package final class ControlClient: Sendable {
         self.signer = signer
     }
 
-    /// Does beforehand what the first connection of a process would wait for; it blocks its thread.
+    /// Does the slow set-up of a process's first connection in advance; it blocks its thread.
     package static func warmUp(_ identity: EarlyIdentity) {
         identity.read()
         RPCClient.warmUp(on: sharedLoop)
@@ -137,7 +138,7 @@ package final class ControlClient: Sendable {
         return RPCExchange(bytes: rpc.exchange(method.facts.number, payload: firstMessage(method, request)))
     }
 
-    /// What cannot be signed goes out as it is, and the agent says so where it needs the proof.
+    /// Encodes a request; if signing fails it is sent unsigned, and an agent that needs the signature refuses it.
     private func firstMessage<Request, Reply>(_ method: Method<Request, Reply>, _ request: Request) -> ByteBuffer {
         (try? method.payload(request, signedBy: signer)) ?? ByteBuffer(message: request)
     }

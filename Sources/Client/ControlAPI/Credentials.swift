@@ -11,7 +11,7 @@ package struct Credentials: Sendable {
     package let agents: [AgentAddress]
     /// Which agents are known to be revoked; nil remembers none.
     package var revocations: RevocationFile?
-    /// For the identity, where that was made beforehand.
+    /// The identity's TLS context, if it was prepared in advance.
     private(set) var tls: TLSContext?
 
     package init(identity: IdentityBundle, agents: [AgentAddress], revocations: RevocationFile? = nil) {

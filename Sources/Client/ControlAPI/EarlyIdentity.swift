@@ -18,10 +18,10 @@ package final class EarlyIdentity: Sendable {
         path = likelyPath ?? Credentials.usualIdentityPath(environment)
     }
 
-    /// Blocks its thread; what is wrong with the file is left for whoever needs it to find.
+    /// Reads the file, blocking its thread; errors are ignored here, and reported when the identity is needed.
     func read() {
         var status = stat()
-        // Merely to open a pipe or a device does something.
+        // Opening a pipe or a device can have side effects.
         guard let path, unsafe stat(path, &status) == 0, status.st_mode & S_IFMT == S_IFREG else { return }
         state.withLock { state in
             guard case .unread = state, let bundle = try? IdentityBundle.load(path),
@@ -31,9 +31,9 @@ package final class EarlyIdentity: Sendable {
         }
     }
 
-    /// What was read, if it is that file; waits for a `read` that is under way.
+    /// Returns the identity if it is from the wanted file; waits for a `read` in progress.
     ///
-    /// Only once: by a later connection the file may have been renewed.
+    /// It is returned only once, because the file may be renewed before a later connection.
     func take(_ wanted: String) -> (bundle: IdentityBundle, tls: TLSContext)? {
         guard wanted == path else { return nil }
         return state.withLock { state in

@@ -1,97 +1,97 @@
 import ClusterModel
 import TLS
 
-/// What agents have told a client about revoked agents, and who told it.
+/// The revocations of agents that a client has learned, by the agent that reported them.
 ///
-/// A client cannot tell a lie from the truth. So nothing that an agent says takes anything back, each has room of its
-/// own, and the user can set one's word aside. The text has lines of these forms:
+/// A client cannot verify a report. So no report cancels another, each agent has its own size limit, and the user can
+/// distrust one agent's reports. The text has lines of these forms:
 ///
 ///     NODE serial DIGITS
 ///     NODE identity URI NANOSECONDS
 ///     NODE digest NUMBER
 ///     NODE disbelieved
 struct HeardRevocations {
-    /// For each agent: as many revocations as a cluster keeps, each with a digest.
+    /// The most lines from one agent: enough for all revocations that a cluster keeps, each with a digest.
     static let lineLimit = 20_000
-    /// So many agents' word is kept for one revocation: it stands when one of them is disbelieved.
-    private static let witnessLimit = 2
+    /// How many agents' reports of one revocation are kept, so that it survives when one of them is distrusted.
+    private static let reporterLimit = 2
 
-    private struct Word {
+    private struct Report {
         var revocations: Set<Revocation> = []
         var digest: UInt64 = 0
         var lineCount = 0
-        var isBelieved = true
+        var isTrusted = true
     }
-    private var words: [NodeID: Word] = [:]
+    private var reports: [NodeID: Report] = [:]
 
-    /// Passes over lines that it cannot read, such as one that a full disk has cut.
+    /// Parses the text, skipping malformed lines such as one that a full disk has truncated.
     init(_ text: some Collection<UInt8>) {
         for line in text.split(separator: UInt8(ascii: "\n")) {
             let parts = line.split(separator: UInt8(ascii: " ")).map { String(decoding: $0, as: UTF8.self) }
             guard parts.count >= 2 else { continue }
-            Self.read(parts, into: &words[NodeID(rawValue: parts[0]), default: Word()])
+            Self.read(parts, into: &reports[NodeID(rawValue: parts[0]), default: Report()])
         }
     }
 
-    private static func read(_ parts: [String], into word: inout Word) {
-        word.lineCount += 1
+    private static func read(_ parts: [String], into report: inout Report) {
+        report.lineCount += 1
         switch (parts[1], parts.count) {
-        case ("serial", 3): word.revocations.insert(.serial(parts[2]))
+        case ("serial", 3): report.revocations.insert(.serial(parts[2]))
         case ("identity", 4):
             guard let time = Int64(parts[3]) else { return }
-            word.revocations.insert(.identity(parts[2], issuedUntil: Timestamp(rawValue: time)))
-        case ("digest", 3): word.digest = UInt64(parts[2]) ?? 0
-        case ("disbelieved", 2): word.isBelieved = false
+            report.revocations.insert(.identity(parts[2], issuedUntil: Timestamp(rawValue: time)))
+        case ("digest", 3): report.digest = UInt64(parts[2]) ?? 0
+        case ("disbelieved", 2): report.isTrusted = false
         default: break
         }
     }
 
-    /// The agents on whose word a certificate is refused, by name.
+    /// The trusted agents that have reported a certificate as revoked, sorted by name.
     func witnesses(against certificate: CertificateSummary) -> [NodeID] {
-        words.filter { _, word in
-            guard word.isBelieved else { return false }
+        reports.filter { _, report in
+            guard report.isTrusted else { return false }
             let list = RevocationList()
-            list.replace(with: word.revocations)
+            list.replace(with: report.revocations)
             return list.revokes(certificate)
         }.keys.sorted()
     }
 
-    /// Whether an agent that greets with this digest is worth asking.
+    /// Whether the digest in an agent's hello means that its list should be fetched.
     func isNews(_ digest: UInt64, from node: NodeID) -> Bool {
-        let word = words[node] ?? Word()
-        return digest != 0 && digest != word.digest && word.isBelieved && word.lineCount < Self.lineLimit
+        let report = reports[node] ?? Report()
+        return digest != 0 && digest != report.digest && report.isTrusted && report.lineCount < Self.lineLimit
     }
 
-    /// The lines to add for what an agent has told, oldest first; the digest last, so that it stands for whole lists.
-    func lines(for told: [Revocation], digest: UInt64, from node: NodeID) -> [String] {
-        let own = words[node] ?? Word()
-        let believed = words.values.filter { $0.isBelieved && !$0.revocations.isEmpty }
-        let news = told.filter { revocation in
+    /// The lines to append for an agent's list; the digest comes last, so that a truncated write is fetched again.
+    func lines(for reported: [Revocation], digest: UInt64, from node: NodeID) -> [String] {
+        let own = reports[node] ?? Report()
+        let trusted = reports.values.filter { $0.isTrusted && !$0.revocations.isEmpty }
+        let added = reported.filter { revocation in
             revocation.mayConcernNode && !own.revocations.contains(revocation)
-                && believed.count { $0.revocations.contains(revocation) } < Self.witnessLimit
+                && trusted.count { $0.revocations.contains(revocation) } < Self.reporterLimit
         }
-        let lines = news.map { Self.line($0, from: node) }
+        let lines = added.map { Self.line($0, from: node) }
         return (lines + ["\(node) digest \(digest)"]).suffix(max(0, Self.lineLimit - own.lineCount))
     }
 
-    /// The same word in the fewest lines; nil unless that saves many.
+    /// The same content in the fewest lines; nil unless that saves many.
     ///
-    /// Machines that come and go are revoked under the same names again and again, and the last time includes all.
+    /// Autoscaled machines are revoked under the same names repeatedly, and the newest revocation covers the others.
     var shortened: [String]? {
         var lines: [String] = []
-        for (node, word) in words.sorted(by: { $0.key < $1.key }) {
+        for (node, report) in reports.sorted(by: { $0.key < $1.key }) {
             var own = [String]()
             var newest = [String: Timestamp]()
-            for revocation in word.revocations {
+            for revocation in report.revocations {
                 switch revocation {
                 case .serial: own.append(Self.line(revocation, from: node))
                 case .identity(let uri, let time): newest[uri] = max(newest[uri] ?? time, time)
                 }
             }
             own += newest.map { Self.line(.identity($0, issuedUntil: $1), from: node) }
-            lines += own.sorted() + [word.isBelieved ? "\(node) digest \(word.digest)" : Self.line(disbelieving: node)]
+            lines += own.sorted() + [report.isTrusted ? "\(node) digest \(report.digest)" : Self.line(disbelieving: node)]
         }
-        return words.values.reduce(0) { $0 + $1.lineCount } > lines.count + 200 ? lines : nil
+        return reports.values.reduce(0) { $0 + $1.lineCount } > lines.count + 200 ? lines : nil
     }
 
     private static func line(_ revocation: Revocation, from node: NodeID) -> String {
@@ -101,6 +101,6 @@ struct HeardRevocations {
         }
     }
 
-    /// The line that sets an agent's word aside, also what it says later.
+    /// The line that distrusts an agent's past and future reports.
     static func line(disbelieving node: NodeID) -> String { "\(node) disbelieved" }
 }

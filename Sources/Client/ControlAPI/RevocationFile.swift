@@ -7,12 +7,12 @@ package import Transport
 
 /// Where a client remembers which agents were revoked.
 ///
-/// A connection costs one look at the file; the list is asked for only when the agent's hello says that it has changed.
-/// Lines are appended in one write, so commands that run side by side lose nothing.
+/// Each connection reads the file once, and fetches the list only when the agent's hello says that it has changed.
+/// Lines are appended in one write, so concurrent commands lose nothing.
 package struct RevocationFile: Sendable {
     let path: String
 
-    /// Several times what one agent can fill.
+    /// The size limit of the file, several times what one agent may add.
     private static let limitBytes = 32 << 20
     /// How long a command is held up for the list; the next one asks again.
     package var fetchTimeout = Duration.seconds(2)
@@ -29,19 +29,19 @@ package struct RevocationFile: Sendable {
         return folder.map { RevocationFile(path: "\($0)/\(cluster).revoked") }
     }
 
-    /// That of a server without an identity: in its systemd state folder, else in the user's configuration.
+    /// The file for a server without an identity: in its systemd state folder, else in the user's configuration.
     package static func ofServer(in cluster: ClusterID) -> RevocationFile? {
         let folder = environmentVariable("STATE_DIRECTORY") ?? Contexts(environment: environmentVariable)?.folder
         return folder.map { RevocationFile(path: "\($0)/\(cluster).revoked") }
     }
 
-    /// Those of these connections whose agents are known to be revoked.
+    /// The connections to agents that are known to be revoked.
     package func revoked(among agents: [RPCClient]) -> [RPCClient] {
         let heard = HeardRevocations(read())
         return agents.filter { $0.certificate.map(heard.witnesses)?.isEmpty == false }
     }
 
-    /// Why nothing is to be said to an agent; nil for one that is not known to be revoked, whose news is taken in.
+    /// Returns an error for a revoked agent; from any other agent it fetches new revocations and returns nil.
     func objection(to agent: RPCClient) async -> RPCFailure? {
         guard let certificate = agent.certificate, let node = agent.peer.node else { return nil }
         let heard = HeardRevocations(read())
@@ -69,23 +69,23 @@ package struct RevocationFile: Sendable {
             )
         else { return }
         let now = Double(time(nil) + 1)
-        let told = reply.revocations.compactMap { revocation -> Revocation? in
+        let reported = reply.revocations.compactMap { revocation -> Revocation? in
             if revocation.identity.isEmpty { return Revocation(serial: revocation.serial) }
             guard revocation.timeUnixSeconds > 0 else { return nil }
-            // Nobody can revoke what will be issued tomorrow: a new certificate is always a way back in.
+            // Clamp future times, so that a newly issued certificate is always accepted.
             return .identity(revocation.identity, issuedUntil: Timestamp(seconds: min(revocation.timeUnixSeconds, now)))
         }
-        guard agent.revocationsDigest != 0 || told.contains(where: \.mayConcernNode) else { return }
+        guard agent.revocationsDigest != 0 || reported.contains(where: \.mayConcernNode) else { return }
         let text = read()
-        // The other half is room for the longest answer, and for disbelieving.
+        // The other half is reserved for the longest possible list, and for lines that distrust agents.
         guard text.count < Self.limitBytes / 2 else { return }
         // The file is only a cache, and may be read-only. Without the digest, the next connection asks again.
-        try? append(HeardRevocations(text).lines(for: told, digest: agent.revocationsDigest, from: node))
-        shorten()
+        try? append(HeardRevocations(text).lines(for: reported, digest: agent.revocationsDigest, from: node))
+        compact()
     }
 
     /// Replaces the file by a shorter one that says the same, unless somebody is adding to it.
-    private func shorten() {
+    private func compact() {
         let folder = unsafe open(Self.folder(of: path), O_RDONLY | O_CLOEXEC)
         defer { if folder >= 0 { close(folder) } }
         guard flock(folder, LOCK_EX | LOCK_NB) == 0, let lines = HeardRevocations(read()).shortened else { return }
@@ -95,7 +95,7 @@ package struct RevocationFile: Sendable {
         unsafe rename(next, path)
     }
 
-    /// Sets aside what one agent has told and will tell.
+    /// Distrusts an agent's past and future reports.
     package func disbelieve(_ node: NodeID) throws(RPCFailure) {
         try append([HeardRevocations.line(disbelieving: node)])
     }
@@ -116,7 +116,7 @@ package struct RevocationFile: Sendable {
         for missing in [Self.folder(of: folder), folder] { unsafe mkdir(missing, 0o700) }
         let lock = unsafe open(folder, O_RDONLY | O_CLOEXEC)
         defer { if lock >= 0 { close(lock) } }
-        // Who shortens the file is done within milliseconds.
+        // Compaction holds the lock for only milliseconds.
         for _ in 0..<100 where lock >= 0 && flock(lock, LOCK_SH | LOCK_NB) != 0 && errno == EWOULDBLOCK {
             usleep(10_000)
         }
@@ -126,7 +126,7 @@ package struct RevocationFile: Sendable {
     private static func append(_ lines: [String], to path: String) throws(RPCFailure) {
         let descriptor = unsafe open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK, 0o600)
         defer { if descriptor >= 0 { close(descriptor) } }
-        // On a line of their own, even after a write that was cut.
+        // Begin with a newline, in case the previous write was truncated.
         let bytes = Array("\n\(lines.joined(separator: "\n"))\n".utf8)
         guard descriptor >= 0, unsafe write(descriptor, bytes, bytes.count) == bytes.count else {
             let reason = unsafe String(cString: strerror(errno))

@@ -1,7 +1,7 @@
 // What a script inherits from its submitter.
 extension BatchScript {
-    /// They describe the submitter's machine, login or enclosing job; a `*` stands for any ending.
-    private static let ofTheMachine = """
+    /// Environment variables about the submitter's machine, login or enclosing job; `*` matches any suffix.
+    private static let machineVariables = """
         _ PWD OLDPWD SHELL SHLVL HOST HOSTNAME HOSTTYPE MACHTYPE OSTYPE TMPDIR TMP TEMP MAIL TERM TERMCAP COLORTERM \
         LINES COLUMNS DISPLAY WAYLAND_DISPLAY XAUTHORITY TMUX TMUX_PANE STY KRB5CCNAME GPG_TTY NOTIFY_SOCKET \
         LD_PRELOAD ENV BASH_ENV CUDA_VISIBLE_DEVICES ROCR_VISIBLE_DEVICES HIP_VISIBLE_DEVICES NVIDIA_VISIBLE_DEVICES \
@@ -9,8 +9,8 @@ extension BatchScript {
         SLURM* PBS_* GODWIT_* PET_* PMI_* PMIX_* OMPI_COMM_WORLD_* HYDRA_HOST_FILE HYDRA_LAUNCHER_EXEC \
         OMPI_MCA_orte_* OMPI_MCA_plm_* PRTE_MCA_prte_* PRTE_MCA_plm_*
         """.fields
-    /// They say where the machine's software is: true among the node's own programs, misleading in an image.
-    private static let ofTheSoftware = """
+    /// Environment variables that locate the machine's software; they are valid on a node, but not in an image.
+    private static let softwareVariables = """
         PATH LD_LIBRARY_PATH LIBRARY_PATH CPATH MANPATH INFOPATH PKG_CONFIG_PATH LOCPATH PYTHONHOME VIRTUAL_ENV \
         CONDA_* JAVA_HOME GOROOT CUDA_HOME SSL_CERT_FILE SSL_CERT_DIR
         """.fields
@@ -18,7 +18,7 @@ extension BatchScript {
     /// Passes the submitter's environment on; what the job has set already wins.
     func inheritEnvironment() {
         let submitter = draft.submitter
-        let excluded = Self.ofTheMachine + (draft.runsOnNodeFiles ? [] : Self.ofTheSoftware)
+        let excluded = Self.machineVariables + (draft.runsOnNodeFiles ? [] : Self.softwareVariables)
         let words = Set(lines.flatMap { $0.split { !$0.isOfName } }.map(String.init))
         for name in submitter.environmentNames.sorted()
         where isVariableName(name) && draft.variable(name) == nil && !lateVariables.contains(name) {

@@ -2,38 +2,38 @@ import JobModel
 
 // Symbolic links that lead out of the folders that a script sees, as `results -> /scratch/ada` does.
 extension BatchScript {
-    /// As many as the kernel follows in one path.
+    /// The most symbolic links that the kernel follows in one path.
     private static let hopLimit = 40
-    /// With so many mounts, links that the script does not name are no longer followed.
+    /// Beyond this number of mounts, only the links that the script names are followed.
     private static let mountLimit = 32
 
     /// Mounts the targets of links in the paths that the script names, and of links to folders directly in its folder.
     func followLinks(in named: [(line: Int, path: String)]) {
-        var said: Set<String> = []
-        for (line, path) in named { follow(path, line: line, isNamed: true, said: &said) }
+        var reported: Set<String> = []
+        for (line, path) in named { follow(path, line: line, isNamed: true, reported: &reported) }
         let files = draft.submitter.files
         let links = files.names(folder).sorted().map { absolute($0, from: folder) }.filter { files.link($0) != nil }
         for link in links.filter(files.isFolder) {
             guard draft.mounts.count < Self.mountLimit else {
                 return draft.remark(0, link, nil, "the folder has too many links; this and later ones are not followed")
             }
-            follow(link, line: 0, isNamed: false, said: &said)
+            follow(link, line: 0, isNamed: false, reported: &reported)
         }
     }
 
     /// Walks along a path as the container will, up to the first link whose target the container lacks.
-    private func follow(_ path: String, line: Int, isNamed: Bool, said: inout Set<String>) {
+    private func follow(_ path: String, line: Int, isNamed: Bool, reported: inout Set<String>) {
         var place = "/"
         var rest = path.split(separator: "/").map(String.init)[...]
         var hops = 0
         while let name = rest.popFirst(), hops < Self.hopLimit {
             let parent = place
             place = absolute(name, from: parent)
-            // What is mounted itself is no link in the container.
-            guard draft.sees(parent), let link = draft.submitter.files.link(place) else { continue }
+            // A path that is itself a mount point is not a link in the container.
+            guard draft.isMounted(parent), let link = draft.submitter.files.link(place) else { continue }
             let target = absolute(link.text, from: parent)
-            if !draft.sees(target) {
-                guard said.insert(place).inserted, mount(link.destination, at: target, for: place, line, isNamed)
+            if !draft.isMounted(target) {
+                guard reported.insert(place).inserted, mount(link.destination, at: target, for: place, line, isNamed)
                 else { return }
             }
             place = "/"

@@ -2,19 +2,19 @@ import JobModel
 
 /// What scripts of Slurm and PBS have in common: directives in their first lines, and the way they are started.
 ///
-/// The script travels in the job as an argument. A shell writes it to a file, points the output to where the other
-/// system would, and becomes the script, so that signals and the exit code are the script's own.
+/// The script is passed as an argument of the job. A launcher shell writes it to a file, redirects the output as the
+/// other system would, and execs the script, so that signals and the exit code are the script's own.
 final class BatchScript {
     /// The words of one line of directives.
     typealias Directive = (line: Int, words: [String])
 
     /// The name of a file for a standard stream.
     struct StreamFile {
-        /// As a word of shell.
+        /// The name, quoted for the shell.
         var word: String
         /// As an absolute path, with `$GODWIT_TASK_INDEX` for the index and `*` for what else is known only later.
         var shown: String
-        /// Whether all tasks of an array have the same.
+        /// Whether all tasks of an array use the same file.
         var isFixed: Bool
     }
 
@@ -35,14 +35,14 @@ final class BatchScript {
     private var streamPaths: [String] = []
     /// The variables that the preparations set.
     var lateVariables: Set<String> = []
-    /// For a script that does not name one.
+    /// The interpreter for a script without a `#!` line.
     var interpreter = "/bin/bash"
 
     init(_ lines: [String], draft: Draft) {
         self.lines = lines
         self.draft = draft
         folder = draft.submitter.folder
-        see(folder)
+        mountFolder(folder)
     }
 
     /// The name of the program that the first line names.
@@ -96,13 +96,13 @@ final class BatchScript {
     // MARK: Folders
 
     /// Mounts a folder of the node under its own name.
-    func see(_ path: String) {
-        if !draft.sees(path), path != "/dev" { draft.mount(path, at: path) }
+    func mountFolder(_ path: String) {
+        if !draft.isMounted(path), path != "/dev" { draft.mount(path, at: path) }
     }
 
     /// Mounts the folder of a file, as far as its name is known before the start.
-    func see(folderOf start: String) {
-        see(absolute(start.parts(between: "/").dropLast().map { $0 + "/" }.joined(), from: folder))
+    func mountFolder(folderOf start: String) {
+        mountFolder(absolute(start.parts(between: "/").dropLast().map { $0 + "/" }.joined(), from: folder))
     }
 
     // MARK: Streams
@@ -122,7 +122,7 @@ final class BatchScript {
             if !draft.has("array") || !file.isFixed {
                 redirections.append(": >" + file.word)
             } else if let stamp = draft.submitter.files.stamp(file.shown) {
-                // Only what was there at the submission goes; a later task keeps the lines of earlier ones.
+                // Truncate only if the file is unchanged since the submission, so that earlier tasks' lines stay.
                 redirections.append("[ \"$(stat -Lc %Y.%s -- \(file.word))\" != \(stamp) ] || : >\(file.word)")
             }
         }
@@ -177,7 +177,7 @@ final class BatchScript {
             draft.refuse(.nowhere, "", "the script would need all of / of the node; let it work in another folder")
         }
         let files = [("script", text)] + programs
-        // 125 tells a failure to start from one of the script.
+        // Exit code 125 distinguishes a failure of the launcher from one of the script.
         var launcher = ["set -e", "trap 'exit 125' EXIT"] + preparations + ["godwit_files=$(mktemp -d)"]
         launcher += zip(1..., files).map {
             // Without braces a shell reads $10 as $1 and a zero.
@@ -192,7 +192,7 @@ final class BatchScript {
         draft.reasons["arguments"] = (["the script"] + programs.map(\.name) + ["its arguments"]).joined(separator: ", ")
         draft.reasons["mounts"] = "the node must have these folders, for example on a shared file system"
         draft.set("workingDirectory", .text(folder))
-        // Among the node's programs the cluster chooses the account.
+        // For a job without an image, the cluster chooses the Unix user.
         if !draft.runsOnNodeFiles { draft.set("user", .text(submitter.user), because: "the submitter") }
     }
 

@@ -24,7 +24,7 @@ struct ChronosWorkflow {
             let own = Draft(draft.submitter)
             let root = Field(node, draft: own)
             let parents = root["parents"]?.texts ?? []
-            root["parents"]?.settle()
+            root["parents"]?.markHandled()
             MesosJob(draft: own).readChronos(root)
             let job = try own.finish()
             for remark in own.remarks {

@@ -6,17 +6,17 @@ extension ComposeService {
         for (key, folder) in [("secrets", "/run/secrets"), ("configs", "/")] {
             for use in service[key]?.elements ?? [] {
                 let isShort = use.node.scalar != nil
-                guard let name = (isShort ? use : use["source"]).flatMap(text) ?? use.wrong("a source") else {
+                guard let name = (isShort ? use : use["source"]).flatMap(text) ?? use.reportInvalid("a source") else {
                     continue
                 }
-                root[key]?.settle()
+                root[key]?.markHandled()
                 guard let definition = root[key]?[name] else {
                     use.remark(.secrets, "the file's \(key) have no such entry, and it is left out")
                     continue
                 }
                 guard let source = source(of: definition, isSecret: key == "secrets") else { continue }
                 let target = (isShort ? nil : use["target"]).flatMap(text) ?? name
-                var placement = Placement(source, at: absolute(target, from: folder), for: use)
+                var placement = PlacedFile(source, at: absolute(target, from: folder), for: use)
                 if !isShort, let mode = use["mode"], isExecutable(mode: text(mode)) {
                     if case .secret = source {
                         mode.remark(.privileges, "the file of a secret cannot be run")
@@ -31,10 +31,10 @@ extension ComposeService {
         }
     }
 
-    private func source(of definition: Field, isSecret: Bool) -> Placement.Source? {
+    private func source(of definition: Field, isSecret: Bool) -> PlacedFile.Source? {
         if let file = definition["file"], var path = text(file) {
             if path.hasPrefix("~/"), let home = draft.submitter.environment("HOME") { path = home + path.dropFirst() }
-            guard !path.isEmpty else { return file.wrong("a path") }
+            guard !path.isEmpty else { return file.reportInvalid("a path") }
             path = absolute(path, from: draft.submitter.fileFolder)
             // A file from elsewhere may name the user's keys.
             let isBeside = path.hasPrefix(draft.submitter.fileFolder + "/")

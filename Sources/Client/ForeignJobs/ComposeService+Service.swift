@@ -77,14 +77,14 @@ extension ComposeService {
         guard check["disable"]?.flag != true, let test = check["test"] else {
             return check.remark(nil, "the image's own check is not run")
         }
-        // Checks are stored in the open, unlike the environment.
+        // Health checks are stored unencrypted, unlike the environment.
         var words = test.elements.compactMap(text)
         let form = test.isList && !words.isEmpty ? words.removeFirst() : "CMD-SHELL"
         guard form != "NONE", !words.isEmpty else { return check.remark(nil, Reason.health) }
         let command = form == "CMD" ? words : ["/bin/sh", "-c", words.joined(separator: " ")]
         guard draft.setProbe("health", .command(command), for: test) else { return }
         func time(_ key: String) -> Duration? {
-            check[key].flatMap { field in text(field).flatMap { try? Duration(text: $0) } ?? field.wrong("a duration") }
+            check[key].flatMap { field in text(field).flatMap { try? Duration(text: $0) } ?? field.reportInvalid("a duration") }
         }
         draft.setTiming(
             "health",
@@ -101,7 +101,7 @@ extension ComposeService {
                 if let name = other.text { draft.waitForService(name) }
             } else if other.node.isNull || other["condition"]?.text != "service_completed_successfully" {
                 draft.waitForService(other.key)
-                other.settle()
+                other.markHandled()
             } else {
                 other.remark(
                     .dependency,

@@ -33,7 +33,7 @@ struct ComposeService {
             return draft.refuse(root.place, "services", "the file has no service; add one")
         }
         for other in services where other !== service {
-            if draft.isService { other.settle() } else { other.remark(.containers, Reason.containers) }
+            if draft.isService { other.markHandled() } else { other.remark(.containers, Reason.containers) }
         }
         draft.name = service.key
         if draft.isService { draft.project = "compose/" + projectName(of: root) }
@@ -90,7 +90,7 @@ struct ComposeService {
 
     private func read(environmentFile field: Field) {
         let isShort = field.node.scalar != nil
-        guard let path = (isShort ? field : field["path"]).flatMap(text) ?? field.wrong("a path") else { return }
+        guard let path = (isShort ? field : field["path"]).flatMap(text) ?? field.reportInvalid("a path") else { return }
         let isRequired = isShort || field["required"]?.flag != false
         let isRaw = !isShort && field["format"]?.text == "raw"
         guard let bytes = draft.submitter.file(absolute(path, from: draft.submitter.fileFolder)) else {
@@ -149,7 +149,7 @@ struct ComposeService {
         var parts = volume.node.scalar == nil ? [] : text(volume)?.parts(between: ":") ?? []
         let type = volume.node.scalar == nil ? volume["type"]?.text : nil
         if type == "tmpfs", let target = volume["target"].flatMap(text) {
-            volume["tmpfs"]?.settle()
+            volume["tmpfs"]?.markHandled()
             return draft.placeScratch(at: target, for: volume)
         }
         // A volume without a name begins as the image's folder, and no later container finds it.
@@ -158,7 +158,7 @@ struct ComposeService {
             if draft.isService {
                 volume.remark(.volumes, "its files are lost at each restart; convert the file and add volumes")
             }
-            return draft.place(Placement(.folder, at: parts[0], for: volume))
+            return draft.place(PlacedFile(.folder, at: parts[0], for: volume))
         }
         if type == "bind" || type == "volume" {
             parts = [volume["source"], volume["target"]].compactMap { $0.flatMap(text) }
@@ -195,11 +195,11 @@ struct ComposeService {
         let resources = service["deploy"]?["resources"]
         let limit = resources?["limits"]?["cpus"] ?? service["cpus"]
         for (key, field) in [("cpus", resources?["reservations"]?["cpus"] ?? limit), ("cpuLimit", limit)] {
-            guard let field, let count = text(field).flatMap(decimalNumber) ?? field.wrong("a number") else { continue }
+            guard let field, let count = text(field).flatMap(decimalNumber) ?? field.reportInvalid("a number") else { continue }
             if count > 0 { draft.set("resources.\(key)", .cpus(count, at: field.place)) }
         }
         if let field = resources?["limits"]?["memory"] ?? service["mem_limit"],
-            let bytes = text(field).flatMap({ binaryBytes($0, unit: 1) }) ?? field.wrong("a size such as 512m"),
+            let bytes = text(field).flatMap({ binaryBytes($0, unit: 1) }) ?? field.reportInvalid("a size such as 512m"),
             bytes > 0
         {
             draft.set("resources.memory", .memory(bytes, at: field.place))
@@ -209,7 +209,7 @@ struct ComposeService {
                 device.remark(.privileges, Reason.privileges)
                 continue
             }
-            device["driver"]?.settle()
+            device["driver"]?.markHandled()
             let count = device["count"]?.text.flatMap(wholeNumber)
             draft.set("resources.gpus", .bare("\(count ?? 1)", at: device.place))
             if count == nil { device.remark(.limits, "the job gets one GPU; write count for more") }
@@ -220,7 +220,7 @@ struct ComposeService {
         guard let field else { return [] }
         if field.isList { return field.elements.compactMap(pieces).map(draft.word) }
         guard let line = pieces(field),
-            let words = splitWords(line.text, isDirective: false) ?? field.wrong("quotes that are closed")
+            let words = splitWords(line.text, isDirective: false) ?? field.reportInvalid("quotes that are closed")
         else { return [] }
         // Values are filled in before the line is split, so a word that has one is hidden as a whole.
         let plain = Set(
@@ -255,7 +255,7 @@ struct ComposeService {
             let other = String(form.trimmingPrefix(":").dropFirst())
             guard next != "{" || inner.endIndex < rest.endIndex, !name.isEmpty, !other.contains("$"),
                 "-?+".contains(sign ?? "-")
-            else { return field.wrong("$$, ${NAME} or ${NAME:-text} without another variable inside") }
+            else { return field.reportInvalid("$$, ${NAME} or ${NAME:-text} without another variable inside") }
             rest = rest.dropFirst(inner.count + (next == "{" ? 2 : 0))
             var value = variable(name, of: field, isNeeded: sign == nil)
             if form.first == ":", value == "" { value = nil }

@@ -29,7 +29,7 @@ private static let weekday = 4
             fields.removeFirst()
         }
         if self == .kubernetes, fields.count == 2, fields[0] == "@every" {
-            guard let period = (try? Duration(text: fields[1])) ?? field.wrong("a period such as @every 1h30m") else {
+            guard let period = (try? Duration(text: fields[1])) ?? field.reportInvalid("a period such as @every 1h30m") else {
                 return
             }
             field.remark(nil, "the first run starts immediately, not after one period as in the original system")

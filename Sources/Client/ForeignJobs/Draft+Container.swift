@@ -1,6 +1,6 @@
 import JobModel
 
-// What several systems say of a container in Docker's words.
+// Container settings that several formats take from Docker.
 extension Draft {
     func setHostname(_ text: String, from field: Field) {
         if ContainerSetup.isHostname(text) {
@@ -11,13 +11,13 @@ extension Draft {
     }
 
     func setSharedMemory(_ text: String?, from field: Field) {
-        guard let bytes = text.flatMap({ binaryBytes($0, unit: 1) }) ?? field.wrong("a size such as 512m"), bytes > 0
+        guard let bytes = text.flatMap({ binaryBytes($0, unit: 1) }) ?? field.reportInvalid("a size such as 512m"), bytes > 0
         else { return }
         set("resources.sharedMemory", .memory(bytes, at: field.place))
     }
 
     func setStopGrace(_ grace: Duration?, from field: Field) {
-        guard let grace = grace ?? field.wrong("a duration") else { return }
+        guard let grace = grace ?? field.reportInvalid("a duration") else { return }
         let longest = ContainerSetup.graces.upperBound
         if grace > longest { field.remark(.signal, "the grace period is at most \(longest.documentText)") }
         set("stop.grace", .bare(min(grace, longest).documentText, at: field.place))

@@ -1,7 +1,7 @@
 import JobModel
 
 /// A file, folder or secret that is to be in the container.
-struct Placement {
+struct PlacedFile {
     /// Where it comes from.
     enum Source: Equatable {
         /// A URL, or a path of the submitting machine.
@@ -49,25 +49,25 @@ self.target = absolute(target, from: "/")
 
 // Files, secrets, disk and mail, as several systems ask for them.
 extension Draft {
-    /// Endings of what `unpack` takes.
+    /// The file extensions that `unpack` supports.
     static let archiveEndings = "tar tar.gz tgz tar.bz2 tbz2 tar.xz txz tar.zst tzst zip".fields
 
-    /// Puts something into the container, in the place of what was to be at the same path.
-    func place(_ new: Placement) {
+    /// Adds a file to the container, replacing an earlier one at the same path.
+    func place(_ new: PlacedFile) {
         if case .text(let text) = new.source, text.utf8.count > InputFile.textLimit {
             return remark(new.origin.line, new.origin.subject, .files, "it is longer than 64 KiB, and is not written")
         }
         // A file may name one large volume at thousands of paths.
-        guard placements.count < 4 * JobFiles.entryLimit else { return remarkOnExcess() }
-        guard !new.unpacks, let old = placements.firstIndex(where: { $0.target == new.target && !$0.unpacks }) else {
-            return placements.append(new)
+        guard placedFiles.count < 4 * JobFiles.entryLimit else { return remarkOnExcess() }
+        guard !new.unpacks, let old = placedFiles.firstIndex(where: { $0.target == new.target && !$0.unpacks }) else {
+            return placedFiles.append(new)
         }
-        placements[old] = new
+        placedFiles[old] = new
     }
 
     /// Stands in for a volume that begins empty and ends with the container.
     func placeScratch(at target: String, for field: Field) {
-        place(Placement(.folder, at: target, for: field))
+        place(PlacedFile(.folder, at: target, for: field))
         let reason = "it is a plain folder on disk, new for each attempt, and hides nothing that the image has there"
         remark(field.line, field.path, nil, reason)
     }
@@ -88,13 +88,13 @@ extension Draft {
         )
     }
 
-    /// What fetches a URL of http, https or `s3://BUCKET/KEY`; nil, with a remark, of any other.
-    func download(_ url: String, to target: String, for field: Field) -> Placement? {
+    /// The file for an http, https or `s3://BUCKET/KEY` URL; nil, with a remark, for any other.
+    func download(_ url: String, to target: String, for field: Field) -> PlacedFile? {
         guard !(url + target).contains(Self.index) else {
             field.remark(.index, "it is not fetched: all tasks get the same files")
             return nil
         }
-        var placement = Placement(.from(url), at: target, for: field)
+        var placement = PlacedFile(.from(url), at: target, for: field)
         if let place = StoragePlace(text: url), !place.key.isEmpty, !url.hasSuffix("/") {
             placement.login = secret("s3." + place.bucket, holding: "the key of the storage", for: field)
             return placement.login == nil ? nil : placement
@@ -142,7 +142,7 @@ extension Draft {
         }
         let (first, rest) = image.cut(at: "/")
         let host = rest != nil && (first == "localhost" || first.contains(where: ".:".contains)) ? first : "docker.io"
-        field.settle()
+        field.markHandled()
         let content = "the login, as USER:PASSWORD or Docker's config.json"
         if let name = secret(written ?? "registry." + host, holding: content, for: field) {
             set("registryLogin", .text(name))
@@ -151,7 +151,7 @@ extension Draft {
 
     // MARK: The image, disk and mail
 
-    /// Takes the words of Kubernetes and of compose; false of one that is not known.
+    /// Sets the image pull policy from a Kubernetes or Compose value; false for an unknown one.
     @discardableResult
     func setPull(_ word: String, from field: Field) -> Bool {
         switch word.lowercased() {
@@ -169,7 +169,7 @@ extension Draft {
         if bytes > 0 { set("resources.disk", .memory(bytes, at: place), because: "reserved, not enforced") }
     }
 
-    /// Mails the first of a list of addresses; returns what is left to say.
+    /// Sets mail notification to the first address of a list; returns a remark for the user, if any.
     func setMail(to list: String?, onlyOnFailure: Bool) -> String? {
         let addresses = (list ?? "").replacing(",", with: " ").fields
         guard let address = addresses.first(where: NotifyRules.isAddress) else {
@@ -189,7 +189,7 @@ extension Draft {
         if runsOnNodeFiles { covers += Self.programFolders + openFolders }
         var files = [DocumentNode]()
         var secrets = [DocumentNode]()
-        for one in placements {
+        for one in placedFiles {
             let cover = one.target == "/" ? "/" : covers.first { one.target.lies(in: $0) }
             if one.source == .folder, one.origin.line == 0, cover == one.target { continue }
             if let cover {

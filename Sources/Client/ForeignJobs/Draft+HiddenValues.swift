@@ -13,7 +13,7 @@ enum Piece {
         }
     }
 
-    /// Nil of an empty value, which tells nothing.
+    /// The variable whose value must be hidden; nil for plain text and for an empty value.
     var variable: String? { if case .value(let value, let name) = self, !value.isEmpty { name } else { nil } }
 }
 

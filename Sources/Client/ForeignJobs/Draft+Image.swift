@@ -19,35 +19,35 @@ extension Draft {
     /// Where the job's programs come from, for people.
     var software: String { runsOnNodeFiles ? "the node" : "the image" }
 
-    /// All that the job sees, for people.
-    var observation: String {
+    /// Describes the files that the job can see, for messages.
+    var visibleFiles: String {
         let base = runsOnNodeFiles ? "the node's programs, read-only" : "the image"
         let folders = openFolders + mounts.map(\.source)
         return folders.isEmpty ? base : "\(base)\(runsOnNodeFiles ? "," : "") and \(folders.joined(separator: ", "))"
     }
 
     /// Whether an absolute path is in an open or mounted folder of the node.
-    func sees(_ path: String) -> Bool { (mounts.map(\.target) + openFolders).contains { path.lies(in: $0) } }
+    func isMounted(_ path: String) -> Bool { (mounts.map(\.target) + openFolders).contains { path.lies(in: $0) } }
 
     /// Whether a container has an absolute path without a mount, as far as can be told.
-    func brings(_ path: String) -> Bool {
+    func containerHas(_ path: String) -> Bool {
         let own = "/dev /proc /sys /tmp".fields + (runsOnNodeFiles ? [] : ["/var", "/run"])
-        return (Self.programFolders + own + placements.map(\.target)).contains { path.lies(in: $0) }
+        return (Self.programFolders + own + placedFiles.map(\.target)).contains { path.lies(in: $0) }
     }
 
-    /// Says what a task sees that has no container where it comes from.
-    func remarkOnSight(line: Int, subject: String) {
+    /// Adds a remark on the files that a task can see, if the original system ran it without a container.
+    func remarkOnVisibleFiles(line: Int, subject: String) {
         guard runsOnNodeFiles else {
-            let reason = "in the original system it sees the node's files; here it sees only \(observation)"
+            let reason = "in the original system it sees the node's files; here it sees only \(visibleFiles)"
             return remark(line, subject, .paths, reason)
         }
-        remark(line, subject, nil, "it sees only \(observation)")
+        remark(line, subject, nil, "it sees only \(visibleFiles)")
         // The id of an app only looks like a path.
-        var said: Set<String> = [variable("MARATHON_APP_ID") ?? ""]
+        var reported: Set<String> = [variable("MARATHON_APP_ID") ?? ""]
         for word in (command + arguments + variables.map(\.value)).flatMap(pathWords)
-        where word.hasPrefix("/") && word.dropFirst().first?.isLetter == true && said.insert(word).inserted {
+        where word.hasPrefix("/") && word.dropFirst().first?.isLetter == true && reported.insert(word).inserted {
             let path = absolute(word, from: "/")
-            if !sees(path), !brings(path) { remark(0, word, .paths, Reason.unseen) }
+            if !isMounted(path), !containerHas(path) { remark(0, word, .paths, Reason.unseen) }
         }
     }
 

@@ -1,8 +1,8 @@
 package import JobModel
 
-// Which system a file is of. A file of Godwit is never taken for another's, however wrong it is.
+// Detects a file's format. A Godwit file is never taken for another system's, however invalid it is.
 extension Draft {
-    /// Whose script a file is; nil when it is none.
+    /// The batch system that a script is written for; nil if the file is not a script.
     static func scriptKind(of lines: [String]) -> ForeignJob.Kind? {
         func begins(_ starts: String...) -> Bool { lines.contains { line in starts.contains { line.hasPrefix($0) } } }
         let namesInterpreter = lines[0].hasPrefix("#!") && !lines[0].contains("godwit")
@@ -12,16 +12,16 @@ extension Draft {
         return begins("#PBS") ? .pbs : namesInterpreter && !looksOwn ? .slurm : nil
     }
 
-    /// Reads the file into the draft; nil when it is of no other system.
+    /// Reads the file into the draft; nil if it is not in another system's format.
     func translate(_ text: String, reader: ForeignJob.Reader) throws(DocumentProblems) -> ForeignJob.Kind? {
         let lines = text.parts(between: "\n")
         func begins(_ starts: String...) -> Bool { lines.contains { line in starts.contains { line.hasPrefix($0) } } }
         if let found = submitter.sbatch == nil ? Self.scriptKind(of: lines) : .slurm {
-            // A script without directives is of the system whose options it is given.
+            // A script without directives belongs to the system whose options were given.
             let kind = submitter.qsubOptions.isEmpty || begins("#SBATCH") ? found : .pbs
             if !(kind == .pbs ? submitter.sbatchOptions : submitter.qsubOptions).isEmpty {
-                let (wrong, right) = kind == .pbs ? ("--sbatch", "--qsub") : ("--qsub", "--sbatch")
-                refuse(.nowhere, wrong, "this is a \(kind.rawValue); use \(right)")
+                let (reportInvalid, right) = kind == .pbs ? ("--sbatch", "--qsub") : ("--qsub", "--sbatch")
+                refuse(.nowhere, reportInvalid, "this is a \(kind.rawValue); use \(right)")
             }
             guard !isService else {
                 refuseAsJob("a \(kind.rawValue)")

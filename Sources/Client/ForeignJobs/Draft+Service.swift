@@ -1,11 +1,11 @@
 import JobModel
 
-// What several systems say about a service.
+// Service settings that several formats share.
 extension Draft {
     /// Whether the file is read as a service rather than as a job.
     var isService: Bool { servicePosition != nil }
 
-    /// The port of a program that takes whichever it is given.
+    /// The port that is assigned to a program which expects a dynamic one.
     static let chosenPort = 8080
 
     /// Chooses the part of the file that this draft reads; other drafts read the rest.

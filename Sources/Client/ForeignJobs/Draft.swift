@@ -1,9 +1,9 @@
 import JobFile
 import JobModel
 
-/// The job while a file is read, with all that was remarked and all that is wrong.
+/// The job that is being built from another system's file, with the remarks and errors so far.
 final class Draft {
-    /// Stands in commands and variables for the index of the task; no text of a file has a zero byte.
+    /// The placeholder for the task index in commands and variables; no input text has a zero byte.
     static let index = "\0"
 
     let submitter: Submitter
@@ -14,12 +14,12 @@ final class Draft {
     private(set) var mounts: [(source: String, target: String, isReadOnly: Bool)] = []
     private(set) var remarks: [Remark] = []
     private(set) var problems: [DocumentProblem] = []
-    /// Why a line is as it is, by the path of its key.
+    /// The explanatory comments of the converted file, by key path.
     var reasons: [String: String] = [:]
-    /// Those that are added and those that are dropped.
+    /// The Linux capabilities under the keys `add` and `drop`.
     var capabilities: [String: Set<String>] = [:]
     /// Files, folders and secrets, in the order in which they are put into the container.
-    var placements: [Placement] = []
+    var placedFiles: [PlacedFile] = []
     /// Whether ``Submitter/secretNames`` were looked at.
     var needsSecretNames = false
     /// Whether ``Submitter/allowedFolders`` were looked at.
@@ -52,7 +52,7 @@ final class Draft {
     private var expansionBytes = 0
     private var variablePositions: [String: Int] = [:]
 
-    /// What people look for first stands at the top, and the script, which is long, at the end.
+    /// The order of the top-level keys: the most important first, and the long script last.
     private static let order = JobKey.topLevelNames(
         startingWith: """
             name function service image trigger output port instances health liveness route objective update after \
@@ -91,7 +91,7 @@ final class Draft {
         variables.append((name, value))
     }
 
-    /// Nil also of one that a secret holds.
+    /// The value of an environment variable; nil if it is unset or comes from a secret.
     func variable(_ name: String) -> String? {
         secretVariables[name] == nil ? variablePositions[name].map { variables[$0].value } : nil
     }
@@ -164,7 +164,7 @@ final class Draft {
         chooseImage()
         if !isService { chooseRecovery() }
         hideValues()
-        handOverIndex(isOnNode: isOnNode)
+        substituteTaskIndex(isOnNode: isOnNode)
         variables.removeAll { secretVariables[$0.name] != nil }
         if !command.isEmpty { set("command", .list(command.map { .text($0) }), because: reasons["command"]) }
         if !arguments.isEmpty { set("arguments", .list(arguments.map { .text($0) }), because: reasons["arguments"]) }
@@ -209,8 +209,8 @@ final class Draft {
         return parts.joined(separator: "\"$GODWIT_TASK_INDEX\"")
     }
 
-    /// Puts the index where the other system has it: a container learns it only as it starts, so a shell must do that.
-    private func handOverIndex(isOnNode: Bool) {
+    /// Substitutes the task index through a shell wrapper, because a container learns it only when it starts.
+    private func substituteTaskIndex(isOnNode: Bool) {
         let indexed = variables.filter { $0.value.contains(Self.index) && secretVariables[$0.name] == nil }
         guard !indexed.isEmpty || (command + arguments).contains(where: { $0.contains(Self.index) }) else { return }
         defer { variables.removeAll { $0.value.contains(Self.index) } }
@@ -244,12 +244,12 @@ final class Draft {
 }
 
 extension DocumentPlace {
-    /// Of the whole file.
+    /// The position of a problem that concerns the whole file.
     static let nowhere = DocumentPlace(line: 0, column: 0)
 }
 
 extension DocumentNode {
-    /// What users wrote.
+    /// A quoted scalar, for text from the user.
     static func text(_ text: String, at place: DocumentPlace = .nowhere) -> DocumentNode {
         DocumentNode(content: .scalar(text: text, isQuoted: true), place: place)
     }
@@ -273,7 +273,7 @@ extension DocumentNode {
         return .bare(mebibytes > 0 && mebibytes % 1024 == 0 ? "\(mebibytes / 1024)GiB" : "\(mebibytes)MiB", at: place)
     }
 
-    /// No less than a job can have.
+    /// A number of CPUs, raised to the minimum that a job can request.
     static func cpus(_ count: Double, at place: DocumentPlace) -> DocumentNode {
         let thousandths = Int((min(max(count, 0.01), 1e9) * 1000).rounded())
         return .bare(thousandths % 1000 == 0 ? "\(thousandths / 1000)" : "\(Double(thousandths) / 1000)", at: place)

@@ -5,13 +5,13 @@ final class Field {
     let key: String
     let path: String
     let node: DocumentNode
-    /// That of its key.
+    /// The line of its key.
     let line: Int
     private let draft: Draft
     /// Nomad writes `work_dir` in HCL and `WorkDir` in JSON.
     private let ignoresSpelling: Bool
     private var isEntered = false
-    private var isSettled = false
+    private var isHandled = false
     private lazy var children = makeChildren()
 
     init(_ node: DocumentNode, draft: Draft, ignoresSpelling: Bool = false) {
@@ -55,7 +55,7 @@ final class Field {
 
     /// The values of a mapping.
     var entries: [Field] {
-        guard case .mapping = node.content else { return wrong("keys with values") ?? [] }
+        guard case .mapping = node.content else { return reportInvalid("keys with values") ?? [] }
         isEntered = true
         return children
     }
@@ -68,20 +68,20 @@ final class Field {
     }
 
     var text: String? {
-        guard let text = node.scalar, !text.utf8.contains(0) else { return wrong("a text") }
-        isSettled = true
+        guard let text = node.scalar, !text.utf8.contains(0) else { return reportInvalid("a text") }
+        isHandled = true
         return node.isNull ? "" : text
     }
 
-    var texts: [String] { isList ? elements.compactMap(\.text) : wrong("a list") ?? [] }
+    var texts: [String] { isList ? elements.compactMap(\.text) : reportInvalid("a list") ?? [] }
     var count: Int? {
-        text.flatMap { wholeNumber($0.hasSuffix(".0") ? String($0.dropLast(2)) : $0) ?? wrong("a whole number") }
+        text.flatMap { wholeNumber($0.hasSuffix(".0") ? String($0.dropLast(2)) : $0) ?? reportInvalid("a whole number") }
     }
-    var number: Double? { text.flatMap { decimalNumber($0).flatMap { $0 < 0 ? nil : $0 } ?? wrong("a number") } }
+    var number: Double? { text.flatMap { decimalNumber($0).flatMap { $0 < 0 ? nil : $0 } ?? reportInvalid("a number") } }
 
     var flag: Bool? {
         let words = ["true": true, "yes": true, "on": true, "false": false, "no": false, "off": false]
-        return text.flatMap { words[$0.lowercased()] ?? wrong("true or false") }
+        return text.flatMap { words[$0.lowercased()] ?? reportInvalid("true or false") }
     }
 
     /// A quantity of Kubernetes; nil also for 0.
@@ -93,16 +93,16 @@ final class Field {
         guard let text else { return nil }
         let suffix = String(text.reversed().prefix(while: \.isLetter).reversed())
         guard let unit = units[suffix], let number = decimalNumber(String(text.dropLast(suffix.count))), number >= 0
-        else { return wrong("a quantity such as 2, 500m or 512Mi") }
+        else { return reportInvalid("a quantity such as 2, 500m or 512Mi") }
         return number > 0 ? number * unit : nil
     }
 
     /// Reports that something else was expected.
-    func wrong<Value>(_ expected: String) -> Value? {
-        if !isSettled || node.scalar != nil, !draft.problems.suffix(1).contains(where: { $0.path == path }) {
+    func reportInvalid<Value>(_ expected: String) -> Value? {
+        if !isHandled || node.scalar != nil, !draft.problems.suffix(1).contains(where: { $0.path == path }) {
             draft.refuse(place, path, "expected \(expected), found \(node.kindText.prefix(80))")
         }
-        isSettled = true
+        isHandled = true
         return nil
     }
 
@@ -128,16 +128,16 @@ final class Field {
 
     // MARK: What is not read
 
-    /// Says that this part, with all that it holds, means nothing beyond what was read.
-    func settle() { isSettled = true }
+    /// Marks this field and its children as handled, so that they get no remark.
+    func markHandled() { isHandled = true }
 
-    /// Says what becomes of this part, with all that it holds.
+    /// Adds a remark that covers this field and its children.
     func remark(_ difference: Difference?, _ reason: String) {
-        isSettled = true
+        isHandled = true
         draft.remark(line, path, difference, reason)
     }
 
-    /// Remarks on all that was not read: as the table says, or as unknown.
+    /// Adds a remark for each unread field: its entry in `omissions`, or that it is unknown.
     func remarkOnRest(_ omissions: [Omission]) {
         var table: [String: Omission] = [:]
         for omission in omissions { for key in omission.keys.fields { table[spelled(key)] = omission } }
@@ -145,7 +145,7 @@ final class Field {
     }
 
     private func remarkOnRest(_ table: [String: Omission], parent: String) {
-        guard !isSettled, !node.isNull else { return }
+        guard !isHandled, !node.isNull else { return }
         guard !isEntered else {
             for child in children { child.remarkOnRest(table, parent: isList ? parent : key) }
             return
@@ -156,7 +156,7 @@ final class Field {
                 key.hasPrefix("x-") ? Reason.bookkeeping : Reason.unknown
             )
         }
-        // Programs write every key; one that is empty or off asks for nothing that could be missed.
+        // Generated files list every key. Dropping one that is empty or false changes nothing.
         let isOff = node.scalar.map { ["", "false"].contains($0.lowercased()) } ?? children.isEmpty
         guard isOff else { return remark(omission.difference, omission.reason) }
         remark(nil, "it is empty or off, and is left out")

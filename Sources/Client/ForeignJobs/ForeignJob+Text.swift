@@ -62,7 +62,7 @@ extension ForeignJob {
 
     private static func quoted(_ text: String) -> String { escaped(yamlScalar(text, isQuoted: true)) }
 
-    /// With what terminals act on, and what is tidied when a saved file is read, written as YAML escapes it.
+    /// Escapes, in YAML syntax, control characters and those that reading a saved file would normalize.
     private static func escaped(_ text: String) -> String {
         var result = ""
         for scalar in text.unicodeScalars {

@@ -1,8 +1,8 @@
 package import JobModel
 
-/// A job file of another system as a job of Godwit, with all that differs.
+/// Another system's job file converted to a Godwit job, with remarks on every difference.
 package struct ForeignJob: Sendable {
-    /// Where a file comes from, as people call it.
+    /// The format of a file; the raw value is its name in messages.
     package enum Kind: String, Sendable {
         case slurm = "Slurm script"
         case pbs = "PBS script"
@@ -28,7 +28,7 @@ package struct ForeignJob: Sendable {
     package let needsAllowedFolders: Bool
     /// A valid job document; the places are those in the foreign file.
     let document: DocumentNode
-    /// Why a line is as it is, by the path of its key.
+    /// The explanatory comments of the converted file, by key path.
     let reasons: [String: String]
 
     /// The keys that agents of 0.4.0 do not know; without them a job runs as it did there.
@@ -41,7 +41,7 @@ package struct ForeignJob: Sendable {
         return !isCertain && Draft.scriptKind(of: text.parts(between: "\n")) == nil ? nil : text
     }
 
-    /// Translates a file; nil when it is of no other system.
+    /// Converts a file; nil if it is not in another system's format.
     ///
     /// - Throws: what is wrong with the file, or keeps it from becoming a job at all. When it lacks nothing but an
     ///   image, that is one problem with the path `image` and line 0.
@@ -66,7 +66,7 @@ package struct ForeignJob: Sendable {
     /// Whether the job has a top-level key such as `user` or `notify`.
     package func has(_ key: String) -> Bool { document[key] != nil }
 
-    /// Whether the job runs in turns, so that a second one would double each of them.
+    /// Whether the job has a schedule, so that submitting it twice would duplicate every run.
     package var isScheduled: Bool { has("schedule") }
 
     /// What would change the result and is not among `accepted`, each once, in the order of the file.
@@ -118,11 +118,11 @@ package struct Submitter {
     package var isStandardInput = false
     /// The absolute path of the folder that holds the file.
     package var fileFolder = "/"
-    /// The absolute path of the folder in which the user stands.
+    /// The user's working directory, as an absolute path.
     package var folder = "/"
-    /// Takes the place of the file's own.
+    /// Overrides the image that the file names.
     package var image: Image?
-    /// The cluster's, for a file that names none.
+    /// The cluster's default image, for a file that names none.
     package var defaultImage: Image?
     /// Whether the cluster recovers scripts from their checkpoints unless they say otherwise.
     package var restoresScripts = false
@@ -146,9 +146,9 @@ package struct Submitter {
     package var sbatch: SbatchCall?
     /// Whether the job is printed instead of submitted, so that it must not hold the whole environment.
     package var isPrinted = false
-    /// For a script.
+    /// Applies only to batch scripts.
     package var umask = 0o022
-    /// For a script.
+    /// Applies only to batch scripts.
     package var arguments: [String] = []
     /// As `uid:gid`.
     package var user = "0:0"
@@ -162,7 +162,7 @@ package struct Submitter {
     package var hasEnvironmentFile = false
     /// The user's variables.
     package var environment: (String) -> String? = { _ in nil }
-    /// The names of all of them.
+    /// The names of the user's environment variables.
     package var environmentNames: [String] = []
     package var files = Files()
     /// The content of a file of the user's by its absolute path; nil when it cannot be read.

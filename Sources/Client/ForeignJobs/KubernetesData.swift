@@ -15,7 +15,7 @@ final class KubernetesData {
         /// How the names of its stored secrets begin.
         var start: String { "\(isSecret ? "" : "config.")\(name)." }
 
-        /// Why nothing comes of it, with the remedy.
+        /// The message for a ConfigMap or Secret whose keys are unknown, with the remedy.
         var lack: String {
             "its keys are not known; store each with 'godwit secret set \(start.prefix(128))KEY', and 'job submit' "
                 + "finds them"
@@ -50,14 +50,14 @@ final class KubernetesData {
         return Store(isSecret: isSecret, name: name, entries: entries)
     }
 
-    /// Those of its document, else those that the user has stored; nil when there is neither.
+    /// The keys from its document, or else from the user's stored secrets; nil if there are neither.
     private func keys(of store: Store) -> [String]? {
         if let entries = store.entries { return entries.map(\.key) }
         let stored = draft.storedKeys(after: store.start)
         return stored.isEmpty ? nil : stored
     }
 
-    private func value(_ key: String, in store: Store, for field: Field) -> Placement.Source? {
+    private func value(_ key: String, in store: Store, for field: Field) -> PlacedFile.Source? {
         guard !store.isSecret, let entries = store.entries else {
             return draft.secret(store.start + key, for: field).map { .secret($0) }
         }
@@ -71,7 +71,7 @@ final class KubernetesData {
 
     // MARK: Variables
 
-    private func setVariable(_ name: String, to source: Placement.Source?) {
+    private func setVariable(_ name: String, to source: PlacedFile.Source?) {
         if case .text(let text) = source { draft.setVariable(name, text) }
         if case .secret(let secret) = source { draft.setVariable(name, toSecret: secret) }
     }
@@ -88,7 +88,7 @@ final class KubernetesData {
     /// Reads a `secretKeyRef` or `configMapKeyRef`.
     func setVariable(_ name: String, from reference: Field) {
         let store = store(reference, isSecret: reference.key == "secretKeyRef")
-        guard let key = reference["key"]?.text ?? reference.wrong("a name and a key") else { return }
+        guard let key = reference["key"]?.text ?? reference.reportInvalid("a name and a key") else { return }
         setVariable(name, to: value(key, in: store, for: reference))
     }
 
@@ -120,7 +120,7 @@ final class KubernetesData {
                 place(reference, part: path, at: target, for: mount)
             } else if volume.node.pairs.allSatisfy({ ["name", "emptyDir"].contains($0.key.text) }) {
                 let empty = volume["emptyDir"]
-                empty?.settle()
+                empty?.markHandled()
                 // The way in which pods enlarge /dev/shm; without a limit it is as large as their memory, as here.
                 if absolute(target, from: "/") == "/dev/shm", empty?["medium"]?.text == "Memory" {
                     if let field = empty?["sizeLimit"], let bytes = field.quantity {
@@ -132,7 +132,7 @@ final class KubernetesData {
                     draft.placeScratch(at: target, for: mount)
                 }
             } else {
-                volume.settle()
+                volume.markHandled()
                 mount.remark(.volumes, Reason.volumes)
             }
             parts[name, default: []].append(path)
@@ -157,13 +157,13 @@ final class KubernetesData {
         }
         let shown = items.filter { absolute($0.path, from: "/").lies(in: part) }
         if !shown.contains(where: { absolute($0.path, from: "/") == part }) {
-            draft.place(Placement(.folder, at: target, for: mount))
+            draft.place(PlacedFile(.folder, at: target, for: mount))
             draft.remark(mount.line, mount.path, nil, "its files hide nothing else that the image has in the folder")
         }
         for item in shown {
             guard let source = value(item.key, in: store, for: mount) else { continue }
             let rest = absolute(item.path, from: "/").dropFirst(part.count)
-            var placement = Placement(source, at: target + "/" + rest, for: mount)
+            var placement = PlacedFile(source, at: target + "/" + rest, for: mount)
             placement.isReadableByAll = draft.isService && isReadableByAll(mode: item.mode)
             if case .text = source {
                 placement.isExecutable = isExecutable(mode: item.mode)

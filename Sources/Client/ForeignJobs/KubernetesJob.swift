@@ -112,7 +112,7 @@ struct KubernetesJob {
         CronDialect.kubernetes.read(when, into: draft)
         let policy = turns["concurrencyPolicy"]
         let overlap = ["Allow": "allow", "Forbid": "skip", "Replace": "replace"][policy?.text ?? "Allow"]
-        if let overlap = overlap ?? policy?.wrong("Allow, Forbid or Replace") {
+        if let overlap = overlap ?? policy?.reportInvalid("Allow, Forbid or Replace") {
             draft.set("schedule.overlap", .bare(overlap), because: policy == nil ? "the default there" : nil)
         }
         if let late = turns["startingDeadlineSeconds"], let seconds = late.count {
@@ -188,7 +188,7 @@ struct KubernetesJob {
     private func readVariables(of container: Field, data: KubernetesData, facts: [String: String]) {
         for entry in container["envFrom"]?.elements ?? [] { data.setVariables(from: entry) }
         for entry in container["env"]?.elements ?? [] {
-            guard let name = entry["name"]?.text ?? entry.wrong("a name and a value") else { continue }
+            guard let name = entry["name"]?.text ?? entry.reportInvalid("a name and a value") else { continue }
             guard let source = entry["valueFrom"] else {
                 draft.setVariable(name, expanded(entry["value"]?.text ?? "").text)
                 continue
@@ -198,7 +198,7 @@ struct KubernetesJob {
                 data.setVariable(name, from: reference)
             } else if let value = path.flatMap({ facts[$0] }) {
                 draft.setVariable(name, value)
-                source.settle()
+                source.markHandled()
             } else if path == "metadata.namespace" {
                 draft.setVariable(name, "default")
                 source.remark(nil, "the file names no namespace, so \(name) is 'default'")
@@ -209,7 +209,7 @@ struct KubernetesJob {
     }
 
     private func read(container: Field) {
-        container["name"]?.settle()
+        container["name"]?.markHandled()
         // Kubernetes only lists a port that is not the host's.
         for port in container["ports"]?.elements ?? [] where !draft.isService {
             port.remark(port["hostPort"] == nil ? nil : .ports, Reason.ports)
@@ -223,7 +223,7 @@ struct KubernetesJob {
             }
         }
         if let field = container["imagePullPolicy"], let word = field.text, !draft.setPull(word, from: field) {
-            let _: Bool? = field.wrong("Always, IfNotPresent or Never")
+            let _: Bool? = field.reportInvalid("Always, IfNotPresent or Never")
         }
         draft.command = container["command"]?.texts.map(expanded).map(draft.word) ?? []
         draft.arguments = container["args"]?.texts.map(expanded).map(draft.word) ?? []

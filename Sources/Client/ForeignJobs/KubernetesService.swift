@@ -49,7 +49,7 @@ struct KubernetesService {
             let container = containers.first
         else { return draft.refuse(root.place, "spec", "there is no container; add template.spec.containers") }
         for other in containers.dropFirst() { other.remark(.containers, Reason.containers) }
-        root["apiVersion"]?.settle()
+        root["apiVersion"]?.markHandled()
         draft.name = name(of: root)
         draft.project = "kubernetes/" + (root["metadata"]?["namespace"]?.text ?? "default")
         root["metadata"]?["labels"]?.copyAsLabels()
@@ -87,7 +87,7 @@ struct KubernetesService {
     }
 
     private func finish(_ document: Field) {
-        document["apiVersion"]?.settle()
+        document["apiVersion"]?.markHandled()
         _ = name(of: document)
         document.remarkOnRest(Self.omissions)
     }
@@ -149,7 +149,7 @@ struct KubernetesService {
                     "inside the cluster, connect to port \(inner) instead of \(outer)"
                 )
             }
-            entry.settle()
+            entry.markHandled()
         }
         if type == "LoadBalancer" {
             readAnnotations(of: service)
@@ -169,7 +169,7 @@ struct KubernetesService {
     }
 
     private func read(containerPort entry: Field) {
-        defer { entry.settle() }
+        defer { entry.markHandled() }
         let isFirst =
             entry["protocol"]?.text ?? "TCP" == "TCP"
             && entry["containerPort"]?.count.map { draft.claimPort($0) } == true
@@ -218,7 +218,7 @@ struct KubernetesService {
                 let backend = entry["backend"]?["service"]
                 let target = backend?["name"]?.text
                 let path = entry["path"]?.text ?? "/"
-                backend?.settle()
+                backend?.markHandled()
                 if let type = entry["pathType"], type.text == "Exact" {
                     type.remark(.ports, "paths below it are routed too")
                 }
@@ -326,7 +326,7 @@ target = socket["port"]
 
     private func read(scaler: Field) {
         guard let spec = scaler["spec"] else { return }
-        spec["scaleTargetRef"]?.settle()
+        spec["scaleTargetRef"]?.markHandled()
         let bounds = [("min", spec["minReplicas"]), ("max", spec["maxReplicas"])]
         draft.set("instances", .mapping(bounds.map { ($0, .bare("\($1?.count ?? 1)", at: ($1 ?? spec).place)) }))
         var percent = spec["targetCPUUtilizationPercentage"]?.count
@@ -335,7 +335,7 @@ target = socket["port"]
                 let value = metric["resource"]?["target"]?["averageUtilization"]
             {
                 percent = value.count
-                metric.settle()
+                metric.markHandled()
             } else {
                 metric.remark(.limits, "only CPU utilization is followed")
             }

@@ -36,7 +36,7 @@ extension MesosJob {
             let healthy = strategy["minimumHealthCapacity"]?.number
             let over = strategy["maximumOverCapacity"]?.number
             let unavailable = Int(count - (count * min(healthy ?? 1, 1)).rounded(.up))
-            // With no room either way, Marathon starts one more instance.
+            // If neither surge nor unavailability is allowed, Marathon starts one more instance.
             draft.setUpdate(
                 surge: max(Int(count * min(over ?? 1, 1)), unavailable == 0 ? 1 : 0),
                 unavailable: unavailable
@@ -54,7 +54,7 @@ extension MesosJob {
             container?["portMappings"], container?["docker"]?["portMappings"], root["portDefinitions"], root["ports"],
         ]
         let ports = lists.compactMap { $0?.elements }.first { !$0.isEmpty } ?? []
-        for list in lists { list?.settle() }
+        for list in lists { list?.markHandled() }
         for other in ports.dropFirst() {
             other.remark(.ports, "a service has one port; this one is not passed on or routed")
         }
@@ -109,7 +109,7 @@ extension MesosJob {
         guard check["portIndex"]?.count ?? 0 == 0 else {
             return check.remark(.health, "only the first port is checked")
         }
-        check["path"]?.settle()
+        check["path"]?.markHandled()
         let port = check["port"]?.count
         let failures = check["maxConsecutiveFailures"]?.count
         let interval = seconds(check["intervalSeconds"]) ?? .seconds(60)

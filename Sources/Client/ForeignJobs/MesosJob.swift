@@ -143,7 +143,7 @@ struct MesosJob {
             if volume["secret"] != nil, let path = volume["containerPath"]?.text {
                 let target = absolute(path, from: MesosSandbox.folder)
                 if let name = sandbox.secret(of: volume) {
-                    draft.place(Placement(.secret(name), at: target, for: volume))
+                    draft.place(PlacedFile(.secret(name), at: target, for: volume))
                 }
                 continue
             }
@@ -155,7 +155,7 @@ struct MesosJob {
             }
             draft.mount(source, at: target, isReadOnly: volume["mode"]?.text?.uppercased() == "RO")
         }
-        if !draft.has("image") { draft.remarkOnSight(line: 0, subject: "") }
+        if !draft.has("image") { draft.remarkOnVisibleFiles(line: 0, subject: "") }
         draft.remarkOnVariables(beginningWith: ["MESOS_", "mesos_", "MARATHON_", "CHRONOS_", "PORT"])
         root.remarkOnRest(
             Self.omissions + (draft.isService ? Self.serviceOmissions : []) + [

@@ -10,7 +10,7 @@ struct MesosSandbox {
 
     /// Makes the sandbox and reads `uris` and `fetch`; the image and the command must be known.
     func read(isChronos: Bool) {
-        draft.place(Placement(.folder, at: Self.folder))
+        draft.place(PlacedFile(.folder, at: Self.folder))
         draft.setVariable("MESOS_SANDBOX", Self.folder)
         if !draft.has("image") { draft.set("workingDirectory", .text(Self.folder)) }
         // Marathon's API writes the same files under both keys.
@@ -20,7 +20,7 @@ struct MesosSandbox {
             fetch(uri.text ?? "", name: nil, extracts: true, isExecutable: false, for: uri)
         }
         for entry in entries {
-            guard let uri = entry["uri"]?.text ?? entry.wrong("a uri") else { continue }
+            guard let uri = entry["uri"]?.text ?? entry.reportInvalid("a uri") else { continue }
             _ = entry["cache"]?.flag
             let name = entry["destPath", "outputFile", "output_file"]?.text.flatMap { $0.isEmpty ? nil : $0 }
             let extracts = entry["extract"]?.flag ?? true
@@ -30,7 +30,7 @@ struct MesosSandbox {
             }
             fetch(uri, name: name, extracts: extracts, isExecutable: isExecutable == true, for: entry)
         }
-        if draft.has("image"), draft.placements.count > 1, let type = root["container"]?["type"],
+        if draft.has("image"), draft.placedFiles.count > 1, let type = root["container"]?["type"],
             type.text?.uppercased() == "MESOS"
         {
             type.remark(
@@ -57,7 +57,7 @@ struct MesosSandbox {
         if isOpened, !unpacks, name.hasSuffix(".gz") {
             field.remark(.files, "it stays packed: only tar and zip do not")
         }
-        // There the archive stays beside its content, which here takes a second download.
+        // Mesos keeps the archive beside its unpacked content, which takes a second download here.
         if !unpacks || (draft.command + draft.arguments).contains(where: { $0.contains(name) }) {
             draft.place(placement)
         } else {
@@ -72,7 +72,7 @@ struct MesosSandbox {
     /// The `source` of the entry of `secrets` that `{"secret": NAME}` names.
     func source(of use: Field) -> String? {
         let key = use["secret"]?.text
-        root["secrets"]?.settle()
+        root["secrets"]?.markHandled()
         if let source = key.flatMap({ root.node["secrets"]?[$0]?["source"]?.scalar }) { return source }
         use.remark(.secrets, "it names no entry of secrets that has a source, and is left out")
         return nil

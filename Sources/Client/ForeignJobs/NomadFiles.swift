@@ -16,12 +16,12 @@ struct NomadFiles {
         // Without a root of its own a task starts in a folder that it may write, beside `alloc`.
         root = isContainer || driver == "exec" ? "/" : "/task"
         let folders = [("TASK", "local"), ("SECRETS", "secrets"), ("ALLOC", "../alloc")]
-        if root != "/" { draft.place(Placement(.folder, at: root)) }
+        if root != "/" { draft.place(PlacedFile(.folder, at: root)) }
         for (name, folder) in folders {
             draft.setVariable("NOMAD_\(name)_DIR", absolute(folder, from: root))
-            draft.place(Placement(.folder, at: absolute(folder, from: root)))
+            draft.place(PlacedFile(.folder, at: absolute(folder, from: root)))
         }
-        for folder in ["/alloc/data", "/alloc/tmp"] { draft.place(Placement(.folder, at: folder)) }
+        for folder in ["/alloc/data", "/alloc/tmp"] { draft.place(PlacedFile(.folder, at: folder)) }
     }
 
     /// Places artifacts and templates, also where Docker's `volumes` show them.
@@ -59,7 +59,7 @@ struct NomadFiles {
                 continue
             }
             unused.remove(name)
-            for key in ["name", "type"] { volume[key]?.settle() }
+            for key in ["name", "type"] { volume[key]?.markHandled() }
             if let mode = mount["propagation_mode"], !["", "private"].contains(mode.text) {
                 mode.remark(.volumes, "later mounts are not passed on")
             }
@@ -75,19 +75,19 @@ struct NomadFiles {
     func program(_ name: String, for field: Field) -> String {
         let paths = [absolute(name, from: absolute("local", from: root)), absolute(name, from: root)]
         for path in paths {
-            guard var one = draft.placements.first(where: { $0.target == path && !$0.unpacks && $0.source != .folder })
+            guard var one = draft.placedFiles.first(where: { $0.target == path && !$0.unpacks && $0.source != .folder })
             else { continue }
             one.isExecutable = true
             draft.place(one)
             return path
         }
-        if draft.placements.contains(where: \.unpacks), !["/", "local/"].contains(where: name.hasPrefix) {
+        if draft.placedFiles.contains(where: \.unpacks), !["/", "local/"].contains(where: name.hasPrefix) {
             field.remark(name.contains("/") ? .paths : nil, "it is not looked for in archives; write local/NAME then")
         }
         return name
     }
 
-    private func show(_ all: [Placement], below source: String, at target: String, for volume: Field) {
+    private func show(_ all: [PlacedFile], below source: String, at target: String, for volume: Field) {
         let shown = all.filter { $0.target.lies(in: source) }
         guard !shown.isEmpty, !all.contains(where: { $0.unpacks && source.lies(in: $0.target) && source != $0.target })
         else { return volume.remark(.volumes, "only whole artifacts and templates can be shown at another path") }
@@ -110,8 +110,8 @@ struct NomadFiles {
     // MARK: Artifacts
 
     /// As go-getter reads a source.
-    private func artifact(_ field: Field) -> Placement? {
-        guard let source = field["source", "getter_source"].map(job.pieces) ?? field.wrong("a source") else {
+    private func artifact(_ field: Field) -> PlacedFile? {
+        guard let source = field["source", "getter_source"].map(job.pieces) ?? field.reportInvalid("a source") else {
             return nil
         }
         // The query is hidden, and a login in front of the host is not copied.
@@ -187,7 +187,7 @@ struct NomadFiles {
 
     // MARK: Templates
 
-    private func template(_ field: Field) -> Placement? {
+    private func template(_ field: Field) -> PlacedFile? {
         guard let data = field["data", "embedded_tmpl"]?.text, !data.isEmpty,
             let destination = field["destination", "dest_path"]
         else {
@@ -201,7 +201,7 @@ struct NomadFiles {
             return nil
         }
         if field["env", "envvars"]?.flag == true { setVariables(text, of: field) }
-        var placement = Placement(.text(text), at: target, for: field)
+        var placement = PlacedFile(.text(text), at: target, for: field)
         placement.isExecutable = field["perms"]?.text.flatMap { Int($0, radix: 8) }.map { $0 & 0o111 != 0 } ?? false
         return placement
     }

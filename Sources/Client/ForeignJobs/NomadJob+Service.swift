@@ -107,7 +107,7 @@ extension NomadJob {
         let interval = time(check["interval"])
         let timeout = time(check["timeout"])
         let grace = time(restart?["grace"])
-        restart?.settle()
+        restart?.markHandled()
         for key in limit > 0 ? ["health", "liveness"] : ["health"] {
             guard draft.setProbe(key, probe, port: port, for: check) else { return }
             draft.setTiming(
@@ -138,6 +138,6 @@ extension NomadJob {
     /// JSON has nanoseconds.
     func time(_ field: Field?) -> Duration? {
         guard let field, let text = field.text else { return nil }
-        return Int64(text).map { .nanoseconds($0) } ?? (try? Duration(text: text)) ?? field.wrong("a duration")
+        return Int64(text).map { .nanoseconds($0) } ?? (try? Duration(text: text)) ?? field.reportInvalid("a duration")
     }
 }

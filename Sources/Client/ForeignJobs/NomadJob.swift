@@ -48,12 +48,12 @@ struct NomadJob {
         let groups = job["group", "task_groups"]?.elements ?? []
         let group = (draft.isService ? draft.chooseService(among: groups) : groups.first) ?? job
         let tasks = group["task", "tasks"]?.elements ?? []
-        // Those with a lifecycle only attend the main one.
+        // Tasks with a `lifecycle` are init or sidecar tasks.
         guard let task = tasks.first(where: { $0["lifecycle"] == nil }) ?? tasks.first else {
             return draft.refuse(job.place, job.path, "the job has no task; add a group with one")
         }
         for other in groups where other !== group {
-            if draft.isService { other.settle() } else { other.remark(.containers, Reason.containers) }
+            if draft.isService { other.markHandled() } else { other.remark(.containers, Reason.containers) }
         }
         for other in tasks where other !== task { other.remark(.containers, Reason.containers) }
         draft.name = (job["id"] ?? job["name"])?.text ?? ""
@@ -82,7 +82,7 @@ struct NomadJob {
         for constraint in [job, group, task].flatMap({ $0["constraint", "constraints"]?.elements ?? [] }) {
             let words = Set(constraint.node.pairs.compactMap(\.value.scalar)).subtracting(["="])
             // Every node runs Linux.
-            if words == ["${attr.kernel.name}", "linux"] { constraint.settle() }
+            if words == ["${attr.kernel.name}", "linux"] { constraint.markHandled() }
         }
         if draft.isService {
             readService(job: job, group: group, task: task, isSystem: type == "system")
@@ -174,7 +174,7 @@ struct NomadJob {
             }
             if !draft.has("workingDirectory") { draft.set("workingDirectory", .text(files.root)) }
             if ["exec", "raw_exec"].contains(driver?.text) {
-                draft.remarkOnSight(line: driver?.line ?? 0, subject: driver?.path ?? "")
+                draft.remarkOnVisibleFiles(line: driver?.line ?? 0, subject: driver?.path ?? "")
             } else {
                 (driver ?? task).remark(.unknown, "of drivers docker, podman, exec and raw_exec are known")
             }

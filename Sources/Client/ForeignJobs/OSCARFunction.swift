@@ -31,7 +31,7 @@ struct OSCARFunction {
         guard let service = draft.chooseService(among: all) else {
             return draft.refuse(root.place, "functions", "there is no service in its list `oscar`")
         }
-        for other in all where other !== service { other.settle() }
+        for other in all where other !== service { other.markHandled() }
         draft.name = service["name"]?.text ?? service.key
         service["image"]?.copy(to: "image")
         if let secret = service["image_pull_secrets"]?.elements.first {
@@ -50,7 +50,7 @@ struct OSCARFunction {
             return draft.refuse(service.place, "script", "the service has no script; name its file")
         }
         let file = absolute(path, from: draft.submitter.fileFolder)
-        draft.place(Placement(.from(file), at: Self.scriptPath, for: field))
+        draft.place(PlacedFile(.from(file), at: Self.scriptPath, for: field))
         // OSCAR runs it with sh, whatever its first line says.
         guard !draft.has("trigger") else { return draft.command = ["/bin/sh", Self.scriptPath] }
         draft.command = ["/bin/sh", "-c", "exec /bin/sh \(Self.scriptPath) > \"$TMP_OUTPUT_DIR/stdout\""]
@@ -83,7 +83,7 @@ struct OSCARFunction {
             if let value = entry.text { draft.setVariable(entry.key, value) }
         }
         for entry in service["environment"]?["secrets", "Secrets"]?.entries ?? [] {
-            entry.settle()
+            entry.markHandled()
             guard let name = draft.secret("\(draft.name).\(entry.key)", holding: "it, which is not copied", for: entry)
             else { continue }
             draft.setVariable(entry.key, toSecret: name)

@@ -173,13 +173,13 @@ struct PBSScript {
         if let folder = options["d"] ?? options["w"] {
             script.folder = absolute(folder.value, from: script.folder)
             script.set("PBS_O_WORKDIR", to: script.folder)
-            return script.see(script.folder)
+            return script.mountFolder(script.folder)
         }
         let target = ScriptSurvey(script: script).uses(of: "cd").first?.words.dropFirst().first
         guard script.folder != draft.submitter.environment("HOME"),
             target?.first(where: { $0 != "\"" }).map({ "$/~".contains($0) }) != true
         else { return }
-        if let home = draft.submitter.environment("HOME"), draft.sees(home) { return script.folder = home }
+        if let home = draft.submitter.environment("HOME"), draft.isMounted(home) { return script.folder = home }
         let reason =
             "in PBS the script starts in your home folder, which it does not see here; add #PBS -d with a folder"
         draft.remark(0, "", .paths, reason)
@@ -214,7 +214,7 @@ struct PBSScript {
             path += (options["t"] == nil ? "." : "-") + task
         }
         let parts = path.parts(between: "\0")
-        script.see(folderOf: parts[0])
+        script.mountFolder(folderOf: parts[0])
         return .init(
             word: Draft.word(path),
             shown: parts.joined(separator: "$GODWIT_TASK_INDEX"),

@@ -1,10 +1,10 @@
-/// Something of a foreign file that is not carried over as it is.
+/// A note on a part of another system's file that is not converted exactly.
 package struct Remark: Sendable, Equatable {
-    /// From 1; 0 of the whole file.
+    /// The line number, from 1; 0 for the whole file.
     package var line: Int
-    /// The key, directive or word as the file has it; empty of the whole file.
+    /// The key, directive or word as written; empty for the whole file.
     package var subject: String
-    /// Nil when the result is the same without it.
+    /// How the job's behaviour changes; nil if the remark is only informative.
     package var difference: Difference?
     /// What happens instead, without a full stop.
     package var reason: String
@@ -25,7 +25,7 @@ extension Remark {
     package init(note: String) { self.init(line: 0, subject: "", difference: nil, reason: note) }
 }
 
-/// The ways in which a job can do something else than where it comes from; users accept them by these names.
+/// The ways in which a converted job can behave differently; users accept them by these names.
 package enum Difference: String, Sendable, CaseIterable {
     case access, containers, dependency, documents, files, health, index, limits, network, nodes, paths, placement,
         ports
@@ -33,7 +33,7 @@ package enum Difference: String, Sendable, CaseIterable {
     case variables, volumes
 }
 
-/// What is said of keys or options that are left out.
+/// The remark for a group of unsupported keys or options.
 struct Omission: Sendable {
     /// Separated by spaces; `parent.key` holds only below that parent.
     let keys: String

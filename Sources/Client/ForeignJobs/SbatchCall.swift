@@ -18,7 +18,7 @@ package struct SbatchCall: Sendable {
     package static let commands = ["sbatch", "squeue", "sacct", "scancel", "sinfo", "srun", "scontrol", "sacctmgr"]
 
     /// The options that have an effect.
-    package static var supportedOptions: [String] { (SlurmScript.carried + SlurmScript.ofThisCluster).sorted() }
+    package static var supportedOptions: [String] { (SlurmScript.carried + SlurmScript.clusterOptions).sorted() }
 
     /// The words of the command line before the script.
     let options: [String]
@@ -29,7 +29,7 @@ package struct SbatchCall: Sendable {
     package var path = ""
     /// Makes the job's name in Godwit unique.
     package var suffix = ""
-    /// Those of `srun` are not files.
+    /// Where the standard streams go; `srun` does not use files.
     package var streams = Streams.files
     /// The user's live jobs of the same name, for `--dependency=singleton`.
     package var namesakes: [String] = []
@@ -47,7 +47,7 @@ package var program = ""
         self.clock = clock
     }
 
-    /// What the names in Godwit of all jobs with this name begin with.
+    /// The common prefix of the Godwit names of all jobs with this Slurm name.
     package static func namePrefix(of name: String) -> String { label(from: String(label(from: name).prefix(54))) }
 
     /// Divides a command line into the options, each with its words, and what follows them.

@@ -11,7 +11,7 @@ struct ScriptSurvey {
         aprun ibrun
         """.fields
     private static let ofContainers = "singularity apptainer shifter enroot docker podman".fields
-    /// Words behind which a command begins.
+    /// Shell keywords and wrappers that are followed by a command.
     private static let openers = "if then else elif do while until time exec eval nohup srun ! {".fields
 
     private static let needsBash =
@@ -36,9 +36,9 @@ struct ScriptSurvey {
 
     func remark() {
         let code = code
-        var said: Set<String> = []
+        var reported: Set<String> = []
         func say(_ line: Int, _ subject: String, _ difference: Difference?, _ reason: String) {
-            if said.insert(subject).inserted { draft.remark(line, subject, difference, reason) }
+            if reported.insert(subject).inserted { draft.remark(line, subject, difference, reason) }
         }
         let assigned = Set(code.flatMap { assignedNames(in: $0.text) })
         let given = draft.submitter.arguments.map { (line: 0, text: $0) }
@@ -82,11 +82,11 @@ struct ScriptSurvey {
             }
         }
         for (line, text) in code + given {
-            for path in paths(in: text, assigned: assigned) where !draft.sees(path.resolved) {
+            for path in paths(in: text, assigned: assigned) where !draft.isMounted(path.resolved) {
                 say(line, path.written, .paths, Reason.unseen)
             }
         }
-        draft.remark(0, "", nil, "the script sees \(draft.observation)")
+        draft.remark(0, "", nil, "the script sees \(draft.visibleFiles)")
     }
 
     /// The words of each command of a line, and once more without each word that only opens it.
@@ -129,7 +129,7 @@ struct ScriptSurvey {
             if path == ".." || path.hasPrefix("../") { return (word, absolute(path, from: script.folder)) }
             guard path.hasPrefix("/"), path.dropFirst().first?.isLetter == true else { return nil }
             let resolved = absolute(path, from: "/")
-            return draft.brings(resolved) ? nil : (word, resolved)
+            return draft.containerHas(resolved) ? nil : (word, resolved)
         }
     }
 }

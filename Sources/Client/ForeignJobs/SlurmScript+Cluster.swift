@@ -3,8 +3,8 @@ import SlurmCLI
 
 // What only Godwit's own `sbatch` carries over, because it is about this cluster.
 extension SlurmScript {
-    /// `sbatch` acts on those from `wrap` on before and after the conversion.
-    static let ofThisCluster = """
+    /// The options that refer to this cluster; `sbatch` itself handles `wrap` and those after it.
+    static let clusterOptions = """
         partition account reservation nice priority comment constraint nodelist dependency kill-on-invalid-dep begin \
         hold deadline wrap container-image clusters parsable quiet verbose wait test-only
         """.fields

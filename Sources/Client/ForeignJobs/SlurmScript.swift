@@ -66,7 +66,7 @@ struct SlurmScript {
 
     init(_ script: BatchScript) {
         self.script = script
-        // Those of `sbatch` mean nothing to `srun`.
+        // `srun` ignores the `SBATCH_*` variables.
         let variables = script.draft.submitter.sbatch?.streams ?? .files == .files ? Self.variables : "CONTAINER_IMAGE"
         let inherited = variables.fields.map { $0.cut(at: "=") }.compactMap { variable, option in
             script.draft.submitter.environment("SBATCH_" + variable).map { value -> BatchScript.Directive in
@@ -85,7 +85,7 @@ struct SlurmScript {
         guard var word = rest.popFirst() else { return nil }
         var (name, value): (String?, String?)
         if word.hasPrefix("--") {
-            let known = Set(carried + ofThisCluster + omissions.flatMap(\.keys.fields))
+            let known = Set(carried + clusterOptions + omissions.flatMap(\.keys.fields))
             let (start, tail) = String(word.dropFirst(2)).cut(at: "=")
             let candidates = known.contains(start) ? [start] : known.filter { $0.hasPrefix(start) }
             name = candidates.count == 1 ? candidates.first : nil
@@ -120,7 +120,7 @@ struct SlurmScript {
             if Self.carried.contains(name) {
                 for other in Self.alternatives.first(where: { $0.contains(name) }) ?? [] { options[other] = nil }
                 if lacksValue { option.refuse("a value") } else { options[name] = option }
-            } else if isSbatch, Self.ofThisCluster.contains(name) {
+            } else if isSbatch, Self.clusterOptions.contains(name) {
                 // Scripts pass variables that may be empty, as in --dependency=$PREVIOUS.
                 options[name] = lacksValue && name != "wrap" ? nil : option
             } else if let omission = Self.omissions.first(where: { $0.keys.fields.contains(name) }),
@@ -149,7 +149,7 @@ struct SlurmScript {
             ?? (submitter.isStandardInput ? "sbatch" : submitter.fileName)
         draft.name = options["job-name"]?.value ?? submitter.fileName.cut(at: ".").head
         if let folder = options["chdir"] { script.folder = absolute(folder.value, from: submitter.folder) }
-        script.see(script.folder)
+        script.mountFolder(script.folder)
         let exports = options["export"]?.value.parts(between: ",") ?? ["ALL"]
         script.export(exports.filter { !["ALL", "NONE", "NIL"].contains($0.uppercased()) }.joined(separator: ","))
         if let export = options["export"] { script.set("SLURM_EXPORT_ENV", to: export.value) }
@@ -390,7 +390,7 @@ struct SlurmScript {
             if let value = known[letter] {
                 text += String(repeating: "0", count: max(0, width - value.count)) + value
             } else if let variable = late[letter] {
-                if word.isEmpty { script.see(folderOf: text) }
+                if word.isEmpty { script.mountFolder(folderOf: text) }
                 word +=
                     shellWord(text) + (width > 0 ? "\"$(printf %0\(width)d \"$\(variable)\")\"" : "\"$\(variable)\"")
                 let placeholder = Self.placeholders[variable].map { (width > 0 ? "*" : "") + $0 } ?? "*"
@@ -399,7 +399,7 @@ struct SlurmScript {
                 isFixed = isFixed && "AN".contains(letter)
             }
         }
-        if word.isEmpty { script.see(folderOf: text) }
+        if word.isEmpty { script.mountFolder(folderOf: text) }
         return .init(word: word + shellWord(text), shown: absolute(shown + text, from: script.folder), isFixed: isFixed)
     }
 }

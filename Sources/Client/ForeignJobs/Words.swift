@@ -1,6 +1,6 @@
 import JobModel
 
-/// A text as one word of a POSIX shell, which takes nothing in it for anything but text.
+/// Quotes a text as one literal word for a POSIX shell.
 func shellWord(_ text: String) -> String {
     // By scalars: a quote with a combining mark is one character, and still a quote to the shell.
     "'" + text.parts(between: "'").joined(separator: "'\\''") + "'"
@@ -83,18 +83,18 @@ extension Character {
 }
 
 extension String {
-    /// What stands between spaces.
+    /// The words between white space.
     var fields: [String] { split(whereSeparator: \.isWhitespace).map(String.init) }
 
     /// Whether an absolute path is a folder or below it.
     func lies(in folder: String) -> Bool { self == folder || hasPrefix(folder == "/" ? folder : folder + "/") }
 
-    /// At least one, empty ones too.
+    /// Splits at a separator, keeping empty parts; the result is never empty.
     func parts(between separator: Unicode.Scalar) -> [String] {
         unicodeScalars.split(separator: separator, omittingEmptySubsequences: false).map { String($0) }
     }
 
-    /// What stands before the first separator, and what behind it if there is one.
+    /// Splits at the first separator; `tail` is nil if there is none.
     func cut(at separator: Character) -> (head: String, tail: String?) {
         guard let position = firstIndex(of: separator) else { return (self, nil) }
         return (String(self[..<position]), String(self[index(after: position)...]))

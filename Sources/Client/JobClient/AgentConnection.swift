@@ -7,7 +7,7 @@ package import Transport
 ///
 /// Refusals and failures of the connection are thrown as an ``AgentFailure``.
 package protocol AgentConnection: Sendable {
-    /// Whom the agent takes the caller for; nil with the certificate of a node.
+    /// The authenticated user; nil with the certificate of a node.
     var user: String? { get }
 
     /// Calls a method that answers once.
@@ -31,7 +31,7 @@ package protocol AgentConnection: Sendable {
 }
 
 extension AgentConnection {
-    /// Hands the connection over, and closes it whatever happens.
+    /// Runs `body` with the connection, and then closes it, also after an error.
     package func closing<Value>(after body: (any AgentConnection) async throws -> Value) async throws -> Value {
         do {
             let value = try await body(self)

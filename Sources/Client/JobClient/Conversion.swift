@@ -19,7 +19,7 @@ package struct Conversion: Sendable {
     package var qsubOptions: [String] = []
     /// Set when Godwit's own `sbatch` submits.
     package var sbatch: SbatchCall?
-    /// For a script.
+    /// The arguments of a batch script.
     package var arguments: [String] = []
     /// The ways in which the job may differ from the original.
     package var accepted: [Difference] = []
@@ -36,17 +36,17 @@ package struct Conversion: Sendable {
 
     /// Converts a file for printing, without asking a cluster; nil when it is of no other system.
     package func printableJob(_ source: WireDocument, by submitter: SubmitterContext) throws -> ForeignJob? {
-        try job(source, by: submitter, supply: ClusterSupply(), isExpected: true, isPrinted: true)
+        try job(source, by: submitter, supply: ClusterDefaults(), isExpected: true, isPrinted: true)
     }
 
     /// The same for the services of a file.
     package func printableServices(_ source: WireDocument, by submitter: SubmitterContext) throws -> [ForeignJob] {
-        try services(source, by: submitter, supply: ClusterSupply(), isExpected: true, isPrinted: true)
+        try services(source, by: submitter, supply: ClusterDefaults(), isExpected: true, isPrinted: true)
     }
 
     /// Whether the file is a script of Slurm or PBS, which takes arguments.
     package func isScript(_ source: WireDocument, by submitter: SubmitterContext) throws -> Bool {
-        try job(source, by: submitter, supply: ClusterSupply(image: .rootFolder("/")), isExpected: false)?.isScript
+        try job(source, by: submitter, supply: ClusterDefaults(image: .rootFolder("/")), isExpected: false)?.isScript
             == true
     }
 
@@ -56,7 +56,7 @@ package struct Conversion: Sendable {
     func job(
         _ source: WireDocument,
         by context: SubmitterContext,
-        supply: ClusterSupply,
+        supply: ClusterDefaults,
         isExpected: Bool,
         isPrinted: Bool = false
     ) throws -> ForeignJob? {
@@ -71,7 +71,7 @@ package struct Conversion: Sendable {
     func services(
         _ source: WireDocument,
         by context: SubmitterContext,
-        supply: ClusterSupply,
+        supply: ClusterDefaults,
         isExpected: Bool,
         isPrinted: Bool = false
     ) throws -> [ForeignJob] {
@@ -85,7 +85,7 @@ package struct Conversion: Sendable {
     private func translate(
         _ source: WireDocument,
         by context: SubmitterContext,
-        supply: ClusterSupply,
+        supply: ClusterDefaults,
         isExpected: Bool,
         isPrinted: Bool,
         _ read: (String, Submitter) throws(DocumentProblems) -> [ForeignJob]?
@@ -134,7 +134,7 @@ package struct Conversion: Sendable {
         submitter.host = context.host
         submitter.sbatch = sbatch
         submitter.now = Timestamp(seconds: Date.now.timeIntervalSince1970)
-        // Scripts compute with it, some in 32 bits.
+        // Scripts do arithmetic with the job number, some of them in 32 bits.
         submitter.number = .random(in: 100_000_000..<1_000_000_000)
         submitter.hasEnvironmentFile = files.exists(source.workingDirectory + "/.env")
         submitter.file = { try? files.read($0) }
@@ -153,20 +153,20 @@ package struct Conversion: Sendable {
 }
 
 /// What a cluster adds to a file of another system.
-struct ClusterSupply {
-    /// For a file that names none.
+struct ClusterDefaults {
+    /// The default image, for a file that names none.
     var image: Submitter.Image?
     /// What the user's jobs see among the node's own programs.
     var openFolders: [String] = []
     /// What the user may mount; nil when anything.
     var allowedFolders: [(path: String, isWritable: Bool)]?
-    /// Those of the user.
+    /// The names of the user's stored secrets.
     var secretNames: [String] = []
     /// Whether scripts recover from their checkpoints by default.
     var restoresScripts = false
 }
 
-extension ClusterSupply {
+extension ClusterDefaults {
     init(_ access: WireAccessReply, user: String?) {
         let paths = access.paths.filter { $0.user.isEmpty || $0.user == user }
         openFolders = paths.map(\.path).filter { $0 != "/" }

@@ -1,8 +1,9 @@
 import JobModel
 import Reports
 
-/// The document with the calendar's zone behind its deadline, and what is odd about that moment, if anything is; nil
-/// when that is not what the agent complains about.
+/// Appends the calendar's time zone to a deadline that the agent refused for lacking one.
+///
+/// It also returns a warning if that local time is ambiguous, and returns nil for any other refusal.
 func withTimeZone(
     _ content: [UInt8],
     _ problems: [DocumentProblem],
@@ -16,7 +17,7 @@ func withTimeZone(
     let start = lines[line].prefix(column)
     let quote = lines[line].dropFirst(column).prefix { "\"'".contains($0) }
     let rest = lines[line].dropFirst(column + quote.count)
-    // All that is written there: half of a moment is another one.
+    // Take the whole value, since a prefix of it could parse as a different time.
     var text = rest.prefix { character in quote.isEmpty ? !"#,]}".contains(character) : character != quote.first }
     while text.last == " " { text.removeLast() }
     guard let written = WrittenMoment(text: String(text)) else { return nil }
@@ -29,13 +30,13 @@ func withTimeZone(
     return (Array(lines.joined(separator: "\n").utf8), remark)
 }
 
-/// Minutes east of Greenwich for a moment without a zone, and what its author should know of it.
+/// The UTC offset in minutes for a local time, and a warning if a change of daylight saving time affects it.
 func offset(of written: WrittenMoment, _ reading: LocalCalendar.ClockReading) -> (minutes: Int, remark: String) {
     let text = written.text.replacing("T", with: " ")
     switch reading {
     case .once(let minutes): return (minutes, "")
     case .never(let before, let after):
-        // As long after the change as it was meant to be.
+        // A skipped local time moves forward by the length of the gap.
         let shown = String((written.clock + .seconds((after - before) * 60)).description.prefix(19))
         let taken = shown.replacing("T", with: " ")
         return (before, "the clocks go forward and skip \(text); using \(taken) instead")

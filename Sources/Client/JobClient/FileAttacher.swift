@@ -13,7 +13,7 @@ package enum Attachments {
     case variables
     /// Also the digests of the others.
     case digests
-    /// And their content.
+    /// Also the content of those files.
     case content
 }
 
@@ -21,7 +21,7 @@ package enum Attachments {
 final class FileAttacher {
     private let extent: Attachments
     private let submission: Submission
-    /// A document may be sent several times.
+    /// Caches the attachments, because a document may be sent several times.
     private var known: [String: WireEnclosure?] = [:]
 
     private var files: any SubmitterFiles { submission.submitter.files }

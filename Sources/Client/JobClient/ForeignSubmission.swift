@@ -7,7 +7,7 @@ import Methods
 
 // Files of other systems.
 extension Submission {
-    /// How often another submission may be quicker to take the next name.
+    /// The most attempts to find a free name, which concurrent submissions may take first.
     private static let attemptLimit = 100
 
     /// The converted file; nil when it is of no other system.
@@ -20,8 +20,8 @@ extension Submission {
     }
 
     /// Converts the file, and asks the cluster only for what the conversion turns out to need.
-    func convert(_ translate: (ClusterSupply) throws -> [ForeignJob]) async throws -> [ForeignJob] {
-        var supply = ClusterSupply()
+    func convert(_ translate: (ClusterDefaults) throws -> [ForeignJob]) async throws -> [ForeignJob] {
+        var supply = ClusterDefaults()
         var jobs = [ForeignJob]()
         var needsAccess = conversion.image == "/"
         do { if !needsAccess { jobs = try translate(supply) } } catch SubmissionFailure.invalidDocument(_, let failure)
@@ -32,7 +32,7 @@ extension Submission {
         }
         // An older agent has neither a default image nor secrets, and a user who may only plan has no secrets.
         if needsAccess || jobs.contains(where: { $0.needsAllowedFolders || $0.isScript }) {
-            supply = try await unlessRefused { ClusterSupply(try await $0.call(.accessShow), user: $0.user) } ?? supply
+            supply = try await unlessRefused { ClusterDefaults(try await $0.call(.accessShow), user: $0.user) } ?? supply
             jobs = try translate(supply)
         }
         guard jobs.contains(where: \.needsSecretNames) else { return jobs }
@@ -73,7 +73,7 @@ extension Submission {
                         + "cancellation signals only its first process, and it may get fewer CPUs than it asks for"
                     report(.remarks([Remark(note: note)]))
                 } else if failure.code == .forbidden, job.isScript, job.has("user"), leftOut.insert("user").inserted {
-                    // Where administrators gave the user an account, the script runs as that, whatever its number.
+                    // If the user is mapped to a Unix user, the script runs as that one, whatever its UID.
                     continue
                 } else {
                     throw error.located(in: document)

@@ -47,7 +47,7 @@ package struct LocalFiles: SubmitterFiles {
             let words = ["--create", "--format=gnu", "--sort=name", "--owner=0", "--group=0", "--numeric-owner"]
             let tar = try AttachedProgram(ProgramCommand("tar", words + ["--file", "-", "--directory", path, "."]))
             defer { tar.kill() }
-            let complaint = Task(name: "upload.errors") { await tar.errors?.lastWords() ?? "" }
+            let complaint = Task(name: "upload.errors") { await tar.errors?.errorTail() ?? "" }
             var skipped = Int(clamping: offset)
             while let bytes = await tar.output.read() {
                 if bytes.count > skipped { try await take(Array(bytes.dropFirst(skipped))) }
@@ -89,8 +89,8 @@ package struct LocalFiles: SubmitterFiles {
 }
 
 extension BlockingStream {
-    /// The end of what a program complains of.
-    package func lastWords() async -> String {
+    /// The end of a program's standard error.
+    package func errorTail() async -> String {
         var all: [UInt8] = []
         while let bytes = await read() { all = (all + bytes).suffix(2000) }
         return String(decoding: all, as: UTF8.self)

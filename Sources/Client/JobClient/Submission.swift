@@ -7,7 +7,7 @@ import Reports
 import SwiftProtobuf
 package import Transport
 
-/// One document on its way to a cluster: it is converted, its files are attached, and an agent is asked.
+/// The submission of one document: conversion, attachment of its files, and the request to an agent.
 package struct Submission {
     /// What a front end may show meanwhile.
     package enum Event {

@@ -5,11 +5,11 @@ import Methods
 import SwiftProtobuf
 import Transport
 
-/// A submitter's file on its way to the leader; a folder goes as a tar.
+/// The upload of a submitter's file to the leader; a folder is sent as a tar archive.
 ///
 /// It is read twice and kept nowhere: once for its digest, and once more for what the leader lacks of it.
 struct Upload: Sendable {
-    /// Tries in a row that bring it no further.
+    /// The most consecutive attempts without progress.
     private static let tryLimit = 5
 
     private let path: String
@@ -63,7 +63,7 @@ tries = 0
         }
     }
 
-    /// `progress` hears what the leader had, and how far the sending is.
+    /// Makes one attempt; `progress` gets the offset at which it resumed, and the current offset.
     private func send(through agent: any AgentConnection, progress: (UInt64, UInt64) -> Void) async throws {
         let call = try agent.exchange(.fileUpload, .with { 
 $0.sha256 = digest

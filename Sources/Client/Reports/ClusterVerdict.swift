@@ -41,7 +41,7 @@ package struct ClusterVerdict {
         let learners =
             health.learnerCount == 0
             ? "" : "; \(health.learnerCount) more \(health.learnerCount == 1 ? "learns" : "learn")"
-        // A cluster of one knows that it is one.
+        // Failure tolerance is not worth mentioning for a single voter.
         guard health.voterCount > 1 else { return answering + learners }
         return "\(answering), \(spare == 0 ? "none" : "\(spare)") may fail\(learners)"
     }

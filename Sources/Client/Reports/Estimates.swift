@@ -1,7 +1,7 @@
 package import ControlMessages
 
 extension Presentation {
-    /// For a table: `in 5 min`, `~ in 2 h`; empty for a job that does not stand in line.
+    /// The expected start for a table, such as `in 5 min` or `~ in 2 h`; empty for a job that is not in the queue.
     package func startCell(_ estimate: WireEstimate) -> String {
         guard estimate.startUnixSeconds > 0 else { return estimate.position > 0 ? unknown : "" }
         return (estimate.isRough ? "~ " : "") + distance(to: max(now, estimate.startUnixSeconds))

@@ -129,7 +129,7 @@ package struct Figure {
         func band(_ from: Double, _ to: Double, _ classes: String) {
             let start = scale.x(from)
             let end = scale.x(to)
-            // A frozen moment of a few milliseconds shall still be seen.
+            // Keep a freeze of a few milliseconds visible.
             let width = max(3, end - start)
             let x = max(Self.left, min(start, Self.right - width))
             canvas.rectangle(x: x, y: top, width: width, height: Self.upperHeight, classes: classes)
@@ -144,7 +144,7 @@ package struct Figure {
 
     /// Spans in which the job was frozen.
     ///
-    /// A checkpoint is told when it is stored; it began `totalSeconds` before.
+    /// A checkpoint enters the history when it is stored; it began `totalSeconds` earlier.
     private func freezes() -> [(from: Double, to: Double)] {
         reply.decisions.compactMap { decision in
             guard decision.kind == Decision.Kind.checkpointed.rawValue, let frozen = decision.numbers["frozenSeconds"]

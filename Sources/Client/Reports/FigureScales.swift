@@ -30,7 +30,7 @@ struct TimeScale {
         left + min(max((time - origin) / span, 0), 1) * (right - left)
     }
 
-    /// Round moments, about eight.
+    /// About eight ticks at round times.
     var ticks: [(seconds: Double, label: String)] {
         let steps: [Double] = [
             0.1, 0.2, 0.5, 1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 14400, 21600, 43200, 86400,

@@ -39,10 +39,10 @@ package struct HistoryStep: Equatable {
     /// Seconds since 1970 of the first decision.
     package var time: Double { decisions.first?.timeUnixSeconds ?? 0 }
     var kind: String { decisions.first?.kind ?? "" }
-    /// What the step means to a reader.
+    /// How the step is highlighted.
     package var tone: Presentation.Tone { Self.tone(kind) }
 
-    /// Tells runs of more than three iterations or checkpoints as one step.
+    /// Turns decisions into steps, merging more than three consecutive iterations or checkpoints into one.
     static func steps(_ decisions: [WireDecision], style: Presentation) -> [HistoryStep] {
         let joined = [Decision.Kind.iterationCompleted.rawValue, Decision.Kind.checkpointed.rawValue]
         var steps: [HistoryStep] = []
@@ -65,7 +65,7 @@ package struct HistoryStep: Equatable {
         return steps
     }
 
-    /// A memory limit that was refused is told by the refusal, not also by the wish and by its being taken back.
+    /// For a refused memory limit, keeps only the refusal, and drops the request and its reversal.
     private static func withoutRefusedLimits(_ decisions: [WireDecision]) -> [WireDecision] {
         var untold: Set<Int> = []
         for (index, refusal) in decisions.enumerated() {
@@ -105,16 +105,15 @@ extension WireDecision {
             && numbers["heldVCPUs"] == nil
     }
 
-    /// Whether a reader of this job's history wants to know.
+    /// Whether the entry belongs in the short history.
     ///
-    /// How much CPU a job gets changes all the time, and the history ends with what it came to. How its memory came
-    /// after a restore is told by decisions without a generation. A job without a deadline was promised nothing at its
-    /// admission.
+    /// It leaves out the frequent CPU reallocations, which the closing summary covers; the entries without a generation
+    /// that describe paging after a restore; and the admission of a job without a deadline.
     package func matters(to job: WireJobSummary) -> Bool {
         switch Decision.Kind(rawValue: kind) {
         case .resized: !isPolicyResize
         case .restored: numbers["generation"] != nil
-        // Else it says what the job waited for.
+        // Any other cause says what the job waited for.
         case .admitted: job.hasDeadline || cause.code != .noDeadline
         default: true
         }
@@ -122,7 +121,7 @@ extension WireDecision {
 }
 
 extension Presentation {
-    /// Why a figure is not whole, and when it can be; empty when it is.
+    /// Says which nodes' samples are missing from the figure; empty if none are.
     package func missingSamples(_ reply: WireJobExplainReply) -> String {
         guard let last = reply.silentNodes.last else { return "" }
         let names = (reply.silentNodes.dropLast().map(printable).joined(separator: ", "), printable(last))
@@ -161,7 +160,7 @@ extension Presentation {
         return text
     }
 
-    /// What the samples add up to.
+    /// A summary of the job's CPU use.
     fileprivate func balance(_ reply: WireJobExplainReply) -> String {
         let job = reply.job
         if !job.usesClusterResources { return "Its CPU time is not measured; `godwit usage` has its core hours." }
@@ -203,7 +202,7 @@ extension Presentation {
         return area / (last.timeUnixSeconds - first.timeUnixSeconds)
     }
 
-    /// How it stands now, or how it ended.
+    /// The job's current state, or how it ended.
     package func ending(_ job: WireJobSummary) -> String {
         if job.hasEnded {
             let end = job.endedUnixSeconds
@@ -220,7 +219,7 @@ extension Presentation {
             text += " with \(vcpus(job.allocationVcpus)) vCPUs"
         }
         if job.nodeSuspect { text += " as far as is known, but node \(printable(job.node)) does not answer" }
-        // One that is over is of a job that declared too little.
+        // A predicted end in the past means that the job declared too little work.
         let isPredicted = job.predictedEndUnixSeconds > now
         if isPredicted, let slack = job.slack {
             let distance = slack >= 0 ? "\(length(slack)) before" : "\(length(-slack)) after"
@@ -236,7 +235,7 @@ extension Presentation {
 }
 
 extension HistoryStep {
-    /// What a kind of decision means to a reader.
+    /// The highlighting of a kind of history entry.
     package static func tone(_ kind: String) -> Presentation.Tone {
         switch Decision.Kind(rawValue: kind) {
         case .failed, .refused, .deadlineMissed, .deadlineAtRisk: .bad

@@ -11,7 +11,7 @@ extension WireJobSummary {
     /// Whether it is a function, or belongs to a service or work space; selections of jobs leave those out.
     package var isServiceOrFunction: Bool { kind == "service" || kind == "function" }
 
-    /// Whether the job has ended for ever.
+    /// Whether the job is in a final state.
     package var hasEnded: Bool { JobState(rawValue: state)?.isFinal ?? (endedUnixSeconds > 0) }
     /// Whether the job has a deadline.
     package var hasDeadline: Bool { deadlineUnixSeconds > 0 }
@@ -29,7 +29,7 @@ extension WireJobSummary {
     /// Its warnings in one text, the latest first; empty if it has none.
     package var warningText: String { allWarnings.reversed().map { "Warning: \($0)" }.joined(separator: " ") }
 
-    /// What the state means to a reader.
+    /// How the state is highlighted.
     package var stateTone: Presentation.Tone {
         switch JobState(rawValue: state) {
         case .running where stateText == kind: .plain
@@ -52,7 +52,7 @@ extension WireJobSummary {
         }
     }
 
-    /// What the condition means to a reader.
+    /// How the condition is highlighted.
     package var conditionTone: Presentation.Tone {
         switch condition.lowercased() {
         case "ontime", "met": .good
@@ -107,7 +107,7 @@ extension Presentation {
         return "\(consumed), \(length(job.desiredCpuSeconds)) desired: \(standing)"
     }
 
-    /// What a job is promised, and what it uses where that is known.
+    /// A job's allocated vCPUs, and its usage if that is known.
     package func allocationText(_ job: WireJobSummary) -> String {
         "\(vcpus(job.allocationVcpus)) vCPUs" + (job.isMeasured ? ", \(vcpus(job.usageVcpus)) used" : "")
     }

@@ -71,9 +71,9 @@ package struct LocalCalendar: Sendable {
         "\(minutes < 0 ? "-" : "+")\(two(abs(minutes) / 60)):\(two(abs(minutes) % 60))"
     }
 
-    /// What a clock shows, as a moment.
+    /// How often a local time occurs, given changes of daylight saving time.
     package enum ClockReading: Sendable, Equatable {
-        /// So many minutes east of Greenwich.
+        /// It occurs once, at this UTC offset.
         case once(offsetMinutes: Int)
         /// Clocks are set forward across it.
         case never(before: Int, after: Int)
@@ -81,7 +81,7 @@ package struct LocalCalendar: Sendable {
         case twice(first: Int, second: Int)
     }
 
-    /// What is meant when the clocks here show what those in Greenwich show at `clock`.
+    /// Resolves a local time, given as seconds since 1970 as if it were UTC.
     package func reading(ofClock clock: Double) -> ClockReading {
         Self.reading(ofClock: clock) { date($0).offsetMinutes }
     }

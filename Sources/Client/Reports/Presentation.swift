@@ -1,6 +1,6 @@
 import ClusterModel
 
-/// How text looks to this reader: colours, characters, width, and the moment from which times are told.
+/// The output settings of one reader: colours, character set, width, and the current time.
 package struct Presentation: Sendable {
     /// Whether tones are shown as colours.
     package var usesColor: Bool
@@ -11,8 +11,8 @@ package struct Presentation: Sendable {
     /// Seconds since 1970.
     package var now: Double
     package var calendar: LocalCalendar
-    /// Whether moments are also told as distances from now.
-    package var tellsDistances = true
+    /// Whether times are also shown relative to now.
+    package var showsRelativeTimes = true
 
     package init(usesColor: Bool, usesUnicode: Bool, width: Int?, now: Double, calendar: LocalCalendar) {
         self.usesColor = usesColor
@@ -22,7 +22,7 @@ package struct Presentation: Sendable {
         self.calendar = calendar
     }
 
-    /// What a word means to the reader, apart from its letters.
+    /// The semantic highlighting of a text.
     package enum Tone: Sendable, CaseIterable {
         case plain, strong, faint, good, notice, warning, bad
     }
@@ -56,7 +56,7 @@ package struct Presentation: Sendable {
 
     /// A point in time and its distance: `2026-11-21 12:01:22 (in 48 s)`.
     package func moment(_ moment: Double) -> String {
-        tellsDistances ? "\(clock(moment)) (\(distance(to: moment)))" : clock(moment)
+        showsRelativeTimes ? "\(clock(moment)) (\(distance(to: moment)))" : clock(moment)
     }
 
     /// vCPUs with two decimals.
@@ -83,7 +83,7 @@ extension Presentation {
         copy.usesColor = false
         copy.usesUnicode = true
         copy.width = nil
-        copy.tellsDistances = false
+        copy.showsRelativeTimes = false
         return copy
     }
 }

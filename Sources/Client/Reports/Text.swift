@@ -6,7 +6,7 @@ package enum RawText {
     @TaskLocal package static var isEnabled = false
 }
 
-/// Text of others as it can be laid out: on one line, and with one column for each control character.
+/// Untrusted text made safe for layout: on one line, with one column for each control character.
 package func printable(_ text: String) -> String {
     guard text.unicodeScalars.contains(where: \.isControl), !RawText.isEnabled else { return text }
     var result = String.UnicodeScalarView()

@@ -19,7 +19,7 @@ package struct Sacct {
             Field(name, width) { value($0.job) }
         }
 
-        /// One that is empty for a step.
+        /// A field that is empty for a job step.
         static func job(_ name: String, _ width: Int, _ value: @escaping (SlurmJob) -> String) -> Field {
             Field(name, width) { $0.isStep ? "" : value($0.job) }
         }

@@ -13,7 +13,7 @@ package struct Scancel {
 
     /// The jobs that it acts on.
     package private(set) var selection: SlurmSelection
-    /// Nil cancels.
+    /// The signal to send; nil cancels the jobs.
     package private(set) var signal: Int32?
     private let arguments: SlurmArguments
 
@@ -48,7 +48,7 @@ selection = try SlurmSelection(arguments, jobs: arguments.operands, caller: call
         return ["/.godwit-init", "--signal-steps", "\(signal)"]
     }
 
-    /// What to cancel: first all that waits, which would otherwise start in the room that the rest leaves.
+    /// The jobs to cancel, in batches; pending ones come first, or they would start on the freed capacity.
     package func targets(among found: [SlurmJob]) -> [[String]] {
         var rounds = [[String](), []]
         var seen = Set<String>()

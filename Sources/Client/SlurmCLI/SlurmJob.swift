@@ -68,7 +68,7 @@ package var error = ""
     package var state = State.pending
     /// Why it waits or has failed, as one of Slurm's words.
     package var reason = "None"
-    /// Those that are not met, as `afterok:12(unfulfilled)`.
+    /// The unmet dependencies, such as `afterok:12(unfulfilled)`.
     package var dependencies: [String] = []
     /// Empty while it waits.
     package var nodes: [String] = []
@@ -80,7 +80,7 @@ package var cpus = 1
 package var gpus = 0
 /// The memory on each node.
 package var mebibytes = 0
-    /// Godwit's own, which is 0 by default.
+    /// Godwit's priority, which is 0 by default.
     package var priority = 0
     /// When it was submitted.
     package var submitted = 0
@@ -129,10 +129,10 @@ extension SlurmJob {
         return array.isGroup ? "\(whole)_[\(array.text)]" : "\(whole)_\(array.text)"
     }
 
-    /// What Godwit's methods call exactly these jobs.
+    /// Godwit's reference to exactly these jobs.
     package var reference: String { array.flatMap { $0.isGroup ? "\(id)[\($0.indices)]" : nil } ?? id }
 
-    /// What they call the job, or its whole array.
+    /// Godwit's reference to the job, or to its whole array.
     package var wholeReference: String { number > 0 ? "#\(array?.number ?? number)" : id }
 
     var rawID: String { number > 0 ? "\(number)" : id }
@@ -141,7 +141,7 @@ extension SlurmJob {
     var exitText: String { "\(exitCode):\(signal)" }
     var memoryText: String { SlurmCLI.memoryText(mebibytes) }
     var expectedEnd: Int? { end ?? start.flatMap { start in timeLimit.map { start + $0 } } }
-    /// Slurm's are positive, and 0 for a held job.
+    /// The priority as Slurm shows it: positive, and 0 for a held job.
     var shownPriority: Int { ["JobHeldUser", "JobHeldAdmin"].contains(reason) ? 0 : priority + 1001 }
     var order: (Int, Int) { (array?.number ?? number, array.map { $0.isGroup ? .max : $0.indices[0] } ?? 0) }
 

@@ -11,13 +11,13 @@ struct APICall: Sendable {
     let request: Request
     let server: WebServer
     let query: [(name: String, value: String)]
-    /// Of the path's placeholders, still percent-encoded.
+    /// The values of the path's placeholders, still percent-encoded.
     var pathValues: [String] = []
     /// Nil for a public endpoint.
     var authenticated: (credential: Credential, agent: PooledConnection)?
 
     var credential: Credential { get throws { try caller.credential } }
-    /// The cluster, as the caller.
+    /// A connection to the cluster with the caller's credential.
     var agent: PooledConnection { get throws { try caller.agent } }
 
     private var caller: (credential: Credential, agent: PooledConnection) {
@@ -55,7 +55,7 @@ struct APICall: Sendable {
         }
     }
 
-    /// A caller without a credential gets less room.
+    /// Reads the whole body; an unauthenticated caller has a lower limit.
     func wholeBody(limit: Int = bodyLimit) async throws -> [UInt8] {
         var bytes: [UInt8] = []
         try await forEachPiece(limit: authenticated == nil ? 4 << 10 : limit) { bytes += $0.readableBytesView }

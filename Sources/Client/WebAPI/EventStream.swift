@@ -6,7 +6,7 @@ import Synchronization
 
 /// Writes server-sent events.
 final class EventStream: Sendable {
-    /// The headers wait so long for an error, which then gets its own status.
+    /// How long the headers are delayed, so that an early error gets its own HTTP status.
     fileprivate static let firstComment = Duration.seconds(1)
     /// Keeps proxies from closing a silent stream.
     fileprivate static let commentInterval = Duration.seconds(15)

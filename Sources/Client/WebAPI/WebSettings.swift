@@ -53,7 +53,7 @@ package struct WebSettings: Sendable {
     package var workspaceDomain: String?
     /// Where uploads wait until their digests are known.
     package var temporaryFolder = "/tmp"
-    /// Of all uploads that wait there together.
+    /// The limit for all uploads in that folder together.
     package var uploadLimitBytes = 4 << 30
 
     package init(audience: Audience, cluster: ClusterEndpoint, pages: String) {

@@ -15,7 +15,7 @@ struct CommandContext: Sendable {
     var diagnostics: OutputChannel
     /// Seconds since 1970.
     var now: @Sendable () -> Double
-    /// Waits, and lets other tasks run: what tells of progress loops over this until its command cancels it.
+    /// Sleeps; it must suspend, because progress indicators call it in a loop until they are cancelled.
     var sleep: @Sendable (Duration) async throws -> Void
     var environment: @Sendable (String) -> String?
     /// The names of all environment variables.
@@ -25,12 +25,12 @@ struct CommandContext: Sendable {
     var connect: @Sendable (ConnectionRequest) async throws -> any AgentConnection
     /// Prepares for the user's Ctrl-C: the text is written to standard error, then the process ends with status 130.
     var onInterrupt: @Sendable (String) -> Void
-    /// Hands the first Ctrl-C or SIGTERM over, as the status that it stands for; only the next ends the process.
+    /// Sends the exit status of the first Ctrl-C or SIGTERM to a stream; only a second signal ends the process.
     var divertInterrupt: @Sendable (AsyncStream<ExitStatus>.Continuation) -> Void = { _ in }
     /// Shows a question and reads the line that is typed; nil when there is no terminal for that.
     var ask: @Sendable (String) -> String? = { _ in nil }
     /// The same without showing what is typed.
-    var askUnseen: @Sendable (String) -> [UInt8]? = { _ in nil }
+    var askSecret: @Sendable (String) -> [UInt8]? = { _ in nil }
     /// Lets the user change a file; false when the editor failed.
     var edit: @Sendable (String) -> Bool = { _ in false }
 
@@ -60,7 +60,7 @@ struct CommandContext: Sendable {
                 OutputChannel.standardError().write(question)
                 return readLine() ?? ""
             },
-            askUnseen: { question in
+            askSecret: { question in
                 var before = termios()
                 guard unsafe tcgetattr(STDIN_FILENO, &before) == 0 else { return nil }
                 var modes = before
@@ -84,7 +84,7 @@ struct CommandContext: Sendable {
     }
 }
 
-/// Whom to ask, and as whom.
+/// The agents to connect to, and the identity to use.
 struct ConnectionRequest: Sendable, Equatable {
     /// As the user named them, in the order in which they are tried; empty means the usual ones.
     var agents: [String]

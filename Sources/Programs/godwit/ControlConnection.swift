@@ -12,12 +12,12 @@ import Waiting
 /// A connection to a real agent.
 struct ControlConnection: AgentConnection {
     private let client: ControlClient
-    /// What the user said a call may take; nil means what each method needs.
+    /// The user's timeout for each call; nil uses each method's own.
     private let timeout: Duration?
     private let revocations: RevocationFile?
     let user: String?
 
-    /// The longest time for the way to an agent: name, TCP, TLS, hello.
+    /// The time limit for connecting: DNS, TCP, TLS and the hello.
     private static let connectLimit = Duration.seconds(10)
 
     private static let hasWarned = Atomic(false)
@@ -37,7 +37,7 @@ struct ControlConnection: AgentConnection {
     static func open(_ request: ConnectionRequest, early: EarlyIdentity) async throws -> any AgentConnection {
         var loaded = try Self.credentials(for: request, early: early)
         let limit = min(request.timeout ?? connectLimit, connectLimit)
-        // News of revocations must not use up the time of the command itself.
+        // Fetching revocations must not use up the command's own timeout.
         loaded.revocations?.fetchTimeout = limit / 5
         let credentials = loaded
         let names = credentials.agents.map(\.description).joined(separator: ", ")
@@ -107,7 +107,7 @@ struct ControlConnection: AgentConnection {
         client.exchange(method, request)
     }
 
-    /// Says goodbye to the agent.
+    /// Closes the connection.
     ///
     /// The event loop is left as it is: the process ends without exit handlers that it could disturb, so
     /// nobody has to wait for its thread.

@@ -12,7 +12,7 @@ import Transport
 
 /// Moves the files of one version between this machine and the cluster, and resumes after a break.
 final class DatasetTransfer {
-    /// Tries in a row that bring it no further.
+    /// The most consecutive attempts without progress.
     private static let tryLimit = 5
 
     /// Whether a new version may have files that were withdrawn.

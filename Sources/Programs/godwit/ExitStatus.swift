@@ -11,7 +11,7 @@ struct ExitStatus: Sendable, Equatable {
     let rawValue: Int32
 
     static let success = Self(rawValue: 0)
-    /// The agent said no, or the job did not complete.
+    /// The agent refused the request, or the job did not complete.
     static let failure = Self(rawValue: 1)
     static let usage = Self(rawValue: 2)
     static let notFound = Self(rawValue: 3)
@@ -41,7 +41,7 @@ struct CommandFailure: Error, Sendable, Equatable {
         self.message = message
     }
 
-    /// What an agent answered instead of doing it.
+    /// Converts an agent's error.
     init(_ failure: WireFailure) {
         status =
             switch failure.code {
@@ -75,7 +75,7 @@ extension CommandFailure: AgentFailure {
         return RPCFailure(wire)
     }
 
-    /// Says it on standard error.
+    /// Prints the failure on standard error.
     func tell(in context: CommandContext) {
         context.diagnostics.write(excerpt)
         context.diagnostics.write("godwit: \(context.calendar.localized(oneLine(message)))\n")

@@ -2,10 +2,10 @@ import Reports
 import ArgumentParser
 import JobModel
 
-/// What people type who come from another system, or who mistype, and what it is called here.
+/// Suggests the Godwit command for a mistyped one, or for one from another system.
 ///
 /// None of this is an alias: a word that worked would have to work for ever, and the same thing would have two names.
-enum ForeignWords {
+enum CommandSuggestions {
     /// Commands of docker, kubectl, nomad, slurm and systemctl that have another name here.
     static let commands: [String: String] = [
         "ps": "job list", "jobs": "job list", "ls": "job list", "squeue": "job list", "get": "job list",
@@ -86,7 +86,7 @@ enum ForeignWords {
                 word.map { $0.hasSuffix(".yaml") || $0.hasSuffix(".yml") || $0.hasSuffix(".json") } ?? false
             return isDocument ? " \(oneLine(word ?? ""))" : " FILE"
         }
-        // Its container goes, and the job with all its work stays.
+        // Suspending stops the container, and keeps the job and its progress.
         let option = verb == "suspend" ? " --stop" : ""
         guard let word, !word.hasPrefix("-"), word.count <= 64, !command.hasSuffix(" list"),
             command.hasPrefix("job ") || command.hasPrefix("node ")

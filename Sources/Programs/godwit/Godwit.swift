@@ -46,7 +46,7 @@ struct Godwit: ParsableCommand {
         subcommands: commands.map(\.value)
     )
 
-    /// By their first words, in the order of the help: to ask a group for its name would set up all its commands.
+    /// The subcommands by name, in the order of the help; asking a group for its name would set up all its commands.
     static var commands: KeyValuePairs<String, any ParsableCommand.Type> {
         [
             "job": JobGroup.self,
@@ -94,7 +94,7 @@ protocol GodwitCommand: ParsableCommand {
 }
 
 extension CommandConfiguration {
-    /// What a command says of itself; as a group's is made with `init`.
+    /// The configuration of a command without subcommands; groups use `init`.
     static func ofCommand(commandName: String, abstract: String, discussion: String = "") -> CommandConfiguration {
         var configuration = CommandConfiguration(commandName: commandName, abstract: abstract, discussion: discussion)
         // A command that is parsed by itself (`Program.direct`) then skips what only a program's root is asked for:

@@ -1,12 +1,11 @@
 import Glibc
 import Synchronization
 
-/// What Ctrl-C and SIGTERM do: they end the process at once with status 128 + number, after a last word on standard
-/// error.
+/// Handles Ctrl-C and SIGTERM: writes a final note to standard error, and exits with 128 plus the signal number.
 enum Interruption {
-    /// The last word: what restores the terminal, and what goes on without the command.
+    /// The final note, which restores the terminal and says what keeps running.
     static let note = Note()
-    /// Who is told of the next signal instead.
+    /// If set, it receives the next signal, and the process does not exit.
     static let receiver = Mutex<AsyncStream<ExitStatus>.Continuation?>(nil)
 
     /// A text that the signals' thread reads.
@@ -29,7 +28,7 @@ enum Interruption {
         guard ends != nil else { return }
         var handle = pthread_t()
         guard unsafe pthread_create(&handle, nil, { _ in Interruption.listen() }, nil) == 0 else { return }
-        // Who started this in the background may have told it to ignore Ctrl-C; that is kept.
+        // A shell may have started this process in the background with Ctrl-C ignored; keep that.
         for number in [SIGINT, SIGTERM] where !isIgnored(number) {
             _ = signal(number) { number in
                 let before = errno
@@ -49,10 +48,10 @@ enum Interruption {
                 receiver.yield(ExitStatus(rawValue: 128 + number))
                 continue
             }
-            // First, so that one more signal ends a process whose last word nobody reads.
+            // Reset the handler first, so that a second signal ends a process that blocks on the note.
             _ = signal(number, SIG_DFL)
             _ = File.write(note.bytes, to: STDERR_FILENO)
-            // By the signal itself: only then does a shell leave the loop that this is part of.
+            // Die from the signal itself, since only then does a calling shell leave its loop.
             kill(getpid(), number)
         }
     }

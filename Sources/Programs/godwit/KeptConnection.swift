@@ -5,34 +5,34 @@ import Synchronization
 import Transport
 
 extension CommandContext {
-    /// Lets all that `body` asks go over one connection: a handshake costs more than a small request.
+    /// Reuses one connection for all requests of `body`, since a handshake costs more than a small request.
     ///
     /// After a failure the next request connects anew, so that it can reach another agent.
     func keepingConnection<Result>(_ body: (CommandContext) async throws -> Result) async throws -> Result {
-        let shelf = ConnectionShelf()
+        let cache = ConnectionCache()
         var keeping = self
         keeping.connect = { [connect] request in
-            if let kept = shelf.take() { return KeptConnection(kept, shelf) }
-            return KeptConnection(try await connect(request), shelf)
+            if let kept = cache.take() { return KeptConnection(kept, cache) }
+            return KeptConnection(try await connect(request), cache)
         }
         do {
             let result = try await body(keeping)
-            await shelf.take()?.close()
+            await cache.take()?.close()
             return result
         } catch {
-            await shelf.take()?.close()
+            await cache.take()?.close()
             throw error
         }
     }
 }
 
 /// Holds a connection while nobody uses it.
-private final class ConnectionShelf: Sendable {
+private final class ConnectionCache: Sendable {
     private let kept = Mutex<(any AgentConnection)?>(nil)
 
     func take() -> (any AgentConnection)? { kept.withLock { $0.take() } }
 
-    /// Gives back the one that was there.
+    /// Stores a connection, and returns the one that it replaces.
     func put(_ connection: any AgentConnection) -> (any AgentConnection)? {
         kept.withLock { kept in
             defer { kept = connection }
@@ -41,15 +41,15 @@ private final class ConnectionShelf: Sendable {
     }
 }
 
-/// Goes back on its shelf when it is closed, if it has only made calls that were answered.
+/// A connection that is kept for reuse when it is closed, provided that all of its calls were answered.
 private final class KeptConnection: AgentConnection {
     private let connection: any AgentConnection
-    private let shelf: ConnectionShelf
+    private let cache: ConnectionCache
     private let isSound = Atomic(true)
 
-    init(_ connection: any AgentConnection, _ shelf: ConnectionShelf) {
+    init(_ connection: any AgentConnection, _ cache: ConnectionCache) {
         self.connection = connection
-        self.shelf = shelf
+        self.cache = cache
     }
 
     var user: String? { connection.user }
@@ -78,5 +78,5 @@ private final class KeptConnection: AgentConnection {
         return try connection.exchange(method, request)
     }
 
-    func close() async { await (isSound.load(ordering: .relaxed) ? shelf.put(connection) : connection)?.close() }
+    func close() async { await (isSound.load(ordering: .relaxed) ? cache.put(connection) : connection)?.close() }
 }

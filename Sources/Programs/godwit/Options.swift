@@ -3,7 +3,7 @@ import JobClient
 import ArgumentParser
 import JobModel
 
-/// One of a few words.
+/// An option whose value is one of a fixed set of words.
 protocol WordChoice: ExpressibleByArgument, CaseIterable, RawRepresentable<String>, Sendable {}
 
 // ArgumentParser asks for these at every start, and would find them by reflection.
@@ -21,7 +21,7 @@ protocol OutputChoice: WordChoice {
 
 /// The options of every command that prints a table or JSON, and nothing else.
 typealias ClusterOptions = GlobalOptions<OutputFormat>
-/// Those of them that say how to print.
+/// The options that choose the output format.
 typealias OutputOptions = PrintingOptions<OutputFormat>
 
 /// How answers are printed.
@@ -79,7 +79,7 @@ extension CommandContext {
     fileprivate func environment(_ name: String, orEmpty: Bool) -> String { environment(name) ?? "" }
 }
 
-/// Whom to ask, as whom, and how to print the answer.
+/// The options for the connection, the identity and the output format.
 struct GlobalOptions<Format: OutputChoice>: ParsableArguments {
     @Option(
         name: .customLong("agent"),

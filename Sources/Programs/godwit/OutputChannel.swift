@@ -5,7 +5,8 @@ import Synchronization
 
 /// Where text goes: a terminal, a pipe or, in tests, a buffer.
 ///
-/// Commands have no other way out, and this one escapes what a terminal would act on. Pipes and files get every byte.
+/// All output of commands passes through here. Control characters are escaped for a terminal, and pipes and files get
+/// every byte.
 final class OutputChannel: Sendable {
     let isTerminal: Bool
     /// Columns of the terminal; nil when it is none, then nothing is shortened.
@@ -23,19 +24,19 @@ final class OutputChannel: Sendable {
         self.writeBytes = writeBytes
     }
 
-    /// Writes and does not care whether anybody reads.
+    /// Writes text, ignoring a closed output.
     func write(_ text: String) { try? send(text) }
 
-    /// Draws and does not care whether anybody looks.
+    /// Writes a drawing, ignoring a closed output.
     func write(_ drawing: Drawing) { try? send(drawing) }
 
-    /// Writes, and ends the command when nobody reads any more.
+    /// Writes text; throws if the output is closed.
     func send(_ text: String) throws { try pass(Array((isTerminal ? Terminal.harmless(text) : text).utf8)) }
 
-    /// Draws, and ends the command when nobody looks any more.
+    /// Writes a drawing; throws if the output is closed.
     func send(_ drawing: Drawing) throws { try pass(Array(drawing.text.utf8)) }
 
-    /// Writes a piece of what others made, and ends the command when nobody reads any more.
+    /// Writes untrusted bytes, such as a job's log; throws if the output is closed.
     func send(_ bytes: [UInt8]) throws {
         guard isTerminal, !RawText.isEnabled else { return try pass(bytes) }
         let text = unfinished.withLock { unfinished in

@@ -15,7 +15,7 @@ enum Program {
         let arguments = SlurmProgram.arguments(of: CommandLine.arguments)
         SlurmProgram.becomeStepIfInJob(arguments)
         let identity = EarlyIdentity(likelyPath: likelyIdentity(in: arguments))
-        // To parse the arguments takes as long, and nearly every command connects.
+        // Prepare the connection while the arguments are parsed, since nearly every command connects.
         if arguments != ["--version"] {
             try? SystemThread.startBeside(name: "warm-up") {
                 TLSContext.forgoLegacyCiphers()
@@ -61,7 +61,7 @@ enum Program {
                 return .success
             }
             let arguments = normalized(arguments)
-            if let correction = ForeignWords.correction(arguments) { throw CommandFailure(.usage, correction) }
+            if let correction = CommandSuggestions.correction(arguments) { throw CommandFailure(.usage, correction) }
             let parsed = try Godwit.parseAsRoot(arguments)
             guard let command = parsed as? any GodwitCommand else {
                 var group = parsed
@@ -83,8 +83,8 @@ enum Program {
     /// The command that the first words name, parsed by itself, without the groups above it; nil when anything is wrong
     /// or help is wanted.
     ///
-    /// People wait for every start, and the tree of all commands takes its time. Whatever does not succeed here goes
-    /// through the tree, which knows how to say it.
+    /// This fast path avoids building the tree of all commands. Anything that fails here is parsed again through the
+    /// tree, which produces the error message.
     private static func direct(_ arguments: [String]) -> (any GodwitCommand)? {
         guard var found = Godwit.commands.first(where: { $0.key == arguments.first })?.value else { return nil }
         var rest = arguments.dropFirst()
@@ -156,7 +156,7 @@ enum Program {
         return words + hoisted + rest
     }
 
-    /// Of the root when `group` is nil.
+    /// Finds a subcommand of a group, or of the root if `group` is nil.
     private static func subcommand(_ word: String, of group: (any ParsableCommand.Type)?) -> (any ParsableCommand.Type)?
     {
         guard let group else { return Godwit.commands.first { $0.key == word }?.value }

@@ -11,7 +11,7 @@ import Transport
 struct RemoteCommand: Sendable {
     private let call: RPCExchange<WirePortConnectRequest, WirePortConnectReply>
 
-    /// Has it started, on a terminal if there is a size; without `words` it is the job's own.
+    /// Starts the program, on a terminal if a size is given; without `words` it starts the job's own command.
     init(
         _ words: [String],
         in job: String,
@@ -32,19 +32,19 @@ $0.isOwn = words.isEmpty
         call = try agent.exchange(.portConnect, first)
     }
 
-    /// Passes a stream on as its input, beside the caller: a read of it cannot be cancelled.
+    /// Forwards a stream to the program's input in a separate task, because a read cannot be cancelled.
     func feed(from input: BlockingStream?, thenClosing closes: Bool = true) {
         Task(name: "command.input") {
-            // A failure is told by the replies.
+            // The reply stream reports a failure.
             while let bytes = await input?.read(), (try? await call.send(.with { $0.data = Data(bytes) })) == true {}
-            // A terminal has no end but Ctrl-D.
+            // On a terminal, Ctrl-D signals the end of input.
             if closes { call.finish() } else if input != nil { _ = try? await call.send(.with { $0.data = Data([4]) }) }
         }
     }
 
     func resize(to size: TerminalSize) async throws { try await call.send(Self.message(size)) }
 
-    /// Hands over what it writes, and gives its exit code.
+    /// Forwards the program's output, and returns its exit code.
     func status(
         output: ([UInt8]) async throws -> Void,
         errors: ([UInt8]) throws -> Void
@@ -69,11 +69,11 @@ $0.columns = UInt32(size?.columns ?? 0)
     }
 }
 
-/// The user's terminal while it passes every key on.
+/// The user's terminal in raw mode.
 struct RawTerminal: Sendable {
     private var before = termios()
 
-    /// Nil when standard input is none.
+    /// Fails if standard input is not a terminal.
     init?() {
         guard unsafe tcgetattr(STDIN_FILENO, &before) == 0 else { return nil }
         var modes = before
@@ -86,7 +86,7 @@ struct RawTerminal: Sendable {
         unsafe tcsetattr(STDIN_FILENO, TCSADRAIN, &modes)
     }
 
-    /// Of standard output; 24 by 80 when that is no terminal.
+    /// The size of the terminal on standard output; 24 by 80 if there is none.
     static var size: TerminalSize {
         var window = winsize()
         _ = unsafe ioctl(STDOUT_FILENO, UInt(TIOCGWINSZ), &window)

@@ -10,7 +10,7 @@ struct Session: Sendable {
     /// Whether control characters pass without a terminal too.
     let isRaw: Bool
 
-    /// Runs it to its end or to the first of `interruptions`; without `words` it is the job's own.
+    /// Runs a command until it ends or is interrupted; without `words` it runs the job's own.
     func run(
         _ words: [String],
         in job: String,

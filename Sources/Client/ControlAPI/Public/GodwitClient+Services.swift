@@ -20,7 +20,7 @@ public struct ServiceSummary: Sendable, Hashable {
     public let stableVersion: Int?
     /// How many instances should be ready.
     public let desiredCount: Int
-    /// How many are.
+    /// How many instances are ready.
     public let readyCount: Int
 
     init(_ wire: WireService) {

@@ -4,7 +4,7 @@ import Transport
 
 /// Why a call to a cluster did not succeed.
 public struct GodwitError: Error, Sendable, Hashable, CustomStringConvertible {
-    /// What a program can tell apart.
+    /// The category of a failure.
     public enum Code: Sendable {
         /// An argument, the document or the identity file is wrong.
         case invalid
@@ -12,7 +12,7 @@ public struct GodwitError: Error, Sendable, Hashable, CustomStringConvertible {
         case notFound
         /// Not possible as things are: a deadline that cannot be kept, a name that is taken.
         case conflict
-        /// The certificate is not believed, or does not carry the right.
+        /// The certificate is not trusted, or lacks the required role.
         case forbidden
         /// No agent answers, the connection was lost, or the cluster has no leader: connect anew and try again.
         case unavailable
@@ -51,7 +51,7 @@ public struct GodwitError: Error, Sendable, Hashable, CustomStringConvertible {
     public private(set) var problems: [Problem] = []
     /// What the conversion of the document had changed, or would have to change.
     public internal(set) var notes: [JobNote] = []
-    /// True when the cluster is known to have done nothing; false says nothing.
+    /// True if the cluster is known to have done nothing; false if the outcome is unknown.
     public private(set) var wasNotBegun = true
 
     /// The message, and each problem and note in a line of its own.
@@ -59,7 +59,7 @@ public struct GodwitError: Error, Sendable, Hashable, CustomStringConvertible {
         ([message] + problems.map(\.description) + notes.map(\.description)).joined(separator: "\n")
     }
 
-    /// Of a call that never left this process.
+    /// An error that occurred before anything was sent.
     init(_ code: Code, _ message: String) {
         self.code = code
         self.message = message
@@ -73,7 +73,7 @@ public struct GodwitError: Error, Sendable, Hashable, CustomStringConvertible {
             case .notFound: .notFound
             case .conflict: .conflict
             case .forbidden: .forbidden
-            // What the caller did not cancel was cancelled by an agent that stops.
+            // A cancellation that the caller did not cause comes from an agent that is shutting down.
             case .unavailable, .cancelled: .unavailable
             case .deadlineExceeded: .timedOut
             case .exhausted: .exhausted
@@ -89,7 +89,7 @@ public struct GodwitError: Error, Sendable, Hashable, CustomStringConvertible {
     }
 }
 
-/// Lets only errors out that another package can name.
+/// Runs `body`, and converts its errors to public types.
 func withPublicErrors<Value>(_ body: () async throws -> Value) async throws -> Value {
     try Task.checkCancellation()
     do {

@@ -1,7 +1,7 @@
 import SwiftProtobuf
 import Transport
 
-/// What an agent tells piece by piece.
+/// A stream of replies from an agent.
 ///
 /// Each loop over it is a call of its own, which ends when the loop is left. A slow loop makes the agent wait.
 public struct GodwitStream<Element: Sendable>: AsyncSequence, Sendable {

@@ -6,13 +6,13 @@ import Methods
 public struct JobDetails: Sendable, Hashable {
     /// The job now.
     public let status: JobStatus
-    /// The last few, newest last.
+    /// The latest entries of its history, newest last.
     public let decisions: [JobDecision]
     /// How its last container ended, in words; nil while none has.
     public let exit: String?
     /// The most memory that it was seen to use.
     public let peakMemoryBytes: Int
-    /// Of a job on several nodes, by number; empty until it is placed.
+    /// The members of a multi-node job, by number; empty until it is placed.
     public let members: [JobStatus]
 
     init(_ wire: WireJobShowReply) {
@@ -24,11 +24,11 @@ public struct JobDetails: Sendable, Hashable {
     }
 }
 
-/// One look at a job that is watched.
+/// One update of a watched job.
 public struct JobUpdate: Sendable, Hashable {
     /// The job now.
     public let status: JobStatus
-    /// Those since the update before, newest last; in the first update the last few.
+    /// The history entries since the previous update, newest last; the first update has the latest few.
     public let decisions: [JobDecision]
 }
 

@@ -5,11 +5,11 @@ public import FoundationEssentials
 public struct JobForecast: Sendable, Hashable {
     /// Whether the deadline can be kept.
     public enum Verdict: Sendable {
-        /// It can.
+        /// The deadline can be met.
         case feasible
-        /// It can on a node that is still to be powered on.
+        /// The deadline can be met once autoscaling has started a node.
         case feasibleAfterScaling
-        /// It cannot, or the job cannot start.
+        /// The deadline cannot be met, or the job cannot start.
         case infeasible
         /// The job asks for no deadline.
         case bestEffort
@@ -23,13 +23,13 @@ public struct JobForecast: Sendable, Hashable {
     public let reason: String
     /// Where the job begins; nil when it has to wait.
     public let node: String?
-    /// Nil for a job without one.
+    /// When the job must be done; nil if it has no deadline.
     public let deadline: Date?
-    /// Nil when it is not known.
+    /// When the job is expected to end; nil if unknown.
     public let predictedEnd: Date?
-    /// The vCPUs that its deadline takes.
+    /// The vCPUs that it needs to meet its deadline.
     public let requiredCPUs: Double
-    /// The vCPUs that there are for it.
+    /// The vCPUs that are available to it.
     public let availableCPUs: Double
     /// What the conversion of the document has changed.
     public let notes: [JobNote]

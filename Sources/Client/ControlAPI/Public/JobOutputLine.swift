@@ -11,7 +11,7 @@ public struct JobOutputLine: Sendable, Hashable {
     public let isStandardError: Bool
     /// Whether the next line of the same output continues this one, which was too long for one piece.
     public let isPartial: Bool
-    /// Who wrote it, in the merged output of a job on several nodes.
+    /// The number of the member that wrote it, in the merged output of a multi-node job.
     public let member: Int?
 
     /// The bytes as UTF-8, with U+FFFD for those that are not.

@@ -16,7 +16,7 @@ public struct JobStatus: Sendable, Hashable, Identifiable {
         public var hasEnded: Bool { self == .completed || self == .failed || self == .cancelled }
     }
 
-    /// How a job stands to its deadline.
+    /// A job's progress relative to its deadline.
     public enum Condition: String, Sendable {
         case onTime = "ontime"
         case ahead = "overprogress"
@@ -49,9 +49,9 @@ public struct JobStatus: Sendable, Hashable, Identifiable {
     public let node: String?
     /// How many members a job with `nodes` has; nil for other jobs.
     public let memberCount: Int?
-    /// Where those run or ran.
+    /// The nodes on which the members run or ran.
     public let memberNodes: [String]
-    /// Nil without a deadline, and while nothing can be said.
+    /// Its progress relative to its deadline; nil without a deadline or a prediction.
     public let condition: Condition?
     /// When the cluster took it.
     public let submitted: Date
@@ -59,13 +59,13 @@ public struct JobStatus: Sendable, Hashable, Identifiable {
     public let started: Date?
     /// Nil until it has ended.
     public let ended: Date?
-    /// Nil for a job without one.
+    /// When the job must be done; nil if it has no deadline.
     public let deadline: Date?
-    /// Nil when it is not known.
+    /// When the job is expected to end; nil if unknown.
     public let predictedEnd: Date?
     /// From 0 to 1; nil when it is not known.
     public let progress: Double?
-    /// What it has used so far.
+    /// The CPU time that it has used so far.
     public let cpuTime: Duration
     /// The vCPUs that it is given.
     public let allocatedCPUs: Double
@@ -94,7 +94,7 @@ public struct JobStatus: Sendable, Hashable, Identifiable {
         deadline = Date(unlessZero: wire.deadlineUnixSeconds)
         predictedEnd = Date(unlessZero: wire.predictedEndUnixSeconds)
         progress = wire.progress >= 0 ? wire.progress : nil
-        // `Duration` traps on what is no number, or too large.
+        // `Duration` traps on NaN and on very large values.
         cpuTime = .seconds(wire.consumedCpuSeconds > 0 ? min(wire.consumedCpuSeconds, 1e15) : 0)
         allocatedCPUs = wire.allocationVcpus
         usedCPUs = wire.usageVcpus

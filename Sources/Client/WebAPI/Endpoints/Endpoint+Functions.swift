@@ -44,7 +44,7 @@ extension Endpoint {
                 body: .bytes,
                 output: .json([WireFunctionNotifyReply.self])
             ) { (request: WireFunctionNotifyRequest, call) in
-                // The listing is the truth, so what the storage says is not read.
+                // An event only triggers a listing, so its body is discarded.
                 try await call.forEachPiece(limit: 16 << 20) { _ in }
                 return try .json(await call.agent.call(.functionNotify, request))
             },

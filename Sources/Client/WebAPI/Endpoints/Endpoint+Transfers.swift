@@ -136,7 +136,7 @@ $0.sizeBytes = UInt64(size)
     ) async throws -> WireCheckpointImportReply {
         var piece = WireCheckpointImportRequest()
         piece.upload = try base64URL(SecureRandom.bytes(16))
-        // One piece behind, so that the last one is known to be.
+        // Hold one piece back, so that the last one can be marked as such.
         try await call.forEachPiece(limit: .max) { bytes in
             if piece.data.count + bytes.readableBytes > APICall.bodyLimit {
                 _ = try await call.agent.call(.checkpointImport, piece)

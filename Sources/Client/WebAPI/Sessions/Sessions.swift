@@ -8,7 +8,7 @@ import NIOHTTP1
 import TLS
 import Transport
 
-/// As whom a request is passed on.
+/// The identity with which a request is forwarded to the cluster.
 struct Credential: Sendable {
     static let owner = Credential(token: nil)
 

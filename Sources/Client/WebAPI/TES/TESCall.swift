@@ -163,7 +163,7 @@ $0.graceSeconds = Self.graceSeconds
         var task = job.task(view)
         if view == .full, var log = task.logs?.first?.logs.first {
             log.stdout = await tail(of: job, isErrors: false)
-            // Without an answer, the node is away.
+            // If standard output could not be read, the node is unreachable.
             if log.stdout != nil { log.stderr = await tail(of: job, isErrors: true) }
             task.logs?[0].logs = [log]
         }

@@ -62,7 +62,7 @@ struct TESConversion {
         keys["annotation"] = .string(Self.annotationPrefix + (try publicTask.json))
     }
 
-    /// How the names begin of the jobs of all tasks whose names begin with this text.
+    /// The prefix of job names that corresponds to a prefix of task names.
     static func jobNamePrefix(for name: String) -> String {
         let letters = name.unicodeScalars.prefix(48).map { Character($0) }
         return "tes-" + letters.map { $0.isASCII && ($0.isLetter || $0.isNumber) ? $0.lowercased() : "-" }.joined()

@@ -6,7 +6,7 @@ import NIOHTTP1
 struct MultipartParser {
     enum Event: Equatable {
         case part(String, fileName: String?)
-        /// Of the last part.
+        /// Content of the current part.
         case data([UInt8])
     }
 

@@ -62,7 +62,7 @@ enum ProxyRules {
     struct Reply {
         var status: HTTPResponseStatus
         var headers = HTTPHeaders()
-        /// Of the program's body; nil if that ends with the connection.
+        /// The length of the program's body; nil if it ends with the connection.
         var length: Int?
         /// Whether ``ProxyRules/script`` follows the body.
         var getsScript = false

@@ -142,7 +142,7 @@ $0.isUsed = isUsed
     }
 
     private static func wake(_ session: Session, _ agent: PooledConnection) async throws {
-        // One that runs needs no leader.
+        // A running work space needs no leader.
         guard try await state(session, agent, isUsed: true) != "running" else { return }
         let workspace = try await agent.call(
             .workspaceOpen,

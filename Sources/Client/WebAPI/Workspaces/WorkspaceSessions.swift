@@ -13,7 +13,7 @@ struct WorkspaceSessions {
         let workspace: String
         /// With the port, unless that is the scheme's own.
         let host: String
-        /// Of the first page.
+        /// The path of the first page.
         let path: String
     }
 
@@ -29,7 +29,7 @@ struct WorkspaceSessions {
     /// Beyond it a user's entry that would expire first is dropped.
     private static let userLimit = 64
 
-    /// By the digest of the secret, so that the time of a search tells nothing.
+    /// Keyed by the digest of the secret, which prevents timing attacks on the lookup.
     private var entries: [String: (kind: Kind, session: Session, end: ContinuousClock.Instant)] = [:]
 
     /// Returns a new secret for the session.

@@ -21,7 +21,7 @@ struct AuthorityGroup: ParsableCommand {
     )
 }
 
-/// Where the authority is.
+/// The option that names the CA's folder.
 struct AuthorityFolder: ParsableArguments {
     @Option(
         help: ArgumentHelp(
@@ -264,7 +264,7 @@ struct AuthorityShow: GodwitCommand {
     }
 }
 
-/// What people want to know of a certificate.
+/// The fields of a certificate that `ca show` prints.
 struct CertificateFacts {
     /// Name and value, in the order in which they are shown; names are the keys of the JSON form.
     private var facts: [(key: String, name: String, value: String)]

@@ -86,7 +86,7 @@ struct CheckpointExport: GodwitCommand {
     }
 }
 
-/// A file that has its name only when it is complete.
+/// A temporary file that is renamed to its final name when it is complete.
 private final class ArchiveFile {
     let path: String
     private let temporary: String
@@ -177,7 +177,7 @@ struct CheckpointImport: GodwitCommand {
         try await options.withConnection(in: context) { connection in
             reply = try await options.withProgress("importing \(file)", in: context) {
                 var offset: UInt64 = 0
-                // One piece ahead, so that the last one is known to be.
+                // Read one piece ahead, so that the last one can be marked as such.
                 var piece = try Self.read(descriptor, name: file)
                 if piece.isEmpty { throw CommandFailure(.failure, "\(file) is empty") }
                 while true {

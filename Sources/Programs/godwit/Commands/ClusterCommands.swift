@@ -6,7 +6,7 @@ import JobModel
 import Methods
 import SwiftProtobuf
 
-/// What `godwit status` says of itself, under both of its names.
+/// The help text of `godwit status` and `godwit cluster status`.
 private let statusDiscussion = "Each problem is printed on one line, with its remedy. JSON: StatusReply."
 
 /// `godwit status`.
@@ -102,7 +102,7 @@ struct ClusterVoters: GodwitCommand {
 
 /// `godwit cluster events`.
 struct ClusterEvents: GodwitCommand {
-    /// How often an agent that went away is looked for, once a second.
+    /// The most attempts to reconnect, one a second.
     private static let reconnectLimit = 120
 
     static let configuration = CommandConfiguration.ofCommand(
@@ -164,7 +164,7 @@ struct ClusterEvents: GodwitCommand {
         request.untilUnixSeconds = until?.seconds(in: context) ?? 0
         if watch { context.onInterrupt("") }
         let style = options.outputOptions.presentation(on: context.output, in: context)
-        // An agent that is asked again begins before what was told last; by number, since times are of many clocks.
+        // After a reconnect, events repeat. They are skipped by number, since their times come from many clocks.
         var last: UInt64 = 0
         var wasAnswered = false
         var attempts = 0

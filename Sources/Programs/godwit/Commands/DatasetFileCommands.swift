@@ -30,7 +30,7 @@ struct DatasetSourceOptions: ParsableArguments {
         if isBucket, source.flatMap(StoragePlace.init(text:)) == nil {
             throw ValidationError("Write a folder, or s3://BUCKET/PREFIX")
         }
-        // Not quoted: it may be the key itself.
+        // The message must not repeat the value, which may be the secret itself.
         guard isBucket == (login != nil), login.map(SecretUse.isName) ?? true else {
             throw ValidationError(
                 "An s3:// source goes with --login and the name of a secret; 'godwit secret set' stores one"

@@ -47,7 +47,7 @@ struct ForwardCommand: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    /// As many as a node carries for one user; further ones wait.
+    /// The most connections that a node forwards for one user; further ones wait.
     private static let connectionLimit = 64
 
     private var isForJob: Bool { IPv4Address(target.name) == nil }
@@ -66,7 +66,7 @@ $0.node = node ?? ""
  }
         if isForJob { request.job = target.name } else { request.address = target.name }
         let pass = try await options.withConnection(in: context) { try await $0.call(.portOpen, request) }
-        // Later the name may be another job's, and the agent that answers one in another network.
+        // Pin the target: later the name may mean another job, or an agent in another network may answer.
         request.job = pass.jobID
         request.node = pass.node
         let agents = ConnectionRequest(agents: options.agents, identity: options.identity, timeout: options.timeout)
@@ -162,14 +162,14 @@ private final class Forwarder: Sendable {
         state = Mutex((pass, 0))
     }
 
-    /// Gives what went wrong; that the local program hung up is nothing to tell.
+    /// Forwards one connection and returns its failure; a close by the local program is not one.
     func carry(_ socket: CarriedSocket) async -> CommandFailure? {
         let standing = loop.makePromise(of: Call?.self)
         do {
             try await socket.carry { bytes in
                 guard let call = try await standing.futureResult.get() else { return }
                 guard let bytes else { return call.finish() }
-                // A failure is told by the replies, behind the bytes that came before it.
+                // The reply stream reports a failure, after the bytes that preceded it.
                 _ = try? await call.send(.with { $0.data = bytes })
             } receive: {
                 defer { standing.succeed(nil) }

@@ -186,7 +186,7 @@ $0.waitSeconds = seconds
         return reply
     }
 
-    /// Returns what is left to say.
+    /// Downloads the results, and returns the closing message.
     private func download(
         _ call: WireFunctionCall,
         from agent: any AgentConnection,

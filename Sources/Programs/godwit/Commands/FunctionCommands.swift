@@ -210,7 +210,7 @@ struct FunctionExplain: GodwitCommand {
             let function = try await agent.managedFunction(name.function)
             let reply = try await agent.call(.jobExplain, .with { $0.job.nameOrID = function.id })
             try options.print(reply, in: context) {
-                $0.story(reply, tellsAll: true) + [""] + $0.functionDiagnosis(function)
+                $0.historyLines(reply, includesAll: true) + [""] + $0.functionDiagnosis(function)
             }
         }
         return .success

@@ -60,7 +60,7 @@ struct GuestAdd: GodwitCommand {
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        // What can fail does so before there is a guest whose key nobody has.
+        // Do everything that can fail first, so that no VPN client is registered whose key is lost.
         let secret = try SecureRandom.bytes(SealingKey.byteCount)
         var request = WireGuest.with {
             $0.name = name
@@ -76,7 +76,7 @@ struct GuestAdd: GodwitCommand {
                 try await $0.call(.guestAdd, request)
             }
             reply.endpoint = endpoint ?? reply.endpoint
-            // The way to the gateway cannot lead through the tunnel.
+            // The route to the gateway must not lead through the tunnel.
             let port = reply.endpoint.lastIndex(of: ":") ?? reply.endpoint.endIndex
             if let host = IPAddress(String(reply.endpoint[..<port].filter { !"[]".contains($0) })) {
                 reply.networks.removeAll { IPPrefix($0)?.contains(host) == true }

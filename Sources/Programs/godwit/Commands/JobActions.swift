@@ -76,7 +76,7 @@ struct JobRestore: GodwitCommand {
     func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireJobRestoreRequest()
         request.job = job.reference
-        // An older agent, which knows of no beginning, refuses this number; 0 would have it go on from a checkpoint.
+        // An older agent without `fromBeginning` refuses this number; with 0 it would restore a checkpoint.
         request.generation = fromBeginning ? .max : generation ?? 0
         request.fromBeginning = fromBeginning
         let question = request

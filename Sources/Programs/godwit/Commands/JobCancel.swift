@@ -93,7 +93,7 @@ $0.graceSeconds = grace?.inSeconds ?? 0
             let list = try await WireJobListRequest().allPages { [own] in try await own.page($0, on: connection) }
             return (printable(user), list.jobs)
         }
-        // An array or a workflow takes its jobs along.
+        // Cancelling an array or a workflow also cancels its jobs.
         let ids = Set(found.map(\.id))
         let chosen = found.filter { !ids.contains($0.parentID) && !$0.isServiceOrFunction }
         let kept = found.filter { $0.isServiceOrFunction && $0.parentID.isEmpty }.map(\.name)
@@ -111,7 +111,7 @@ $0.graceSeconds = grace?.inSeconds ?? 0
                 throw CommandFailure(.failure, "nothing was cancelled")
             }
         }
-        // Those that wait go first, or they would start in the room that the others leave.
+        // Cancel queued jobs first, or they would start on the capacity that the others free.
         let waiting = JobState.queued.rawValue
         return (chosen.filter { $0.state == waiting } + chosen.filter { $0.state != waiting }).map { ($0.id, $0.name) }
     }

@@ -192,7 +192,7 @@ extension ClusterOptions {
         in context: CommandContext
     ) async throws -> ExitStatus {
         let reply = try await withConnection(in: context) { try await $0.call(.jobSteer, request) }
-        try print(reply, in: context) { $0.steering(reply, done) }
+        try print(reply, in: context) { $0.controlResult(reply, done) }
         return reply.refusedCount > 0 ? .failure : reply.pending.isEmpty ? .success : .timedOut
     }
 }

@@ -41,7 +41,7 @@ struct JobConvert: GodwitCommand {
     }
 }
 
-/// What the user allows a job to do otherwise than where it comes from.
+/// The differences from the original file's behaviour that the user accepts.
 struct AcceptedDifferences: ParsableArguments {
     @Option(
         name: .customLong("accept"),
@@ -67,7 +67,7 @@ struct AcceptedDifferences: ParsableArguments {
 /// What `--volume` says.
 struct NamedVolume {
     let name: String
-    /// Absolute, or from the folder in which the user stands.
+    /// An absolute path, or one relative to the working directory.
     let folder: String
 
     init(_ text: String) throws {

@@ -80,7 +80,7 @@ struct JobCopy: GodwitCommand {
             let there = try await RemoteCommand(["tar"] + remote, in: job, through: agent)
             let here = try AttachedProgram(ProgramCommand("tar", own))
             defer { here.kill() }
-            async let complaint = here.errors?.lastWords() ?? ""
+            async let complaint = here.errors?.errorTail() ?? ""
             there.feed(from: isInward ? here.output : nil)
             var said: [UInt8] = []
             let status: Int32

@@ -103,7 +103,7 @@ struct JobEdit: GodwitCommand {
         return all.compactMap { path, digest in digest.map { (path, $0) } }
     }
 
-    /// Whether `update` and `resize` can make the one of the other.
+    /// Whether `job update` and `job resize` can turn the old specification into the new one.
     private static func canChange(_ old: JobSpecification, to new: JobSpecification, isParent: Bool) -> Bool {
         var changed = old
         changed.scheduling = new.scheduling
@@ -169,7 +169,7 @@ $0.jobs = [id]
                 "this change requires a new job, which only \(job.user) can submit under that name"
             )
         }
-        // What an agent shows in the place of a value that it cannot open, or that the archive did not keep.
+        // These are the placeholders for values that an agent cannot decrypt, or that the archive did not keep.
         if let lost = new?.environment.first(where: { ["(sealed)", "(not kept)"].contains($0.value) }) {
             throw CommandFailure(
                 .failure,

@@ -7,7 +7,7 @@ import LinuxSystem
 import Methods
 import SwiftProtobuf
 
-/// Chooses among the jobs of a list, by what an agent cannot be asked for.
+/// The filters of a job list that the client applies, because the agent does not support them.
 struct JobFilter: ParsableArguments {
     @Option(
         help: ArgumentHelp("Only jobs with this label; may be repeated.", valueName: "key=text"),

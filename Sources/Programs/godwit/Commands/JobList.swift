@@ -29,7 +29,7 @@ struct JobList: GodwitCommand {
         case name, state, user, node, priority, submitted, ended, deadline
         case cpuTime = "cpu-time"
 
-        /// Rising; a moment that a job does not have comes last.
+        /// The ascending sort key; a job without that time comes last.
         func key(of job: WireJobSummary) -> (String, Double) {
             switch self {
             case .name: (job.name, 0)
@@ -89,7 +89,7 @@ struct JobList: GodwitCommand {
     func run(in context: CommandContext) async throws -> ExitStatus {
         let options = global.printing(format == .json ? .json : .table)
         var request = WireJobListRequest()
-        // Who asks for a state that only ended jobs have wants to see those.
+        // A filter for a final state implies `--all`.
         request.includeEnded = all || since != nil || state.contains { JobState(rawValue: $0)?.isFinal == true }
         request.states = state
         request.tasksOf = tasksOf ?? ""
@@ -111,9 +111,9 @@ struct JobList: GodwitCommand {
             }
             return .success
         }
-        // A picture shows no more than its first page.
-        let isPicture = watching.watch && context.output.isTerminal && format != .json
-        let needsAll = !isPicture || isSorted || !filter.isEmpty || start != nil
+        // A live view shows only the first page.
+        let isLiveView = watching.watch && context.output.isTerminal && format != .json
+        let needsAll = !isLiveView || isSorted || !filter.isEmpty || start != nil
         request.pageSize = 250
         try await options.printRepeatedly(every: watching.period, in: context) { connection in
             guard needsAll else { return try await connection.call(.jobList, request) }
@@ -128,7 +128,7 @@ struct JobList: GodwitCommand {
         return .success
     }
 
-    /// Names go to other commands, which would take the note on an answer's age for more of them.
+    /// Drops the staleness note from a list of names, since other commands would read it as more names.
     private func shown(_ reply: WireJobListReply) -> WireJobListReply {
         format == .name ? .with { $0.jobs = reply.jobs } : reply
     }

@@ -83,7 +83,7 @@ struct JobLogs: GodwitCommand {
         reader.nameWidth = jobs.map { printable($0).count }.max()
         let statuses = try await jobs.concurrentMap(limit: follow ? jobs.count : 1) { [reader] job -> ExitStatus in
             do { try await reader.print(job, in: context) } catch let failure as CommandFailure {
-                // When nobody reads any more the others are cancelled, which is no news.
+                // A closed output cancels the other readers, which is not worth a message.
                 try Task.checkCancellation()
                 CommandFailure(failure.status, "\(job): \(failure.message)").tell(in: context)
                 return failure.status
@@ -105,11 +105,11 @@ struct LogReader {
     var options: ClusterOptions
     var showsTimes = false
     var since = -Double.infinity
-    /// The room for the job's name before each line; nil when it is the only one.
+    /// The width of the job's name before each line; nil if there is only one job.
     var nameWidth: Int?
     /// Whether the lines of a job on several nodes begin with their member's number.
     var labelsMembers = false
-    /// Whether an agent has just answered for the job, so that one that does not is looked for from the start.
+    /// Whether the job is known to exist, so that even the first failed connection is retried.
     var isJobKnown = false
 
     /// Prints the job's lines, until it has ended if the request says so.
@@ -132,7 +132,7 @@ struct LogReader {
                     wasConnected = true
                     try await connection.stream(.jobLogs, question) { reply in
                         let lines = places.new(reply.lines)
-                        // An agent that has nothing new to say is not better than none.
+                        // Only new lines count as progress.
                         if !lines.isEmpty { attempts = 0 }
                         if places.takeGap() {
                             context.diagnostics.write("godwit: lines are missing here: the log was rotated meanwhile\n")

@@ -79,7 +79,7 @@ struct JobWatch: GodwitCommand {
 
 /// Follows jobs with a watch: for `job watch` and `job submit --wait`.
 struct JobFollower {
-    /// How often an agent that went away is looked for, once a second: longer than its restart or upgrade takes.
+    /// The most attempts to reconnect, one a second; enough for a restart or an upgrade of the agent.
     static let reconnectLimit = 120
     private static let program = "godwit"
 
@@ -95,7 +95,7 @@ struct JobFollower {
     func watch(_ job: String?, in context: CommandContext) async throws -> [WireJobSummary] {
         let isLive = context.output.isTerminal && options.outputOptions.output == .table
         context.onInterrupt((isLive ? LiveScreen.restoration : "") + interruptNote)
-        var picture = WatchPicture(options: options.outputOptions, context: context, isLive: isLive)
+        var picture = WatchDisplay(options: options.outputOptions, context: context, isLive: isLive)
         defer { if isLive { context.output.write(LiveScreen.restoration) } }
         var request = WireJobWatchRequest()
         if let job { request.job.nameOrID = job }
@@ -124,11 +124,11 @@ struct JobFollower {
         }
     }
 
-    /// What is said of a job that has ended; nil when it completed.
+    /// The failure to report for an ended job; nil if it completed.
     static func failure(of job: WireJobSummary) -> CommandFailure? {
         guard job.state != JobState.completed.rawValue else { return nil }
         let reason = withoutStop(oneLine(job.message))
-        // One command to go on with is enough.
+        // Suggest a command only if the message has none.
         let remedy = reason.contains("`\(program) ") ? "" : "; see 'godwit job explain \(job.id)'"
         return CommandFailure(
             .failure,
@@ -137,7 +137,7 @@ struct JobFollower {
         )
     }
 
-    /// Watches the job to its end and reports its fate.
+    /// Watches the job until it ends, and reports its outcome.
     func follow(_ id: String, in context: CommandContext) async throws -> ExitStatus {
         let shown = try await watch(id, in: context).first
         var request = WireJobShowRequest()
@@ -149,7 +149,7 @@ struct JobFollower {
         } catch let
             failure as CommandFailure where failure.status == .unreachable
         {
-            // Its agent may have stopped since; who waits for the job wants its fate.
+            // The agent may have stopped since, but the job's outcome is already known.
             guard let shown, shown.hasEnded else { throw failure }
             reply.job = shown
         }
@@ -172,8 +172,8 @@ struct JobFollower {
     }
 }
 
-/// The watch as it is shown: a picture in place, lines, or JSON.
-private struct WatchPicture {
+/// The display of a watch: redrawn in place, appended as lines, or JSON.
+private struct WatchDisplay {
     private let options: OutputOptions
     private let context: CommandContext
     private let isLive: Bool
@@ -196,14 +196,14 @@ private struct WatchPicture {
     /// Whether every watched job has ended.
     var isOver: Bool { !view.jobs.isEmpty && view.jobs.allSatisfy(\.hasEnded) }
 
-    /// Something else was written: the next picture starts below it.
+    /// Starts the next frame below other output that was written meanwhile.
     mutating func forgetScreen() { screen = LiveScreen(height: height) }
 
     mutating func show(_ reply: WireJobWatchReply) throws {
         view.receive(reply)
         hasShown = true
         var style = options.presentation(on: context.output, in: context)
-        // Distances are told from the agent's clock, to which all its times belong.
+        // Relative times use the agent's clock, which all of its timestamps come from.
         if reply.timeUnixSeconds > 0 { style.now = reply.timeUnixSeconds }
         if options.output == .json {
             try context.output.send(jsonText(reply, isIndented: false))
@@ -252,7 +252,7 @@ struct JobExplain: GodwitCommand {
         request.limit = limit
         try await options.withConnection(in: context) { connection in
             let reply = try await connection.call(.jobExplain, request)
-            try options.print(reply, in: context) { $0.story(reply, tellsAll: all) }
+            try options.print(reply, in: context) { $0.historyLines(reply, includesAll: all) }
             guard let figure else { return }
             let style = options.outputOptions.presentation(on: context.output, in: context)
             let drawing = Figure(reply: reply, style: style.plain)

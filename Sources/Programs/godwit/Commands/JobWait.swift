@@ -30,7 +30,7 @@ struct JobWait: GodwitCommand {
     func validate() throws { try validateJobNames(jobs) }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        // All names first: a wrong one is told at once, and a name may pass to another job during the wait.
+        // Resolve all names first: a wrong one fails at once, and a name may pass to another job during the wait.
         let found = try await options.withConnection(in: context) { connection in
             try await jobs.concurrentMap { try await Self.find($0, on: connection) }.flatMap { $0 }
         }
@@ -66,14 +66,14 @@ struct JobWait: GodwitCommand {
                 return []
             }
         }.flatMap { $0 }
-        // The agent says best why there is none.
+        // Ask for the first index, so that the agent explains why there is no such job.
         return found.isEmpty ? try await find("\(parent)[\(indices[0])]", on: connection) : found
     }
 }
 
-// Following without a picture.
+// Waiting for jobs without a live view.
 extension JobFollower {
-    /// Tells the fate of each job, in their order but first of those that have ended; fails unless all completed.
+    /// Reports the outcome of each job, beginning with those that have ended; fails unless all completed.
     func waitForAll(_ jobs: [WireJobSummary], in context: CommandContext) async throws -> ExitStatus {
         var status = ExitStatus.success
         for known in jobs.filter(\.hasEnded) + jobs.filter({ !$0.hasEnded }) {
@@ -95,7 +95,7 @@ extension JobFollower {
         }
     }
 
-    /// The job, which is known to exist, as soon as it is as wanted; outlasts restarts of agents and elections.
+    /// Waits until an existing job meets a condition, across restarts of agents and elections.
     func wait(
         for id: String,
         in context: CommandContext,

@@ -61,7 +61,7 @@ repeatsUntil = latest
 isBeginning = true
     }
 
-    /// Those of these lines that were not read before.
+    /// The lines that were not read before.
     mutating func new(_ lines: [WireLogLine]) -> [WireLogLine] {
         if isBeginning, let first = lines.first {
             hasGap = first.timeUnixSeconds > latest && isKnown

@@ -86,7 +86,7 @@ struct LoginCommand: GodwitCommand {
                 user: UserID(rawValue: token.user),
                 right: UserRight(role: token.role) ?? .read
             )
-            // A checked agent has named them, so the next login works after the CA has been replaced.
+            // Store the CAs that a verified agent has sent, so that the next login works after a CA rotation.
             let authorities = (try? readAuthorities(pem: Array(offered.caPem.utf8), place: "")) ?? endpoint.authorities
             let identity = try AccessToken(reply.secret).key
                 .bundle(as: user, trusting: authorities, until: Timestamp(seconds: token.expiresUnixSeconds + 1))
@@ -131,7 +131,7 @@ struct LoginCommand: GodwitCommand {
         return try ClusterEndpoint(authorities: known.identity.authorities, agents: known.agents)
     }
 
-    /// A login can be had again, and a certificate's key cannot.
+    /// Protects a context with a certificate from being replaced: unlike a login, its key cannot be obtained again.
     private func requireReplaceable(_ name: String, in contexts: Contexts, by cluster: ClusterID) throws {
         guard contexts.contains(name) else { return }
         let present = try IdentityBundle.load(contexts.identityFile(of: name))

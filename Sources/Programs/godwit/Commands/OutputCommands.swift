@@ -170,7 +170,7 @@ struct OutputRetry: GodwitCommand {
         if let to, StoragePlace(text: to) == nil {
             throw ValidationError("Write --to s3://BUCKET/PREFIX; for a folder use 'godwit output fetch'")
         }
-        // Not quoted: it may be the key itself.
+        // The message must not repeat the value, which may be the secret itself.
         if let login, !SecretUse.isName(login) {
             throw ValidationError("--login takes the name of a secret; 'godwit secret set' stores one")
         }

@@ -36,7 +36,7 @@ struct AuthorityRevoke: GodwitCommand {
 
     func validate() throws {
         let isNamed = ["user/", "node/", "spiffe://"].contains { subject.hasPrefix($0) && subject.count > $0.count }
-        // Ours have 31 or 32 digits; a short word such as `ada` is a name that somebody forgot to explain.
+        // Godwit's serial numbers have 31 or 32 digits; a short word such as `ada` is a name without its option.
         guard isNamed || subject.count >= 16 && Revocation(serial: subject) != nil else {
             throw ValidationError(
                 "'\(subject)' is neither an identity nor a serial number; write user/NAME, node/NAME, spiffe://... or the serial number "

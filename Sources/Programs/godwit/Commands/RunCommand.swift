@@ -73,7 +73,7 @@ struct RunCommand: GodwitCommand {
         // A --raw among the container's words is not ours.
         try await RawText.$isEnabled.withValue(options.outputOptions.raw) {
             let (interruptions, receiver) = AsyncStream<ExitStatus>.makeStream()
-            // Before the submission: a job that Ctrl-C overtakes is cancelled too.
+            // Divert Ctrl-C before the submission, so that a job whose request is in flight is cancelled too.
             let reply = try await submit(in: context) { if !detach { context.divertInterrupt(receiver) } }
             guard !detach else {
                 try options.print(reply, in: context) { _ in [printable(reply.id)] }

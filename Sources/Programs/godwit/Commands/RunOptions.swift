@@ -275,6 +275,6 @@ readOnly = parts.last == "ro"
     var capabilities: [String: [String]]?
     var stop: [String: String]?
     var ulimits: [String: String]?
-    /// Who watches a command does not expect it to run twice.
+    /// A user who watches a command does not expect it to run twice.
     var checkpoint = ["recovery": "fail"]
 }

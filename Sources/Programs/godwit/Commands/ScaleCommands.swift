@@ -81,7 +81,7 @@ struct ScaleExplain: GodwitCommand {
 $0.about = name
 $0.eventLimit = UInt32(last)
  }
-        return try await options.ask(.scaleShow, request, in: context) { $0.scaleStory($1) }
+        return try await options.ask(.scaleShow, request, in: context) { $0.scaleHistory($1) }
     }
 }
 

@@ -45,7 +45,7 @@ struct SecretSet: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func validate() throws {
-        // Not quoted: it may be NAME=VALUE.
+        // The message must not repeat the argument, which may be NAME=VALUE.
         if !SecretUse.isName(name) {
             throw ValidationError(
                 "A name has only letters, digits and -_.; the secret itself cannot be given as an argument"
@@ -55,7 +55,7 @@ struct SecretSet: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         var value =
-            try file.map { try File.read($0) } ?? context.askUnseen("Secret \(name): ")
+            try file.map { try File.read($0) } ?? context.askSecret("Secret \(name): ")
             ?? context.readStandardInput()
         if file == nil, value.last == 10 { value.removeLast(value.dropLast().last == 13 ? 2 : 1) }
         if value.isEmpty, file == nil {

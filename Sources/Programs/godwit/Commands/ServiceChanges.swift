@@ -62,7 +62,7 @@ $0.change = change
                     let why = service.message.isEmpty ? "" : " (\(withoutStop(service.message)))"
                     throw CommandFailure(.timedOut, "service \(first.name) is still \(service.state)\(why)")
                 }
-                // What holds up a start is news only once it takes long.
+                // Show what delays a start only after a few seconds.
                 if waited > 5, !service.message.isEmpty, told.count < 100, told.insert(service.message).inserted {
                     context.diagnostics.write("godwit: \(oneLine(service.message))\n")
                 }

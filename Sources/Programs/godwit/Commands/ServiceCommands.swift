@@ -185,7 +185,7 @@ $0.job.nameOrID = service.id
 $0.limit = limit
  }
         let reply = try await options.withConnection(in: context) { try await $0.call(.jobExplain, request) }
-        try options.print(reply, in: context) { $0.story(reply, tellsAll: true) + [""] + $0.serviceDiagnosis(service) }
+        try options.print(reply, in: context) { $0.historyLines(reply, includesAll: true) + [""] + $0.serviceDiagnosis(service) }
         return .success
     }
 }

@@ -8,12 +8,12 @@ import SwiftProtobuf
 
 // Several files and folders in one `job submit`.
 extension DocumentArgument {
-    /// A file as if it were the only one, and what it holds.
+    /// One file with its options and its content.
     typealias Loaded = (file: DocumentArgument, source: WireDocument)
 
     private static let fileLimit = 1000
     private static let scriptEndings = [".sbatch", ".slurm", ".pbs"]
-    /// What counts in a folder; `.sh` does not, since most such files are no jobs.
+    /// The extensions of job files in a folder; `.sh` is left out, since most such files are not jobs.
     private static let endings = [".yaml", ".yml", ".json", ".nomad", ".hcl"] + scriptEndings
 
     /// One file without arguments, and with the options of `other`.

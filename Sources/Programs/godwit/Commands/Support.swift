@@ -98,8 +98,7 @@ extension ClusterOptions {
         }
     }
 
-    /// Waits for something that a job is asked for, and says what holds that up when it takes longer than one would
-    /// expect.
+    /// Runs a request about a job, and shows what delays it if it takes unusually long.
     func withProgress<Result: Sendable>(
         _ verb: String,
         _ job: JobArgument,
@@ -134,7 +133,7 @@ extension ClusterOptions {
         let start = context.now()
         let teller = Task {
             while true {
-                // Nothing is said of what takes no time.
+                // Show no progress for a quick operation.
                 try await context.sleep(.milliseconds(700))
                 let seconds = Int(context.now() - start)
                 context.diagnostics.write(.line("\(text) ... \(seconds) s"))
@@ -155,7 +154,7 @@ extension ClusterOptions {
     }
 }
 
-/// Repeats a question.
+/// The options that repeat a query.
 struct WatchOptions: ParsableArguments {
     @Flag(name: [.customShort("w"), .long], help: "Refresh the output until interrupted.")
     var watch = false
@@ -166,7 +165,7 @@ struct WatchOptions: ParsableArguments {
     )
     var interval: Duration = .seconds(1)
 
-    /// The time between two questions; nil when there is only one.
+    /// The interval between queries; nil without `--watch`.
     var period: Duration? { watch ? max(interval, .milliseconds(100)) : nil }
 }
 

@@ -75,17 +75,17 @@ extension Presentation {
             [
                 .init(node.name, .strong), .init(node.site), .init(node.role), .init(node.state, nodeTone(node)),
                 .init(String(node.runningJobs)), .init(vcpus(node.capacityVcpus)), .init(vcpus(node.allocatedVcpus)),
-                .init(node.isHeard ? vcpus(node.usedVcpus) : ""),
-                .init((node.isHeard ? "\(bytes(node.memoryUsedBytes)) of " : "") + bytes(node.memoryBytes)),
+                .init(node.hasReported ? vcpus(node.usedVcpus) : ""),
+                .init((node.hasReported ? "\(bytes(node.memoryUsedBytes)) of " : "") + bytes(node.memoryBytes)),
                 .init(node.gpus.isEmpty ? "" : String(node.gpus.count)),
-                .init(node.isHeard ? length(node.uptimeSeconds) : ""),
+                .init(node.hasReported ? length(node.uptimeSeconds) : ""),
                 .init(node.version),
             ]
         }
         return table.lines(self)
     }
 
-    /// What a node's state means to a reader.
+    /// The highlighting of a node's state.
     func nodeTone(_ node: WireNode) -> Tone {
         switch node.state {
         case "alive": .good
@@ -108,18 +108,18 @@ extension Presentation {
         fields.add("owner", node.owner + (node.ownerAccount.isEmpty ? "" : " (also for account \(node.ownerAccount))"))
         fields.add("labels", labels(node.labels))
         fields.add("address", node.address)
-        fields.add("agent", node.version + (node.isHeard ? ", up \(length(node.uptimeSeconds))" : ""))
+        fields.add("agent", node.version + (node.hasReported ? ", up \(length(node.uptimeSeconds))" : ""))
         fields.add("kernel", node.kernel)
         let share = node.capacityVcpus > 0 ? node.allocatedVcpus / node.capacityVcpus : 0
         fields.add(
             "CPU",
             "\(bar(share, width: 16)) \(vcpus(node.allocatedVcpus)) of \(vcpus(node.capacityVcpus)) vCPUs allocated"
-                + (node.isHeard ? ", \(vcpus(node.usedVcpus)) used" : "")
+                + (node.hasReported ? ", \(vcpus(node.usedVcpus)) used" : "")
         )
         let memoryShare = node.memoryBytes > 0 ? Double(node.memoryUsedBytes) / Double(node.memoryBytes) : 0
         fields.add(
             "memory",
-            node.isHeard
+            node.hasReported
                 ? "\(bar(memoryShare, width: 16)) \(bytes(node.memoryUsedBytes)) of \(bytes(node.memoryBytes)) used"
                 : bytes(node.memoryBytes)
         )
@@ -148,7 +148,7 @@ extension Presentation {
         return lines
     }
 
-    /// What a container may have made itself dependent on: it moves only to where all of that is.
+    /// The CPU features of a node; a container can migrate only to a node that has all of them.
     private func processorLines(_ processor: WireProcessor) -> [String] {
         var facts = [processor.architecture]
         if processor.stateBytes > 0 { facts.append("\(processor.stateBytes) bytes of state") }
@@ -221,6 +221,6 @@ extension Presentation {
 }
 
 extension WireNode {
-    /// Whether its agent told how things are now; one that was just asked is up for some time.
-    fileprivate var isHeard: Bool { uptimeSeconds > 0 }
+    /// Whether the node's agent has reported current values, which always include an uptime.
+    fileprivate var hasReported: Bool { uptimeSeconds > 0 }
 }

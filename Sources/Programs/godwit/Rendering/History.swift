@@ -3,9 +3,9 @@ import ControlMessages
 
 extension Presentation {
     /// A job's history, wrapped, with the steps in a column beside their times.
-    func story(_ reply: WireJobExplainReply, tellsAll: Bool = false) -> [String] {
+    func historyLines(_ reply: WireJobExplainReply, includesAll: Bool = false) -> [String] {
         let job = reply.job
-        let history = JobHistory(reply, includesAll: tellsAll, style: self)
+        let history = JobHistory(reply, includesAll: includesAll, style: self)
         let steps = history.steps
         var lines = [jobTitle(job), ""] + wrapped(history.opening, to: width)
         if !steps.isEmpty {

@@ -9,7 +9,7 @@ extension Presentation {
         jobs.isEmpty ? [] : table(of: jobs).lines(self)
     }
 
-    /// The columns and rows of that.
+    /// The columns and rows of a job list.
     func table(of jobs: [WireJobSummary]) -> Table {
         var table = Table(columns: [
             .init(title: "NAME", minimumWidth: 10),
@@ -69,7 +69,7 @@ extension Presentation {
         if job.number > 0 { fields.add("number", "\(job.number)") }
         let kind = [job.kind, job.policy.isEmpty ? "" : "policy \(job.policy)"].filter { !$0.isEmpty }
         fields.add("kind", kind.joined(separator: dot))
-        // "running: Runs." says nothing twice.
+        // Leave out a message that only repeats the state, as in "running: Runs."
         let says =
             job.message.isEmpty || job.hasPlainMessage
             ? job.stateText : "\(job.stateText): \(message(job.explanation))"
@@ -107,7 +107,7 @@ extension Presentation {
         }
         fields.add("next run", job.counts.nextTurnUnixSeconds > 0 ? moment(job.counts.nextTurnUnixSeconds) : "")
         fields.add("address", job.address)
-        addTerms(of: job, to: &fields)
+        addSchedulingOptions(of: job, to: &fields)
         fields.add("retries", job.retries > 0 ? String(job.retries) : "")
         fields.add("submitted", moment(job.submittedUnixSeconds) + (job.user.isEmpty ? "" : " by \(job.user)"))
         fields.add("started", job.startedUnixSeconds > 0 ? moment(job.startedUnixSeconds) : "")

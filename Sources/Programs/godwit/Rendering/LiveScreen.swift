@@ -9,7 +9,7 @@ struct LiveScreen {
 
     init(height: Int) { self.height = max(4, height) }
 
-    /// What replaces the last picture by this one; lines must fit the terminal's width.
+    /// The drawing that replaces the previous frame; lines must fit the terminal's width.
     mutating func redraw(_ lines: [String]) -> Drawing {
         // A picture higher than the terminal would scroll and could not be found again.
         var shown = lines

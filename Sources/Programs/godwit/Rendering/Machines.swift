@@ -80,7 +80,7 @@ extension Presentation {
     }
 
     /// Decisions, oldest first.
-    func scaleStory(_ reply: WireScaleReply) -> [String] {
+    func scaleHistory(_ reply: WireScaleReply) -> [String] {
         guard !reply.events.isEmpty else { return ["no autoscaling decisions yet"] }
         return reply.events.flatMap { event in
             let time = clock(event.timeUnixSeconds)

@@ -98,8 +98,8 @@ extension Presentation {
         return table.lines(self)
     }
 
-    /// What came of an act on jobs; `done` is a word such as `held`.
-    func steering(_ reply: WireJobSteerReply, _ done: String) -> [String] {
+    /// The result of a job control request; `done` is a word such as `held`.
+    func controlResult(_ reply: WireJobSteerReply, _ done: String) -> [String] {
         var lines: [String] = []
         let more = Int(reply.changedCount) - reply.changed.count
         if reply.changedCount > 0 {
@@ -115,8 +115,8 @@ extension Presentation {
         return lines.map(printable)
     }
 
-    /// Adds on which terms a job waits and runs.
-    func addTerms(of job: WireJobSummary, to fields: inout FieldList) {
+    /// Adds a job's scheduling options.
+    func addSchedulingOptions(of job: WireJobSummary, to fields: inout FieldList) {
         fields.add("account", job.account)
         fields.add("queue", job.queue)
         fields.add("reservation", job.reservation)

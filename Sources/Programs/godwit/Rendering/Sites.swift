@@ -3,7 +3,7 @@ import JobModel
 import ControlMessages
 import SwiftProtobuf
 
-/// Sites, their links, and the ways over them.
+/// Sites, their links and their routes.
 extension Presentation {
     /// Sites as a table.
     func siteTable(_ reply: WireSiteListReply) -> [String] {
@@ -28,7 +28,7 @@ extension Presentation {
         return table.lines(self)
     }
 
-    /// One site, its nodes, its links, and what keeps it away.
+    /// One site with its nodes, its links and its connection problems.
     func siteDetails(_ reply: WireSiteShowReply) -> [String] {
         var table = Table(columns: [
             .init(title: "LINK FROM"), .init(title: "TO"), .init(title: "DIALLED", minimumWidth: 12),
@@ -55,7 +55,7 @@ extension Presentation {
         return lines + reply.problems.flatMap(paragraph)
     }
 
-    /// A way, hop by hop.
+    /// A route, hop by hop.
     func siteTrace(_ reply: WireSiteTraceReply) -> [String] {
         let whole = reply.roundTripSeconds > 0 ? "\(roundTrip(reply.roundTripSeconds)) from end to end. " : ""
         var lines = hopTable(reply.hops, titles: ("NODE", "ROUND TRIP")) + paragraph(whole + reply.why)

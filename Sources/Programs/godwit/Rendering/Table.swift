@@ -14,7 +14,7 @@ struct Table {
         var isOptional = false
     }
 
-    /// What stands in one place.
+    /// The content of one cell.
     struct Cell: ExpressibleByStringLiteral {
         let text: String
         /// Columns of a terminal.
@@ -92,7 +92,7 @@ layout.widths = natural
         return true
     }
 
-    /// Made of bytes: a list may have a million cells.
+    /// Builds one line from bytes, for speed: a list may have a million cells.
     private func line(_ cells: [Cell], _ shown: [Int], _ widths: [Int], _ style: Presentation) -> String {
         var bytes: [UInt8] = []
         bytes.reserveCapacity(256)

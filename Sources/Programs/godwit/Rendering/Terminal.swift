@@ -1,9 +1,9 @@
 import Reports
 import JobModel
 
-/// What may reach a terminal.
+/// Filters the control sequences that reach a terminal.
 enum Terminal {
-    /// What the program puts into its own text; none of it can hide, move or ask anything.
+    /// The program's own escape sequences; none of them can hide text, move the cursor or query the terminal.
     private static let ownSequences = Presentation.Tone.allCases.map(\.sequence) + [LiveScreen.restoration]
 
     /// The text with all other control characters escaped.
@@ -30,7 +30,7 @@ struct Drawing {
 }
 
 extension Presentation.Tone {
-    /// Tells a terminal to write so from here on.
+    /// The ANSI escape sequence that selects this tone.
     var sequence: String {
         let code =
             switch self {

@@ -18,7 +18,7 @@ struct SlurmClient: Sendable {
     let command: String
     let context: CommandContext
     let caller: SlurmCaller
-    /// Some commands need none.
+    /// A failure to load them is kept for later, since some commands need no credentials.
     let credentials: Result<Credentials, any Error>
 
     init(_ command: String, in context: CommandContext) {
