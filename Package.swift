@@ -166,7 +166,7 @@ let layers: [[Target]] = [
     ),
     layer(
         "Runtime",
-        shared: ["ClusterModel", "Waiting", "LinuxSystem"],
+        shared: ["ClusterModel", "Waiting"],
         [
             module("HTTPServer", ["TLS", http, lifecycle, nio]),
             module("Telemetry", [logging, metrics]),

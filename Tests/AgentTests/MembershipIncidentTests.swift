@@ -27,7 +27,7 @@ struct MembershipIncidentTests {
             let seed = try PeerAddress("a:7420")
             _ = try await agents[1].assembly.cluster.peers.announce(moved, at: seed, timeout: .seconds(60))
             #expect(agents[0].directory.addresses(of: agents[1].node).contains(moved))
-            await agents[0].assembly.cluster.look()
+            await agents[0].assembly.cluster.reconcile()
             let own = try PeerAddress("c:7420")
             let hints = try await agents[2].assembly.cluster.peers.announce(own, at: seed, timeout: .seconds(60))
             #expect(hints.contains(moved))

@@ -112,7 +112,7 @@ struct NodeRightsTests {
         try await RightsBench.with(["a", "b"]) { rights in
             for voter in rights.voters {
                 // Until a voter has said how it stands, it is no witness.
-                for other in rights.voters { await other.assembly.cluster.look() }
+                for other in rights.voters { await other.assembly.cluster.reconcile() }
                 let term = Term(rawValue: 500)
                 let bodies: [Raft.Message.Body] = [
                     .heartbeat(commit: 0, round: 1), .timeoutNow, .proposals([[1, 2, 3]]),

@@ -18,7 +18,7 @@ package final class IdleBackoff: Sendable {
         var isLeaderKnown = false
         var stirred: (cluster: ContinuousClock.Instant, jobs: ContinuousClock.Instant) = (.now, .now)
         var sleepers: [UInt64: (concern: Concern, task: Task<Void, any Error>)] = [:]
-        var lastNap: UInt64 = 0
+        var lastSleeperID: UInt64 = 0
     }
 
     private let state = Mutex(State())
@@ -45,11 +45,13 @@ package final class IdleBackoff: Sendable {
     ///
     /// A caller with work in progress passes nil as `concern`, and always keeps its period.
     package func wait(_ period: Duration, minding concern: Concern?) async throws {
-        guard let concern, let (number, nap) = beginNap(minding: concern) else { return try await Ticker.wait(period) }
+        guard let concern, let (number, sleeper) = beginNap(minding: concern) else {
+            return try await Ticker.wait(period)
+        }
         let result = await withTaskCancellationHandler {
-            await nap.result
+            await sleeper.result
         } onCancel: {
-            nap.cancel()
+            sleeper.cancel()
         }
         state.withLock { $0.sleepers[number] = nil }
         if case .failure = result { try await Ticker.wait(period) }
@@ -58,10 +60,10 @@ package final class IdleBackoff: Sendable {
     private func beginNap(minding concern: Concern) -> (UInt64, Task<Void, any Error>)? {
         state.withLock { state in
             guard isIdle(state, concern) else { return nil }
-            let nap = Task(name: "idle backoff") { [period] in try await Ticker.wait(period) }
-            state.lastNap += 1
-            state.sleepers[state.lastNap] = (concern, nap)
-            return (state.lastNap, nap)
+            let sleeper = Task(name: "idle backoff") { [period] in try await Ticker.wait(period) }
+            state.lastSleeperID += 1
+            state.sleepers[state.lastSleeperID] = (concern, sleeper)
+            return (state.lastSleeperID, sleeper)
         }
     }
 
@@ -72,7 +74,7 @@ package final class IdleBackoff: Sendable {
             if news == .cluster { state.stirred.cluster = state.stirred.jobs }
             return state.sleepers.values.filter { news == .cluster || $0.concern == .jobs }
         }
-        for nap in sleepers { nap.task.cancel() }
+        for sleeper in sleepers { sleeper.task.cancel() }
     }
 
     func leaderChanged(isKnown: Bool) {

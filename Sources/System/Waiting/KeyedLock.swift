@@ -42,9 +42,6 @@ package final class KeyedLock<Key: Hashable & Sendable>: Sendable {
     /// Whether a caller holds the key.
     package func isLocked(_ key: Key) -> Bool { queues.withLock { $0[key] != nil } }
 
-    /// The keys that callers hold.
-    package var lockedKeys: Set<Key> { queues.withLock { Set($0.keys) } }
-
     func waitingCount(for key: Key) -> Int { queues.withLock { $0[key]?.count ?? 0 } }
 
     private func lock(_ key: Key) async throws {

@@ -37,7 +37,7 @@ final class KeyedWaiters<Key: Hashable & Sendable>: Sendable {
         defer { unregister(key, id) }
         guard isPending() else { return }
         let bound = min(timeout, limit ?? timeout)
-        let timer = Task(name: "migration.patience") {
+        let timer = Task(name: "migration.timeout") {
             try? await Task.sleep(for: bound)
             waker.finish()
         }
