@@ -27,6 +27,10 @@ package enum AgentProgram {
 
     /// Runs a command; a failure is printed as one line and ends the program with its exit code.
     package static func exitOnFailure(_ body: () async throws -> Void) async throws {
+        // `godwitd run` replaces this handler once it has a logger.
+        BestEffortLog.bootstrap { step, _, reason in
+            writeError(escapingControls("godwitd: could not \(step): \(reason)\n"))
+        }
         do {
             try await body()
         } catch let failure as Failure {
