@@ -5,15 +5,15 @@ import QoS
 package struct IterativeTrace: Sendable, Equatable {
     /// One application of the trace.
     package struct Application: Sendable, Equatable {
-        /// Tells applications apart: results are found by it.
+        /// A unique name, which identifies the application in results.
         package var name: String
-        /// How many it runs, one after the other; 1 to a million.
+        /// The number of sequential iterations, from 1 to a million.
         package var iterations: Int
         /// Measured seconds of one iteration on one vCPU, without the start overhead.
         package var secondsAtOne: Double
         /// The same on two vCPUs: at most `secondsAtOne`, at least half of it.
         package var secondsAtTwo: Double
-        /// What the user said that one iteration takes.
+        /// The declared seconds per iteration.
         package var declared: Double
         /// Seconds after submission.
         package var deadline: Double
@@ -30,7 +30,7 @@ package struct IterativeTrace: Sendable, Equatable {
 
     /// What is wrong with a trace, and where.
     package struct Problem: Error, Equatable, CustomStringConvertible {
-        /// From 1.
+        /// The line number, from 1.
         package var line: Int
         /// One line without a full stop.
         package var message: String

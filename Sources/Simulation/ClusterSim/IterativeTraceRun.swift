@@ -1,7 +1,7 @@
 package import JobModel
 package import QoS
 
-/// What became of one application of a trace.
+/// The result for one application of a trace.
 package struct TraceResult: Sendable, Codable, Equatable {
     /// Its name in the trace.
     package var application: String
@@ -33,8 +33,8 @@ package struct IterativeTraceRun: Sendable {
     package var startOverhead = 45.0
     /// Whether an allocation is also a ceiling, as a container quota is; otherwise idle cycles stay usable.
     package var isCapped = false
-    /// Whether each iteration starts on the node that has promised the least then, as Chronos and Mesos do it;
-    /// otherwise an application stays where it was placed first.
+    /// Whether each iteration starts on the least committed node, as with Chronos and Mesos, instead of staying in
+    /// place.
     package var placesEachIteration = true
     /// Fraction of its plan that an application may be ahead before that counts as overprogress.
     package var maxOverprogress = 0.2
@@ -50,7 +50,7 @@ package struct IterativeTraceRun: Sendable {
     fileprivate struct Site {
         var controller: QoSController
         var node: NodeSimulator
-        /// vCPUs promised to each application: what its deadline requires, or its share under `paper`.
+        /// The vCPUs committed to each application: what its deadline requires, or its share under `paper`.
         var promised: [JobID: Double] = [:]
 
         func load(without job: JobID) -> Double {
@@ -127,7 +127,7 @@ package struct IterativeTraceRun: Sendable {
         }
     }
 
-    /// The node that has promised the least to others; the present one, then the first, when several have.
+    /// The node with the least committed to other jobs; ties go to the current node, then to the first.
     private func least(_ sites: [Site], for job: JobID, now: Int?) -> Int {
         sites.indices.min { left, right in
             let a = sites[left].load(without: job)
@@ -167,7 +167,7 @@ package struct IterativeTraceRun: Sendable {
 }
 
 extension IterativeTraceRun.Site {
-    /// One second's decisions, carried out.
+    /// Runs the controller once, and applies its allocations.
     fileprivate mutating func decide(step: Double?, isCapped: Bool) -> [Decision] {
         let active = node.residents.indices.filter { node.residents[$0].ended == nil }
         let allocations = controller.decide(

@@ -1,17 +1,17 @@
 import JobModel
 import QoS
 
-/// Random jobs that one node can finish in time: there is a schedule that does, and it is known.
+/// A random set of jobs for one node, constructed so that some schedule meets every deadline.
 package struct JobMix: Sendable {
-    /// What it was drawn from.
+    /// The seed that generated the mix.
     package let seed: UInt64
     /// vCPUs of the node.
     package let capacity: Double
     package let jobs: [SimulatedJob]
-    /// Whether the kernel of this node tells pressure.
+    /// Whether the node's kernel reports CPU pressure (PSI).
     package let tellsPressure: Bool
 
-    /// What mixes are drawn from.
+    /// The parameters of the generator.
     package struct Shape: Sendable, Equatable {
         /// vCPUs of the node.
         package var capacity = 2.0
@@ -29,18 +29,18 @@ package struct JobMix: Sendable {
         package var uneven = 0.4
         /// CPU seconds of one job.
         package var work = 60.0...600.0
-        /// A deadline lies this fraction of the witness's own time after the moment at which the witness ends the job.
+        /// A job's slack after its end in the witness schedule, as a fraction of its time in that schedule.
         package var slack = 0.05...0.6
 
         /// The mixes of the published figures.
         package init() {}
     }
 
-    /// Draws the mix of a seed; equal seeds and shapes give equal mixes.
+    /// Generates the mix for a seed.
     ///
-    /// First the jobs are drawn as they really are. Then a witness, strict random priorities, runs them on the node,
-    /// and each deadline is set a random time after the witness ended the job. So the mix is feasible, however tight,
-    /// and whatever the jobs do between computing.
+    /// The jobs' true behaviour is drawn first. They are then run under strict random priorities (the witness
+    /// schedule), and each deadline is set a random time after the job's end there. The mix is therefore always
+    /// feasible.
     package init(seed: UInt64, shape: Shape = Shape()) {
         self.seed = seed
         capacity = shape.capacity

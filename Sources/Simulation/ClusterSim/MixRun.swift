@@ -1,32 +1,30 @@
 package import JobModel
 package import QoS
 
-/// What became of one job in a run.
+/// The result for one job of a run.
 package struct JobResult: Sendable, Equatable, Codable {
     package var job: JobID
-    /// Seconds after submission.
+    /// The deadline, in seconds after submission.
     package var frame: Double
     /// Seconds after submission; nil when it had not ended when the run was over.
     package var ended: Double?
     /// Whether it ended after its deadline, or not at all.
     package var isMissed: Bool
-    /// The work that the user declared: all that the controller knew, unless it was told the truth.
+    /// The declared work, which is all that the controller knows unless the run is clairvoyant.
     package var declaredCPUSeconds: Double
-    /// The work that it really was.
+    /// The actual work.
     package var actualCPUSeconds: Double
 }
 
 /// What one run measured.
 package struct MixResult: Sendable, Equatable, Codable {
-    /// Of the mix.
+    /// The seed of the mix.
     package var seed: UInt64
     package var policy: JobSpecification.Policy
     package var jobs: [JobResult]
     /// vCPU seconds guaranteed to jobs with deadlines while they ran.
     package var reserved: Double
-    /// CPU seconds that those jobs used.
-    ///
-    /// What an oracle would have reserved, which knows at each moment what each job is about to use.
+    /// The CPU seconds that those jobs used, which is what a perfect oracle would have reserved.
     package var used: Double
     /// vCPU seconds that nobody used although a job with a deadline could have.
     package var wasted: Double
@@ -36,7 +34,7 @@ package struct MixResult: Sendable, Equatable, Codable {
     package var offered: Double
     /// CPU seconds that best-effort jobs got.
     package var bestEffort: Double
-    /// Decisions that the controller found worth telling.
+    /// The number of history events that the controller reported.
     package var decisions: Int
 
     /// Deadlines missed.
@@ -49,7 +47,7 @@ package struct MixRun: Sendable {
     package var mix: JobMix
     package var policy: JobSpecification.Policy
     package var configuration: QoSConfiguration
-    /// Tells the policy the actual work: how much of what is missed is missed for want of knowledge.
+    /// Whether the policy is given the actual work, which shows how many misses come from wrong estimates.
     package var isClairvoyant = false
 
     /// A run with the default configuration.
@@ -171,7 +169,7 @@ package struct MixRun: Sendable {
 }
 
 extension JobView {
-    /// What the user said that the job needs.
+    /// The job's declared work.
     var declaredCPUSeconds: Double {
         switch objective {
         case .cpuTime(let amount, _): amount.inSeconds

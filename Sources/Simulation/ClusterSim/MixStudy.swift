@@ -1,7 +1,7 @@
 package import JobModel
 package import QoS
 
-/// The same mixes under one policy, added up.
+/// The totals of many mixes under one policy.
 package struct MixStudy: Sendable, Codable, Equatable {
     package var policy: JobSpecification.Policy
     /// Runs added.
@@ -27,7 +27,6 @@ package struct MixStudy: Sendable, Codable, Equatable {
     /// Seeds of mixes with a missed deadline, rising.
     package var failedSeeds: [UInt64] = []
 
-    /// An empty study.
     package init(policy: JobSpecification.Policy) { self.policy = policy }
 
     /// Fraction of deadlines missed.

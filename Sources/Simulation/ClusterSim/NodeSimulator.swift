@@ -1,13 +1,12 @@
 import JobModel
 package import QoS
 
-/// One node: jobs share its vCPUs in proportion to their cgroup weights, none beyond what it can use, and nothing is
-/// left idle.
+/// A fluid model of a node's CPU, which jobs share by cgroup weight, each up to its parallelism.
 ///
-/// Fluid: no quanta, no caches, no migration between CPUs. Weights are the whole numbers that the kernel would be
-/// given. Time advances from event to event, so results do not depend on the length of the steps that the caller takes.
+/// There are no time slices or caches, and no CPU idles that a job could use. Weights are rounded as for the kernel.
+/// Time advances from event to event, so results do not depend on the caller's step size.
 package struct NodeSimulator: Sendable {
-    /// One job's life on the node.
+    /// A job on the node, and its progress.
     package struct Resident: Sendable {
         package let job: SimulatedJob
         /// CPU seconds since it arrived on its first node.
@@ -19,15 +18,15 @@ package struct NodeSimulator: Sendable {
         package fileprivate(set) var iterationBegan: Double?
         /// CPU seconds that it used in the last step.
         package fileprivate(set) var stepUsage = 0.0
-        /// Seconds of the last step in which it got less CPU than it wanted: what a pressure file would count.
+        /// The seconds of the last step in which the job waited for CPU, as PSI counts them.
         package fileprivate(set) var stepStarved = 0.0
         /// vCPUs that it is guaranteed under contention; `weight` follows from it.
         package var allocation: Double
         var weight: Double
-        /// A ceiling: nil where the allocation is only a guarantee.
+        /// A CPU limit, or nil if the allocation is only a guarantee.
         var ceiling: Double?
         fileprivate var segment = 0
-        /// Of the present segment: CPU seconds or seconds.
+        /// What is left of the current segment, in CPU seconds or seconds.
         fileprivate var remaining = 0.0
         fileprivate var iterationConsumed = 0.0
         fileprivate var iterationAvailable = 0.0
@@ -63,7 +62,7 @@ package struct NodeSimulator: Sendable {
         set(allocation: allocation, of: residents.count - 1)
     }
 
-    /// Takes a job off the node as it is, to go on elsewhere; the jobs behind it move up.
+    /// Removes a job for migration, which shifts the indices of later jobs.
     package mutating func remove(_ index: Int) -> Resident { residents.remove(at: index) }
 
     /// Continues a job that was taken off another node at the same moment.
@@ -79,7 +78,7 @@ package struct NodeSimulator: Sendable {
         residents[index].ceiling = isCeiling ? min(allocation, quota ?? allocation) : quota
     }
 
-    /// Lets so many seconds pass.
+    /// Advances virtual time.
     package mutating func advance(_ seconds: Double) {
         for index in residents.indices {
             residents[index].stepUsage = 0
@@ -146,7 +145,7 @@ package struct NodeSimulator: Sendable {
         stepWasted += min(idle, couldUse) * step
     }
 
-    /// Begins the present segment, and passes over those without length.
+    /// Starts the current segment, skipping empty ones.
     private mutating func enter(_ index: Int) {
         while residents[index].segment < residents[index].job.segments.count {
             switch residents[index].job.segments[residents[index].segment] {
@@ -179,7 +178,7 @@ package struct NodeSimulator: Sendable {
         residents[index].iterationBegan = nil
     }
 
-    /// What the policy is told about a job after the last step; `step` is its length in seconds, nil before the first.
+    /// The policy's view of a job after a step of `step` seconds, which is nil before the first.
     package func view(_ index: Int, step: Double?, tellsPressure: Bool) -> JobView {
         let resident = residents[index]
         var view = resident.job.declared

@@ -1,9 +1,9 @@
 import JobModel
 package import QoS
 
-/// A job as it really is, beside what its user declared of it.
+/// A job's actual behaviour, and what its user declared.
 package struct SimulatedJob: Sendable, Equatable {
-    /// A stretch of a job's life.
+    /// A phase of a job's execution.
     package enum Segment: Sendable, Equatable {
         /// Uses up to `width` vCPUs until `cpuSeconds` are consumed.
         case compute(cpuSeconds: Double, width: Double)
@@ -19,7 +19,6 @@ package struct SimulatedJob: Sendable, Equatable {
     package var declared: JobView
     package var segments: [Segment]
 
-    /// Takes the values as they are.
     package init(declared: JobView, segments: [Segment]) {
         self.declared = declared
         self.segments = segments

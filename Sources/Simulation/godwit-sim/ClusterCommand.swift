@@ -2,7 +2,7 @@ import ArgumentParser
 import JobModel
 import ClusterSim
 
-/// Whole clusters under faults, seed by seed.
+/// Runs cluster simulations with fault injection for a range of seeds.
 struct ClusterCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "cluster",
@@ -53,7 +53,7 @@ struct ClusterCommand: ParsableCommand {
         }
     }
 
-    /// The seeds that a text names.
+    /// Parses a seed or a range of seeds.
     static func range(_ text: String) -> ClosedRange<UInt64>? {
         if let one = UInt64(text) { return one...one }
         guard let dots = text.firstRange(of: ".."), let first = UInt64(text[..<dots.lowerBound]),
@@ -113,7 +113,7 @@ extension ClusterStatistics {
             + "\(reigns) reigns, \(voterChanges) voter changes, \(crashes) crashes, \(snapshots) snapshots, \(committed) entries, \(milliseconds / 1000) s"
     }
 
-    /// What was inflicted, kind by kind.
+    /// The injected faults, counted by kind.
     fileprivate var faultSummary: String {
         let inflicted = faults.sorted { $0.key < $1.key }.map { "\($0.key) \($0.value)" }.joined(separator: ", ")
         return "faults: \(inflicted)\n"

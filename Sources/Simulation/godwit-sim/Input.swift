@@ -6,7 +6,7 @@ struct InputError: Error, CustomStringConvertible {
     var description: String
 }
 
-/// Reads a text file however it was saved; what `parse` throws is told with the file's name.
+/// Reads and parses a text file in any supported encoding, and adds its name to errors.
 func readFile<Value>(_ path: String, _ parse: (String) throws -> Value) throws -> Value {
     let name = escapingControls(path)
     guard let data = FileManager.default.contents(atPath: path) else {

@@ -2,7 +2,7 @@ import ArgumentParser
 import JobModel
 import ClusterSim
 
-/// How long a cluster is without a leader.
+/// Measures leader failover.
 struct LeaderCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "leader",

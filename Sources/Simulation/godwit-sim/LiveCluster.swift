@@ -4,9 +4,9 @@ import ClusterSim
 import FoundationEssentials
 import LinuxSystem
 
-/// Asks a cluster through the program `godwit`, so that the simulator needs no TLS.
+/// Queries a cluster by running `godwit`, so that the simulator needs no TLS.
 struct LiveCluster: ParsableArguments, ClusterSource {
-    /// About four times a full archive and a full queue.
+    /// The most output to read, about four times that of a full archive and queue.
     private static let outputLimit = 1 << 30
     /// The exit status of `godwit` for what is not found.
     private static let notFound: Int32 = 3
@@ -63,7 +63,7 @@ struct LiveCluster: ParsableArguments, ClusterSource {
 
     private func seconds() throws -> Double {
         let text = since ?? "4w"
-        // Nothing else in Godwit is counted in weeks.
+        // Weeks are parsed here, because no other duration in Godwit accepts them.
         let weeks = text.hasSuffix("w") ? Double(text.dropLast()).map { $0 * 7 * 86400 } : nil
         guard let seconds = weeks ?? (try? Duration(text: text).inSeconds), (1...3.2e8).contains(seconds) else {
             throw ValidationError("--since: write 1s to 520w, like 4w, 28d or 12h, not '\(escapingControls(text))'.")

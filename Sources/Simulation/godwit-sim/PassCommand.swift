@@ -2,7 +2,7 @@ import ArgumentParser
 import JobModel
 import ClusterSim
 
-/// How long the computing part of a leader's look at its cluster takes on this machine.
+/// Times the leader's planning pass on this machine.
 struct PassCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "pass",

@@ -2,7 +2,7 @@ import ArgumentParser
 import JobModel
 import ClusterSim
 
-/// How gateways find their paths.
+/// Measures how gateways reroute after failures.
 struct PathsCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "paths",

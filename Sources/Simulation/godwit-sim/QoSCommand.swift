@@ -3,7 +3,7 @@ import JobModel
 import ClusterSim
 import QoS
 
-/// Random feasible mixes under one policy or both.
+/// Compares the QoS policies on random feasible job mixes.
 struct QoSCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "qos",

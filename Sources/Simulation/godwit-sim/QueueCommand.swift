@@ -5,7 +5,7 @@ import ClusterState
 import Placement
 import Queueing
 
-/// The order of waiting jobs, by the leader's own code.
+/// Simulates the queue with the real scheduler.
 struct QueueCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "queue",
@@ -195,7 +195,7 @@ private struct QueueReplay: ParsableCommand {
                 try cluster.run(until: cluster.seconds + pause / speed)
             }
             if let time = traced.submitted { try cluster.run(until: (time - (trace.first?.submitted ?? 0)) / speed) }
-            // No container starts in less.
+            // No container starts with less than 16 MiB.
             let mebibytes = max(16, Int64(min(1e9, traced.megabytes) / shrink))
             let cpus = (traced.cpus ?? vcpus) / shrink
             let length = traced.length / speed

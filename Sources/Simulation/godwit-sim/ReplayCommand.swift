@@ -3,7 +3,7 @@ import JobModel
 import ClusterSim
 import FoundationEssentials
 
-/// Machines that come and go with the work.
+/// Replays job traces under autoscaling.
 struct ReplayCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "replay",
@@ -102,7 +102,7 @@ private struct ReplayTrace: ParsableCommand {
     }
 
     func run() throws {
-        // All that can be wrong is told before the first run begins.
+        // Validate all input before the first run begins.
         let real = classes == nil ? try ClassTable.of(cluster) : nil
         let variants = try ([nil] + compare).map { try variant($0, of: real?.table) }
         var trace = try file.map { try readFile($0) { try JobTrace(text: $0, seed: seed) } } ?? cluster.trace()

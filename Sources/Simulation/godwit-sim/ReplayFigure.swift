@@ -103,7 +103,7 @@ private struct ReplayFigure {
         return elements
     }
 
-    /// The least of 1, 2, 5, 10, 20 and so on that is enough.
+    /// The smallest of 1, 2, 5, 10, 20 and so on that is at least `least`.
     private func step(for least: Double) -> Double {
         var power = 1.0
         while 5 * power < least { power *= 10 }

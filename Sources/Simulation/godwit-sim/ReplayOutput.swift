@@ -7,7 +7,7 @@ struct NamedReport: Encodable {
     var report: ReplayReport
 }
 
-/// Seconds as people read them.
+/// Formats seconds for display.
 func length(_ seconds: Double) -> String { seconds == 0 ? "0 s" : Duration.seconds(seconds).text }
 
 /// Prints a column for each replay, and their notes below.

@@ -2,7 +2,7 @@ import ArgumentParser
 import JobModel
 import ClusterSim
 
-/// What a cluster sends that has nothing to do.
+/// Measures the traffic of an idle cluster.
 struct RestCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "rest",

@@ -2,7 +2,7 @@ import ArgumentParser
 import ClusterSim
 import LinuxSystem
 
-/// The same seeds in another process, which tells the digest of each.
+/// Runs the same seeds in a second process, whose digests show whether the simulation is deterministic.
 final class SecondRun {
     private let output: OwnedDescriptor
     private var rest: [UInt8] = []
@@ -19,11 +19,7 @@ final class SecondRun {
         }
     }
 
-    /// The digest of a seed, to be asked for in the order in which they run.
-    ///
-    /// - Parameter seed: the next one.
-    /// - Returns: what the other process came to.
-    /// - Throws: when it ended, or says something else.
+    /// Reads the digest of the next seed, and throws if the other process has exited or reports another seed.
     func digest(of seed: UInt64) throws -> UInt64 {
         while true {
             if let end = rest.firstIndex(of: UInt8(ascii: "\n")) {

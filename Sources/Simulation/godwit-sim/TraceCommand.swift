@@ -4,7 +4,7 @@ import ClusterSim
 import FoundationEssentials
 import QoS
 
-/// What both replay commands can be told.
+/// The options that both iterative replay commands share.
 struct ReplayOptions: ParsableArguments {
     @Option(help: "Number of nodes.")
     var nodes = 5
@@ -87,7 +87,7 @@ struct ReplayOptions: ParsableArguments {
     }
 }
 
-/// The published experiment.
+/// Replays the published LINPACK experiment.
 struct LinpackCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "linpack",
@@ -104,7 +104,7 @@ struct LinpackCommand: ParsableCommand {
     func run() throws { try options.replay(.linpack) }
 }
 
-/// A trace of one's own.
+/// Replays a user's trace of iterative applications.
 struct TraceCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "trace",

@@ -1,22 +1,20 @@
-/// Mistakes that people make around a correct Raft, to be planted one by one by tests, which prove that the simulation
-/// finds each.
+/// Bugs in the code around a correct Raft, which tests inject one at a time to prove that the simulation detects each.
 package struct ClusterBugs: OptionSet, Sendable {
     package let rawValue: UInt64
-    /// Takes the bits as they are.
     package init(rawValue: UInt64) { self.rawValue = rawValue }
 
-    // The log on its disk.
-    /// Says that it persisted before the disk has synced.
+    // Log persistence.
+    /// Reports entries as persisted before the disk has synced.
     package static let forgetsSync = ClusterBugs(rawValue: 1 << 0)
-    /// Sends everything before it persists.
+    /// Sends messages before persisting.
     package static let sendsEarly = ClusterBugs(rawValue: 1 << 1)
     /// Does not store term and vote.
     package static let losesHardState = ClusterBugs(rawValue: 1 << 2)
-    /// Adds entries behind the stored ones without removing those that they replace.
+    /// Appends conflicting entries without truncating the ones that they replace.
     package static let forgetsTruncation = ClusterBugs(rawValue: 1 << 3)
 
     // The state machine.
-    /// Does not take the state of a snapshot that it receives.
+    /// Does not load a received snapshot into the state machine.
     package static let forgetsRestore = ClusterBugs(rawValue: 1 << 8)
     /// A snapshot lacks what the last applied batch changed.
     package static let snapshotLacksLastEntries = ClusterBugs(rawValue: 1 << 9)
@@ -26,35 +24,35 @@ package struct ClusterBugs: OptionSet, Sendable {
     package static let readsClockWhileApplying = ClusterBugs(rawValue: 1 << 11)
 
     // Clients.
-    /// Answers a submission when it is in the leader's log.
+    /// Acknowledges a submission once it is appended, before it is committed.
     package static let acknowledgesBeforeCommit = ClusterBugs(rawValue: 1 << 16)
-    /// A follower answers reads from what it has.
+    /// A follower serves reads from its local state.
     package static let readsFromFollower = ClusterBugs(rawValue: 1 << 17)
-    /// Who believes that he leads answers reads from what he has.
+    /// A leader serves reads without confirming its leadership.
     package static let readsWithoutConfirmation = ClusterBugs(rawValue: 1 << 18)
-    /// A repeated submission loses the mark by which it is recognised.
+    /// A retried submission loses its idempotency key.
     package static let dropsIdempotencyKey = ClusterBugs(rawValue: 1 << 19)
 
     // Fencing.
-    /// A node runs containers whether or not it has the authority.
+    /// A node runs containers without a lease.
     package static let ignoresFence = ClusterBugs(rawValue: 1 << 24)
-    /// Only the agent holds the deadline, not the containers' supervisors.
+    /// Only the agent enforces the lease, and not the containers' supervisors.
     package static let fencesInAgentOnly = ClusterBugs(rawValue: 1 << 25)
-    /// Authority counts from when the answer came, not from when the request was sent.
+    /// A lease counts from the reply's arrival instead of from the request.
     package static let countsAuthorityFromAnswer = ClusterBugs(rawValue: 1 << 26)
-    /// Authority counts before the entries that the answer names are applied.
+    /// A lease takes effect before the log index in its grant is applied.
     package static let ignoresIndexOfGrant = ClusterBugs(rawValue: 1 << 27)
     /// A node is declared lost after half of the time.
     package static let declaresLostEarly = ClusterBugs(rawValue: 1 << 28)
-    /// A new leader counts silence from before its reign.
+    /// A new leader counts silence from before its term.
     package static let keepsLivenessOverReigns = ClusterBugs(rawValue: 1 << 29)
-    /// Who believes that he leads grants authority.
+    /// A leader grants leases without confirming its leadership.
     package static let grantsWithoutConfirmation = ClusterBugs(rawValue: 1 << 30)
-    /// A restarted agent does not look for containers of its last life.
+    /// A restarted agent does not look for the containers that it started before.
     package static let forgetsContainers = ClusterBugs(rawValue: 1 << 31)
     /// A leader gives the jobs of a silent node to others without waiting.
     package static let takesJobsOfSilentNode = ClusterBugs(rawValue: 1 << 32)
-    /// What a leader concluded is handed on to the next one when it did not come into the log.
+    /// A deposed leader forwards its uncommitted decisions to the next leader.
     package static let handsDecisionsOn = ClusterBugs(rawValue: 1 << 33)
     /// An agent thaws a container that its own, perhaps outdated, state gives it, although it has no lease.
     package static let thawsWithoutLease = ClusterBugs(rawValue: 1 << 38)
@@ -62,24 +60,24 @@ package struct ClusterBugs: OptionSet, Sendable {
     package static let takesPauseForSilence = ClusterBugs(rawValue: 1 << 37)
 
     // Sites.
-    /// A leader waits for the cluster's time, not for the site's.
+    /// A leader waits for the cluster's partition timeout instead of the site's.
     package static let ignoresTimeOfSite = ClusterBugs(rawValue: 1 << 34)
-    /// A leader relies on a lowered time before the site's nodes have confirmed it.
+    /// A leader relies on a lowered partition timeout before the site's nodes have confirmed it.
     package static let lowersAtOnce = ClusterBugs(rawValue: 1 << 35)
-    /// A node confirms a lowered time and leaves its supervisors what they were promised.
+    /// A node confirms a lowered timeout without shortening the leases that its supervisors hold.
     package static let keepsLongPromise = ClusterBugs(rawValue: 1 << 36)
 
-    // Who takes part.
-    /// A node that was revoked is still listened to.
+    // Membership.
+    /// Messages from a revoked node are still accepted.
     package static let listensToRevoked = ClusterBugs(rawValue: 1 << 40)
     /// The voter plan is told that all members answer.
     package static let choosesVotersBlindly = ClusterBugs(rawValue: 1 << 41)
 
     // Arrays and schedules.
-    /// A new leader counts the next turn from now.
+    /// A new leader computes a schedule's next run from the current time.
     package static let countsTurnsFromReign = ClusterBugs(rawValue: 1 << 48)
-    /// A new leader does not know how far an array has come.
+    /// A new leader forgets an array's progress.
     package static let beginsArraysAnew = ClusterBugs(rawValue: 1 << 49)
-    /// A new leader strikes off the tasks that the last one handed out.
+    /// A new leader treats the tasks that its predecessor assigned as done.
     package static let takesBegunTasksForDone = ClusterBugs(rawValue: 1 << 50)
 }

@@ -2,7 +2,7 @@ import JobModel
 import ClusterState
 import Raft
 
-/// What must hold of a cluster, held against everything that any agent ever did.
+/// Checks the cluster's safety properties against the actions of all agents.
 struct ClusterCheckers {
     private(set) var violations: [String] = []
     private var leaders: [Term: RaftMemberID] = [:]
@@ -10,11 +10,11 @@ struct ClusterCheckers {
         let index: LogIndex
         let term: Term
     }
-    /// Everything that was ever written to a log; without the term before it where that was compacted.
+    /// Every entry ever appended to any log, with its predecessor's term unless that was compacted.
     private var placed: [Place: (previous: Term?, payload: Entry.Payload)] = [:]
-    /// The last that was committed.
+    /// The last committed membership.
     private var membership: Membership
-    /// What the first agent that applied an index found there, what came of it, and the state after it; from index 1.
+    /// The entries as first applied by any agent, from index 1; their outcomes and states are stored alongside.
     private(set) var committed: [Entry] = []
     private var outcomes: [Outcome?] = []
     private var states: [ClusterState] = []
@@ -25,21 +25,20 @@ struct ClusterCheckers {
         let container: UInt64
     }
     private var running: [JobID: Running] = [:]
-    /// Whether two incarnations at once are a violation: where clocks are worse than fencing bears, nothing is
-    /// promised.
+    /// Whether running a job twice is a violation; it is not if clocks drift more than fencing tolerates.
     var forbidsTwoAtOnce = true
     var flows = FlowChecker()
-    /// By idempotency key, in the order in which clients asked.
+    /// The clients' operations in request order, by idempotency key.
     var histories: [String: [RegisterOperation]] = [:]
     private(set) var acknowledged: [String: JobID] = [:]
     private(set) var cancelled: Set<String> = []
-    /// Histories about which the search was given up.
+    /// The number of histories whose linearizability search reached its limit.
     private(set) var undecided = 0
 
     init(founding membership: Membership) { self.membership = membership }
 
     mutating func report(_ violation: String) {
-        // The first says what went wrong; what follows from it says little.
+        // Keep only the first few, since later violations mostly follow from them.
         if violations.count < 8 { violations.append(violation) }
     }
 
@@ -70,7 +69,7 @@ struct ClusterCheckers {
         term: (LogIndex) -> Term?
     ) {
         guard let first = new.first else { return }
-        // Of the entry before, where it is known.
+        // The term of the preceding entry, if known.
         var previous = term(first.index - 1)
         for entry in new {
             let place = Place(index: entry.index, term: entry.term)
@@ -86,7 +85,7 @@ struct ClusterCheckers {
         }
     }
 
-    /// No two majorities: what follows a membership shares a voter with it, whoever decides in either.
+    /// Quorum overlap: any quorum of a membership intersects any quorum of the next.
     private mutating func noteMembership(_ next: Membership, at index: LogIndex) {
         defer { membership = next }
         let last = membership
@@ -100,9 +99,9 @@ struct ClusterCheckers {
         if !overlap { report("membership: \(next) at \(index) follows \(last)") }
     }
 
-    /// The voter plan never takes the quorum away: of the voters after its step enough answer.
+    /// The voter plan never loses the quorum: enough voters respond after each of its steps.
     mutating func noteVoters(_ next: Membership, silent: Set<RaftMemberID>, by agent: Int) {
-        // While the membership is joint, both must decide.
+        // A joint membership needs a quorum in both halves.
         for voters in [next.voters, next.outgoingVoters] where !voters.isEmpty {
             let live = voters.count { !silent.contains($0) }
             if live <= voters.count / 2 {
@@ -111,7 +110,7 @@ struct ClusterCheckers {
         }
     }
 
-    /// Nobody applies another entry at an index, and equal prefixes give equal outcomes and states.
+    /// State machine safety: all agents apply the same entry at an index, with the same outcome and state.
     mutating func noteApplied(_ entry: Entry, outcome: Outcome?, state: ClusterState, by agent: Int) {
         let position = Int(entry.index) - 1
         if position < committed.count {
@@ -121,7 +120,7 @@ struct ClusterCheckers {
             if outcomes[position] != outcome {
                 return report("equal states: entry \(entry.index) has another outcome at agent \(agent)")
             }
-            // A whole comparison costs as much as a hundred outcomes.
+            // Comparing whole states costs as much as a hundred outcomes, so it is sampled.
             if entry.index % 32 == 0 { compare(state, at: entry.index, of: agent) }
         } else if position == committed.count {
             committed.append(entry)
@@ -157,8 +156,8 @@ struct ClusterCheckers {
         if states[position] != state { report("equal states: agent \(agent) has another state after \(index)") }
     }
 
-    /// An agent's own history: each decision once, in order, and as everybody has it; what a snapshot skipped is
-    /// missing.
+    /// An agent's history has each decision once, in order and as on other agents, except those that a snapshot
+    /// skipped.
     mutating func noteStored(_ decision: NumberedDecision, after last: UInt64, by agent: Int) {
         if decision.sequence <= last {
             report("decisions: agent \(agent) stores number \(decision.sequence) after \(last)")
@@ -199,7 +198,7 @@ struct ClusterCheckers {
 
     mutating func noteCancelled(key: String) { cancelled.insert(key) }
 
-    /// What must be true of the last state, and of all that clients were told.
+    /// Checks the final state, and the answers that clients received.
     mutating func finish(_ state: ClusterState, hasEnded: Bool) {
         var holders: [String: JobID] = [:]
         for job in state.jobs {

@@ -5,7 +5,7 @@ import ClusterState
 struct JobGlance: Sendable, Equatable {
     let id: JobID
     let isFinal: Bool
-    /// What the last resize wrote; 0: nothing.
+    /// The value that the last resize wrote, or 0 if there was none.
     let value: Int
 
     init(_ record: JobRecord) {
@@ -19,28 +19,28 @@ struct JobGlance: Sendable, Equatable {
 enum ClientResponse {
     case outcome(Outcome)
     case view(JobGlance?)
-    /// Nothing is known; ask another agent.
+    /// The outcome is unknown, and the client should try another agent.
     case unavailable
 }
 
-/// A client: does one thing at a time, and asks another agent when one does not answer.
+/// A client that makes one request at a time, and fails over to another agent on a timeout.
 struct SimulatedClient {
     struct Pending {
         let key: String
         let operation: RegisterOperation.Kind
-        /// Its place in the history of its submission.
+        /// The operation's index in its job's history.
         let place: Int
         var attempts = 0
     }
 
     var pending: Pending?
-    /// The newest attempt; answers to others are too late.
+    /// The current attempt; answers to earlier ones are ignored.
     var attempt: UInt64 = 0
 }
 
 extension ClusterSimulation {
     static let user = UserID(rawValue: "ada")
-    /// Longer histories say no more and are longer to check.
+    /// Longer histories find no more bugs, and are slower to check.
     private static let operationsOnOneJob = 56
 
     func clientStep(_ number: Int) {
@@ -51,7 +51,7 @@ extension ClusterSimulation {
             return begin(.submit, on: submitted[submitted.count - 1], by: number)
         }
         guard !submitted.isEmpty else { return rest(number) }
-        // The newest jobs are those that something happens to.
+        // Pick one of the newest jobs, which are still changing.
         let key = submitted[max(0, submitted.count - 1 - draw(0..<4))]
         guard checkers.histories[key, default: []].count < Self.operationsOnOneJob else {
             return rest(number)
@@ -59,7 +59,7 @@ extension ClusterSimulation {
         lastValue += 1
         switch draw(0..<12) {
         case 0..<4 where checkers.acknowledged[key] != nil: begin(.write(lastValue), on: key, by: number)
-        // Most workflows are to come to their end.
+        // Rarely cancel a workflow, so that most run to their end.
         case 4 where options.hasFlows && draw(0..<20) > 0: begin(.read, on: key, by: number)
         case 4 where checkers.acknowledged[key] != nil: begin(.cancel, on: key, by: number)
         default: begin(.read, on: key, by: number)
@@ -116,7 +116,7 @@ extension ClusterSimulation {
         agent.propose(values.proposal(of: command, padding: draw(0..<200)), for: .client(number, attempt: attempt))
     }
 
-    /// Each attempt draws an identity anew, as each agent would.
+    /// Each attempt generates a new job ID, as a real agent would.
     private func submission(of key: String, time: Timestamp, isMarked: Bool) -> Submission {
         var specification = JobSpecification(name: key, kind: .batch, image: .rootFolder(path: "/r"))
         specification.command = ["work"]
@@ -166,11 +166,11 @@ extension ClusterSimulation {
         retry(number, pending)
     }
 
-    /// Submissions and reads may be repeated; what a resize or a cancellation did without an answer stays unknown.
+    /// Retries submissions and reads; an unanswered resize or cancellation keeps an unknown outcome.
     private func retry(_ number: Int, _ pending: SimulatedClient.Pending) {
         switch pending.operation {
         case .submit, .read:
-            // Not at once, or clients of a cluster without a leader would fill the run.
+            // Wait before retrying, or the clients of a leaderless cluster would dominate the run.
             clients[number].attempt = 0
             schedule(.again(number), after: Int64.random(in: 50_000_000...300_000_000, using: &generator))
         case .write, .cancel:

@@ -1,16 +1,16 @@
 import JobModel
 
-/// What may go wrong in one run, drawn from its seed: runs differ in kind, not only in detail.
+/// The fault rates of one run, drawn from its seed so that runs differ in kind (swarm testing).
 package struct ClusterProfile: Sendable {
-    /// Kinds of bad luck.
+    /// The families of faults.
     package enum Name: String, Sendable, CaseIterable {
         /// Each seed draws one of the others.
         case mixed
-        /// Nothing but delays: what goes wrong here goes wrong always.
+        /// Only message delays, as a baseline.
         case calm
         /// Loss, duplication and long delays.
         case lossy
-        /// Cuts, in one direction and in both, of halves, of one agent, of links.
+        /// Symmetric and asymmetric partitions of halves, single agents and single links.
         case partitions
         /// Agents that do not run for a while, although their containers do.
         case pauses
@@ -18,26 +18,26 @@ package struct ClusterProfile: Sendable {
         case crashes
         /// Disks that are slow, and stall.
         case disks
-        /// Leaders that lose or hand over their office again and again.
+        /// Leaders that repeatedly lose or transfer leadership.
         case elections
-        /// Leaders that lose their office just when they declare a node lost, which is then heard again.
+        /// Leaders that are deposed just as they declare a node lost, after which the node returns.
         case reigns
-        /// Everything, often.
+        /// All faults, at high rates.
         case storm
-        /// Clocks that run wrong beyond what fencing and leases bear; everything else must hold.
+        /// Clock drift beyond what leases and fencing tolerate; all other properties must still hold.
         case clocks
-        /// Sites that are cut off from each other while their times are raised and lowered; `mixed` leaves it out.
+        /// Partitions between sites while their timeouts are raised and lowered; not part of `mixed`.
         case sites
-        /// Requests are seldom and faults wait until the cluster rests, with the shipped times; `mixed` leaves it out.
+        /// Rare requests, and faults that wait for quiescence, with the default timeouts; not part of `mixed`.
         case rest
     }
 
     package let name: Name
-    /// Agents of the cluster.
+    /// The number of agents.
     package let agentCount: Int
-    /// How many of them vote at the beginning; the others are learners.
+    /// The initial number of voters; the other agents are learners.
     package let voterCount: Int
-    /// Of a thousand messages.
+    /// Lost messages per thousand.
     var lossPermille: Int
     var repeatPermille: Int
     var latePermille: Int
@@ -46,55 +46,54 @@ package struct ClusterProfile: Sendable {
     var stallPermille: Int
     /// The agent does nothing else while it persists.
     var blocksOnDisk: Bool
-    /// How long a sync takes that stalls.
+    /// The duration of a stalled sync, in nanoseconds.
     var stallTime: ClosedRange<Int64> = 200_000_000...1_500_000_000
-    /// Whether messages travel on streams, which lose nothing: what is lost is sent again, and what follows it waits.
+    /// Whether messages use reliable streams, on which a loss delays that message and all later ones.
     var hasStreams = false
     let faultInterval: Int64
     let compactionThreshold: UInt64
-    /// Clocks run that much too fast or too slow at most, in parts per million.
+    /// The largest clock drift, in parts per million.
     let driftPPM: Int
     let faults: [Fault]
-    /// The agents are dealt out to so many sites.
+    /// The number of sites over which the agents are distributed.
     var siteCount = 1
-    /// What a message takes more between two sites.
+    /// The extra one-way latency between sites, in nanoseconds.
     var lineDelay: Int64 = 0
 
-    /// What can be inflicted.
+    /// A fault to inject.
     enum Fault: String, CaseIterable {
         case killAgent, crashMachine, powerFailure, cutHalves, cutOne, cutLinks, mend, pauseAgent, pauseLong, transfer
         case changeVoters, cutBusyNode, pauseBusyNode, pauseLeader, isolateLeader
-        /// An agent gets little of its processor for a while.
+        /// An agent is starved of CPU for a while.
         case starveAgent
-        /// An administrator shuts a node out for ever.
+        /// An administrator revokes a node permanently.
         case revokeNode
-        /// The leader and a node that runs something are cut off together, and the leader stops for a while.
+        /// The leader and a busy node are partitioned off together, and the leader is paused.
         case pauseLeaderWithFriend
-        /// A node is heard no more, and stops just when an answer is on the way to it.
+        /// A node's messages are dropped, and it is paused just as a reply is on its way.
         case pauseAndMute
         /// A machine loses its power when its agent has just begun a container.
         case crashAtCreation
-        /// A busy node is cut off until it is declared lost; then the leader that does so is, and the node is there
-        /// again.
+        /// A busy node is partitioned until it is declared lost; then that leader is partitioned, and the node returns.
         case deposeAtLoss
         /// The sites fall into two or three groups; a site that runs something, or the leader's, is cut off alone.
         case cutSites, cutBusySite, cutLeadersSite
-        /// The sites that run something get a long time.
+        /// The partition timeouts of busy sites are raised.
         case raiseTimes
-        /// A site's time is lowered, and it is cut off a moment before or after it has confirmed that.
+        /// A site's timeout is lowered, and the site is partitioned just before or after confirming it.
         case lowerAndCut
     }
 
-    /// Whether clocks stay within what leases and fencing bear.
+    /// Whether clock drift stays within what leases and fencing tolerate.
     var hasSoundClocks: Bool { name != .clocks }
 
-    /// By how much the time of faults and jobs is stretched, to fit the shipped times.
+    /// The factor by which faults and jobs are lengthened to suit the default timeouts.
     var slowness: Int64 { name == .rest ? 25 : 1 }
 
     /// Between two requests of one client, in nanoseconds.
     var clientPause: ClosedRange<Int64> { 20_000_000...(name == .rest ? 120_000_000_000 : 500_000_000) }
 
-    /// Nothing goes wrong, a round trip takes a millisecond, and so does a sync of a disk.
+    /// A profile without faults, in which a round trip and a disk sync each take a millisecond.
     init(quiet count: Int, voters: Int) {
         name = .calm
         agentCount = count
@@ -122,7 +121,7 @@ package struct ClusterProfile: Sendable {
         agentCount = count
         voterCount = min(count, count >= 5 && draw(0...1) == 0 ? 5 : 3)
         let isBad = name == .lossy || name == .storm
-        // One heartbeat that is lost or late ends a rest.
+        // A single lost or late heartbeat ends quiescence.
         let isSound = name == .calm || name == .rest
         lossPermille = isBad ? draw(1...150) : draw(0...3) == 0 && !isSound ? draw(1...30) : 0
         repeatPermille = isBad ? draw(0...100) : 0

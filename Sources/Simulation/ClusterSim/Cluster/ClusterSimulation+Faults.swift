@@ -3,7 +3,7 @@ import ClusterState
 import Placement
 import Raft
 
-/// What bad luck does, and how it ends.
+/// Fault injection and repair.
 extension ClusterSimulation {
     private var millisecond: Int64 { 1_000_000 }
 
@@ -22,7 +22,7 @@ extension ClusterSimulation {
 
     func inflictFault() {
         guard now >= quietUntil else { return }
-        // A group whose voter is cut off never rests.
+        // A group with a partitioned voter never becomes quiescent.
         let awaitsRest = profile.name == .rest && !agents.contains { $0.raft?.isQuiescent == true }
         let fault = awaitsRest ? .mend : profile.faults[draw(0..<profile.faults.count)]
         statistics.faults[fault.rawValue, default: 0] += 1
@@ -34,7 +34,7 @@ extension ClusterSimulation {
         case .crashMachine:
             crash(draw(0..<2) == 0 ? someLeader() ?? someAgent() : someBusy(), losesPower: true, down: 50..<6000)
         case .powerFailure:
-            // Now and then everybody at once.
+            // Occasionally hit all agents at once.
             guard draw(0..<4) == 0 else { return }
             for number in agents.indices { crash(number, losesPower: true, down: 50..<2000) }
         case .cutHalves:
@@ -52,7 +52,7 @@ extension ClusterSimulation {
             }
         case .isolateLeader:
             guard let leader = someLeader() else { return }
-            // Often with one follower that goes on listening to it.
+            // Often leave one follower connected to the leader.
             let friend = draw(0..<2) == 0 ? someAgent() : leader
             cut(isSymmetric: draw(0..<2) == 0) { from, to in
                 (from == leader || from == friend) && to != leader && to != friend
@@ -67,7 +67,7 @@ extension ClusterSimulation {
         case .pauseBusyNode: pause(someBusy(), for: 1500..<7000)
         case .pauseLeader:
             guard let leader = someLeader() else { return }
-            // Mostly cut off as well: it learns of nothing but what time it is when it goes on.
+            // Usually partition it too, so that only its clock has changed when it resumes.
             if draw(0..<4) > 0 { cut(isSymmetric: true) { from, _ in from == leader } }
             pause(leader, for: 800..<1900)
             quietUntil = now + 2000 * millisecond
@@ -139,14 +139,13 @@ extension ClusterSimulation {
         leader.drain()
     }
 
-    /// One node in a run, of four or more: the others must do without it, for ever.
+    /// Revokes at most one node per run, and only in a cluster of four or more.
     private func revokeNode() {
         guard revoked == nil, agents.count >= 4 else { return }
         revoked = draw(0..<3) == 0 ? someLeader() ?? someBusy() : someBusy()
     }
 
-    /// What an administrator does who shuts a node out: waits until the voters can do without it, asks the leader, and
-    /// asks again until it is done.
+    /// Revokes a node as an administrator would: waits until the quorum can spare it, and retries at the leader.
     func shutOut(at agent: SimulatedAgent) {
         guard let revoked, let raft = agent.raft, raft.isLeader, let liveness = agent.liveness,
             liveness.term == raft.term, !agent.machine.state.isRevoked(agents[revoked].identity)
@@ -169,7 +168,7 @@ extension ClusterSimulation {
         schedule(.restart(number), after: Int64(draw(down)) * millisecond)
     }
 
-    /// The agent has just asked for authority.
+    /// Called when an agent has just requested a lease.
     func noteAsked(_ number: Int) {
         guard trap == .pauseAndMute(number), now < faultsEnd else { return }
         trap = nil
@@ -178,22 +177,22 @@ extension ClusterSimulation {
         quietUntil = now + 3500 * millisecond
     }
 
-    /// The agent has just begun a container.
+    /// Called when an agent has just created a container.
     func noteCreated(on number: Int) {
         guard trap == .crashAtCreation, now < faultsEnd else { return }
         trap = nil
         schedule(.powerLoss(number), after: Int64(draw(0..<40)) * millisecond)
     }
 
-    /// A leader is about to propose that a node is lost; nothing of that has been sent.
+    /// Called just before a leader proposes that a node is lost.
     func noteDeclaringLost(_ node: NodeID, by leader: Int) {
         guard case .deposeAtLoss(let alone) = trap, agents[alone].node == node, now < faultsEnd else { return }
         trap = nil
-        // One member may still hear of it, and lead next.
+        // One member may still receive the proposal, and become the next leader.
         let heir = someAgent()
         cut(isSymmetric: true) { from, _ in from == leader }
         if draw(0..<2) == 0 { cut.remove([leader, heir]) }
-        // Time for another leader, and for the node to begin something under it.
+        // Allow time for an election, and for the node to start a job under the new leader.
         schedule(.reunion(stopping: alone), after: Int64(draw(1000..<2600)) * millisecond)
         quietUntil = now + 5000 * millisecond
     }
@@ -209,7 +208,7 @@ extension ClusterSimulation {
         agents[number].busyUntil = max(agents[number].busyUntil, now + Int64(draw(time)) * millisecond)
     }
 
-    /// Cuts the links that the condition names, and those the other way.
+    /// Cuts the links that match a condition, and with `isSymmetric` also their reverse direction.
     private func cut(isSymmetric: Bool, _ isCut: (Int, Int) -> Bool) {
         cut = []
         for from in agents.indices {
@@ -250,8 +249,7 @@ extension ClusterSimulation {
         }
     }
 
-    /// Whether every job has ended, no container is left, all agents are where the one leader is, and as many vote as
-    /// should.
+    /// Whether all jobs have ended, no container is left, all agents have caught up, and the voter count is right.
     var isSettled: Bool {
         let leaders = agents.filter { $0.raft?.isLeader == true && $0.number != revoked }
         guard leaders.count == 1, let leader = leaders.first, let commit = leader.raft?.commitIndex,
@@ -290,6 +288,6 @@ extension ClusterSimulation {
 }
 
 extension ClusterState {
-    /// Whether a node's identity is shut out.
+    /// Whether a node's identity is revoked.
     func isRevoked(_ identity: String) -> Bool { revocations.contains { $0.subject == .identity(identity) } }
 }

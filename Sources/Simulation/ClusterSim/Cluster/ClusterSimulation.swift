@@ -3,29 +3,28 @@ import ClusterState
 import Placement
 package import Raft
 
-/// A whole cluster in virtual time: everything that happens follows from the seed.
+/// A deterministic simulation of a whole cluster in virtual time, like TigerBeetle's VOPR.
 ///
-/// First there are faults, then everything is repaired, and the run goes on until every job has ended and all agents
-/// agree, or fails to.
+/// The first phase injects faults and checks safety. The second repairs everything and checks liveness: every job must
+/// end, and all agents must converge. The seed and the options determine the whole run.
 package final class ClusterSimulation {
-    /// What a run is told beside its seed.
+    /// The settings of a run other than its seed.
     package struct Options: Sendable {
         package var profile = ClusterProfile.Name.mixed
-        /// Agents; nil: drawn.
+        /// The number of agents, or nil to draw it from the seed.
         ///
-        /// With the profile `sites`, more than nine are at a site each, up to 100 sites.
+        /// With the profile `sites`, each agent of a cluster larger than nine has its own site, up to 100 sites.
         package var agents: Int?
-        /// Jobs that clients submit at most.
+        /// The most jobs that clients submit.
         package var jobs = 14
-        /// Whether each of them is a workflow with an array, a schedule and dependencies.
+        /// Whether each submission is a workflow with an array, a schedule and dependencies.
         package var hasFlows = false
         package var bugs: ClusterBugs = []
-        /// Called with each Raft node that starts, so that tests can plant mistakes inside.
+        /// Called for each Raft node as it starts, so that tests can inject bugs into it.
         package var prepare: (@Sendable (inout RaftNode) -> Void)?
-        /// True time in which there are faults and new requests.
+        /// The length of the phase with faults and new requests.
         package var faultTime: Duration = .seconds(12)
 
-        /// The defaults.
         package init() {}
     }
 
@@ -44,19 +43,19 @@ package final class ClusterSimulation {
         case restart(Int)
         case powerLoss(Int)
         case cutSite(of: Int)
-        /// Whoever was cut off is there again, and this agent stops for a while.
+        /// Heals all partitions, and pauses this agent.
         case reunion(stopping: Int)
         case heal
     }
 
-    /// What waits for a moment that chance would seldom hit.
+    /// A fault that waits for a trigger, because random timing would rarely hit that moment.
     enum Trap: Equatable {
         case pauseAndMute(Int)
         case crashAtCreation
         case deposeAtLoss(Int)
     }
 
-    /// What fencing bears, in parts per million.
+    /// The clock drift that fencing tolerates, in parts per million.
     static let clockDriftPPM = 20_000
 
     let seed: UInt64
@@ -66,7 +65,7 @@ package final class ClusterSimulation {
     let fencing: FencingConfiguration
     let voterPlan: VoterPlan
     let beatInterval: Int64
-    /// A node that was heard from within this is given jobs.
+    /// A node gets jobs only if the leader has heard from it within this time.
     let freshness: Duration
     let rests: Bool
     var generator: SeededGenerator
@@ -80,15 +79,15 @@ package final class ClusterSimulation {
     private(set) var sent: [Int]
     private(set) var now: Int64 = 0
     var queue = EventQueue<Event>()
-    /// Bad luck that waits for its moment.
+    /// The armed fault, if any.
     var trap: Trap?
-    /// No other fault comes before, so that what began can run its course.
+    /// No new fault is injected before this time, so that the current one can take effect.
     var quietUntil: Int64 = 0
-    /// The agent that was shut out.
+    /// The agent that was revoked.
     var revoked: Int?
-    /// When a stream has carried all that was given to it, by from * agents + to.
+    /// When each stream delivers its last queued message, indexed by from * agents + to.
     private var streamEnds: [Int64] = []
-    /// Links that carry nothing, from -> to.
+    /// The links that are cut, as [from, to].
     var cut: Set<[Int]> = []
     let faultsEnd: Int64
     var lastContainer: UInt64 = 0
@@ -100,29 +99,24 @@ package final class ClusterSimulation {
     private var trace: UInt64 = 0xcbf2_9ce4_8422_2325
     private var eventCount = 0
 
-    /// Prepares a run.
-    ///
-    /// - Parameters:
-    ///   - seed: everything follows from it and from the options.
-    ///   - options: the kind of run.
-    ///   - origin: what stands for the start of the machines' clocks; any instant, and it changes nothing.
+    /// Prepares a run; `origin` is an arbitrary instant from which the clocks count, and does not affect the result.
     package convenience init(seed: UInt64, options: Options = Options(), origin: ContinuousClock.Instant) {
         var generator = SeededGenerator(seed: seed)
         let profile = ClusterProfile(using: &generator, name: options.profile, agents: options.agents)
         self.init(seed, options, profile, profile.name == .rest ? .shipped : .quick, generator, origin: origin)
     }
 
-    /// How long everything takes that agents do at intervals or wait for.
+    /// The agents' intervals and timeouts.
     struct Times {
         var raft: RaftConfiguration
         var fencing: FencingConfiguration
         var voterPlan: VoterPlan
         var beatInterval: Int64
         var freshness: Duration
-        /// Whether a group without work rests, and idle nodes pause; both take the shipped times.
+        /// Whether idle groups become quiescent and idle nodes back off; both need the default timeouts.
         var rests = false
 
-        /// What agents have when nobody configures anything.
+        /// The product's defaults.
         static let shipped = Times(
             raft: RaftConfiguration(),
             fencing: FencingConfiguration(),
@@ -132,7 +126,7 @@ package final class ClusterSimulation {
             rests: true
         )
 
-        /// Short, and with small bounds, so that much happens in a short run.
+        /// Short timeouts and small limits, so that much happens in a short run.
         static var quick: Times {
             var raft = RaftConfiguration()
             raft.heartbeatInterval = .milliseconds(100)
@@ -176,7 +170,7 @@ package final class ClusterSimulation {
         freshness = times.freshness
         rests = times.rests
         if profile.hasStreams { streamEnds = [Int64](repeating: 0, count: profile.agentCount * profile.agentCount) }
-        // A time has to be raised before its lowering can do harm.
+        // The `sites` profile runs longer, because a timeout must be raised before lowering it can do harm.
         faultsEnd = options.faultTime.nanoseconds * (profile.name == .sites ? 2 : profile.slowness)
         sent = [Int](repeating: 0, count: profile.agentCount)
         let members = (1...profile.agentCount).map { RaftMemberID(rawValue: UInt64($0)) }
@@ -290,7 +284,7 @@ package final class ClusterSimulation {
         }
     }
 
-    /// The agent, if it can do something now; what comes while it is stopped waits for it.
+    /// The agent, if it can handle an event now; events for a paused agent are postponed.
     private func ready(_ number: Int, for event: Event) -> SimulatedAgent? {
         let agent = agents[number]
         guard agent.isUp else { return nil }
@@ -299,7 +293,7 @@ package final class ClusterSimulation {
             return nil
         }
         guard agent.busyUntil <= now else {
-            // When a process goes on, its timers and its connections wake it in any order.
+            // When a process resumes, its timers and connections wake it in any order.
             queue.push(event, at: agent.busyUntil + Int64(draw(0..<1000)) * 1000)
             return nil
         }
@@ -338,8 +332,9 @@ package final class ClusterSimulation {
         }
     }
 
-    /// What is lost is sent again: first when the receiver has told of what came after it, about a heartbeat later,
-    /// then after 200 ms, doubled each time; and what follows waits.
+    /// Models TCP: a lost message is retransmitted after about a heartbeat, and then with backoff from 200 ms.
+    ///
+    /// Later messages wait behind it.
     private func sendOnStream(_ packet: Packet, from: Int, to: Int) {
         var delay = Int64.random(in: profile.delay, using: &generator)
         var pause = 60_000_000 as Int64
@@ -353,9 +348,9 @@ package final class ClusterSimulation {
         queue.push(.packet(packet, from: from, to: to), at: streamEnds[link])
     }
 
-    /// Carries out what is due until then, or until the condition holds.
+    /// Processes events until `end` or until the condition holds, and returns whether it held.
     ///
-    /// - Returns: whether it held; false at once when a promise is broken.
+    /// It returns false at once when an invariant is violated.
     func advance(to end: Int64, until condition: () -> Bool = { false }) -> Bool {
         while checkers.violations.isEmpty {
             if condition() { return true }
@@ -388,25 +383,25 @@ package final class ClusterSimulation {
     func exit() -> ContainerExit { draw(0..<8) == 0 ? .exited(code: 1) : .exited(code: 0) }
 }
 
-/// What became of one run.
+/// The result of one run.
 package struct ClusterRunReport: Sendable {
     /// Repeats the run, together with its options.
     package let seed: UInt64
     package let profile: ClusterProfile.Name
-    /// Agents of the cluster.
+    /// The number of agents.
     package let agents: Int
-    /// How many of them voted at the beginning.
+    /// The initial number of voters.
     package let voters: Int
-    /// Empty when every promise held; the first one says what went wrong.
+    /// The violated invariants, of which the first is the cause.
     package let violations: [String]
-    /// Equal for equal runs.
+    /// A hash of all events, for checking determinism.
     package let digest: UInt64
-    /// Events that were carried out.
+    /// The number of events processed.
     package let events: Int
     package let statistics: ClusterStatistics
 }
 
-/// What happened in a run, to see that it was worth running.
+/// Counts of what happened in a run, which show that it exercised the code.
 package struct ClusterStatistics: Sendable {
     /// Submissions that were acknowledged.
     package var jobs = 0
@@ -424,9 +419,9 @@ package struct ClusterStatistics: Sendable {
     package var lost = 0
     /// Proposals that a site is cut off.
     package var cutOff = 0
-    /// Proposals that the time of a site is settled.
+    /// Proposals that settle a site's partition timeout.
     package var settled = 0
-    /// Terms in which somebody led.
+    /// Terms that had a leader.
     package var reigns = 0
     /// Changes of who votes that the voter plan asked for.
     package var voterChanges = 0
@@ -436,9 +431,9 @@ package struct ClusterStatistics: Sendable {
     package var snapshots = 0
     /// Entries of the log that were committed.
     package var committed = 0
-    /// What was inflicted, by its name.
+    /// The injected faults, counted by name.
     package var faults: [String: Int] = [:]
-    /// Requests for authority that announced a pause.
+    /// Lease requests that announced an idle pause.
     package var pauses = 0
     /// Messages that agents sent to each other.
     package var messages = 0
@@ -454,13 +449,12 @@ package struct ClusterStatistics: Sendable {
     package var stalls = 0
     /// Writes that a crash left unfinished: lost, or torn between two records.
     package var tornWrites = 0
-    /// Reads, and words to nodes, for which the leader relied on its lease.
+    /// Reads and lease grants for which the leader relied on its own lease.
     package var leaseReads = 0
-    /// Histories about which the search for an explanation was given up.
+    /// Histories whose linearizability search reached its limit.
     package var undecided = 0
     /// Virtual time that passed.
     package var milliseconds = 0
 
-    /// Nothing happened yet.
     package init() {}
 }

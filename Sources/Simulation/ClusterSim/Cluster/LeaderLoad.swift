@@ -2,18 +2,16 @@ import JobModel
 package import ClusterState
 import Placement
 
-/// What a leader computes for a cluster of some size, to be timed by whoever has a clock.
+/// A benchmark workload for the leader's planning, which the caller times.
 ///
 /// Each node has 4 vCPUs; every fourth job has a deadline, every fourth asks for most of a node's memory.
 package struct LeaderLoad: Sendable {
     private let members: [VoterMember]
     private let now = Timestamp(seconds: 1_700_000_010)
-    /// What the leader looks at.
+    /// The cluster state to plan for.
     package private(set) var state: ClusterState
 
-    /// A cluster whose nodes have all registered, with jobs of which none has a node.
-    ///
-    /// - Returns: nil when the state refuses so many.
+    /// Creates a cluster with registered nodes and unassigned jobs, or fails if the state refuses that many.
     package init?(nodes: Int, jobs: Int) {
         let start = Timestamp(seconds: 1_700_000_000)
         var state = ClusterState()
@@ -59,20 +57,16 @@ package struct LeaderLoad: Sendable {
         }
     }
 
-    /// Lets the placement plan once, and takes over what it says.
-    ///
-    /// - Returns: how many commands that were; 0 when every job has its node, as at rest.
+    /// Plans and applies one round of placements, and returns the number of commands.
     package mutating func place() -> Int {
         let commands = Placement.plan(state, now: now)
         for command in commands { _ = state.apply(command) }
         return commands.count
     }
 
-    /// Plans without taking anything over.
+    /// Plans without applying the result, and returns the number of commands.
     package func plan() -> Int { Placement.plan(state, now: now).count }
 
-    /// Asks once who should vote.
-    ///
-    /// - Returns: whether nothing is to be changed.
+    /// Runs the voter plan once, and returns whether it advises no change.
     package func chooseVoters() -> Bool { VoterPlan().next(members, leader: 1).step == nil }
 }

@@ -3,54 +3,46 @@ import ClusterState
 import Placement
 import Raft
 
-/// How long a cluster with the shipped times is without a leader, and how often for no reason.
+/// Measures failover times and spurious elections with the default timeouts.
 ///
-/// Each run is one cluster in virtual time, whose clients write ten times a second. All promises are checked as in
+/// Each run is one cluster in virtual time, whose clients write ten times a second. All invariants are checked as in
 /// ``ClusterSimulation``.
 package struct LeaderStudy: Sendable, Encodable {
-    /// What is done to the leader.
+    /// The fault to inject, and the quantity to measure.
     package enum Measure: String, Sendable, CaseIterable, Encodable {
-        /// Its process ends without a word: seconds until a write is committed again.
+        /// The leader's process is killed; measures the seconds until a write commits again.
         case kill
-        /// Its site, one of three, is lost, and lines take 20 ms each way: seconds until a write is committed again.
+        /// The leader's site, one of three with 20 ms one-way latency, is lost; measures the same as `kill`.
         case siteLoss
-        /// The same with 150 ms each way, over which the built-in times keep no leader.
+        /// Like `siteLoss` with 150 ms, at which the built-in election timeout keeps no leader.
         case farSiteLoss
-        /// Its disk finishes nothing for 5 s: seconds until somebody else leads.
+        /// The leader's disk stalls for 5 s; measures the seconds until another node leads.
         case diskStall
-        /// It hands over: seconds until the next leader has committed its first entry.
+        /// The leader transfers leadership; measures the seconds until its successor commits an entry.
         case handOver
-        /// Its process ends: seconds from the next leader's election until that has answered every node, and so knows
-        /// of all of them and has renewed the right of each to run containers.
+        /// The leader is killed; measures the seconds from the next election until every node's lease is renewed.
         case rebuild
-        /// Nothing is done: elections in an hour while a twentieth of all messages is lost and a twentieth of all syncs
-        /// takes 200 ms.
+        /// Measures elections per hour while 5 % of messages are lost and 5 % of syncs take 200 ms.
         case spurious
-        /// The same on streams, on which loss is delay.
+        /// Like `spurious` on reliable streams, where loss becomes delay.
         case spuriousOnStreams
     }
 
     package let measure: Measure
-    /// Members of the cluster.
+    /// The number of agents.
     package let agents: Int
-    /// How many of them vote.
+    /// The number of voters.
     package let voters: Int
-    /// One a run, in the order of the seeds: seconds, or elections.
+    /// One measurement per run, in the order of the seeds.
     package private(set) var values: [Double] = []
-    /// Runs that came to no end within a minute.
+    /// The number of runs that did not recover within a minute.
     package private(set) var unfinished = 0
-    /// Broken promises, each with its seed.
+    /// The violated invariants, each with its seed.
     package private(set) var violations: [String] = []
 
-    /// Measures one thing, once a seed.
+    /// Takes one measurement per seed, with 3 to 1024 agents and 3 to 5 voters.
     ///
-    /// - Parameters:
-    ///   - measure: what.
-    ///   - seeds: one run each.
-    ///   - agents: members of the cluster, 3...1024.
-    ///   - voters: how many of them vote, 3...5.
-    ///   - minutes: how long a run without an event is watched.
-    ///   - origin: what stands for the start of the clocks; it changes nothing.
+    /// `minutes` is the length of a run that counts spurious elections. `origin` does not affect the result.
     package init(
         _ measure: Measure,
         seeds: ClosedRange<UInt64>,
@@ -67,7 +59,7 @@ package struct LeaderStudy: Sendable, Encodable {
 
     private mutating func run(_ seed: UInt64, _ minutes: Int, _ origin: ContinuousClock.Instant) {
         let hasSites = measure == .siteLoss || measure == .farSiteLoss
-        // Among sites the plans choose the voters and their times, from one founder on.
+        // With sites, start from one voter and let the plans choose the others and the election timeout.
         var profile = ClusterProfile(quiet: agents, voters: hasSites ? 1 : voters)
         var times = ClusterSimulation.Times.shipped
         if hasSites {
@@ -95,8 +87,7 @@ extension ClusterSimulation {
 
     fileprivate func measure(_ measure: LeaderStudy.Measure, minutes: Int) -> Double? {
         for agent in agents { agent.start() }
-        // Time enough for a leader, and for each node to be registered; at a moment that has nothing to do with
-        // anybody's period.
+        // Wait for an election and all registrations, plus a random offset to avoid aligning with any timer.
         let settled = (profile.siteCount > 1 ? 10 : 5) * second + Int64(draw(0..<1000)) * 1_000_000
         _ = write(until: settled) { false }
         guard let leader = agents.first(where: { $0.raft?.isLeader == true }), let term = leader.raft?.term else {
@@ -114,7 +105,7 @@ extension ClusterSimulation {
         case .diskStall:
             leader.diskStalledUntil = now + 5 * second
             let took = time(since: start, write(until: limit) { self.leads(after: term) })
-            // The old leader comes back to its disk, and what it does then is checked as well.
+            // Keep checking until the old leader's disk has recovered.
             _ = write(until: start + 8 * second) { false }
             return took
         case .handOver:
@@ -169,7 +160,7 @@ extension ClusterSimulation {
         return true
     }
 
-    /// Whether each node has asked after this moment and has been answered, and has applied what the answer names.
+    /// Whether every node has been granted a lease since `moment`, and has applied the grant's log index.
     private func everyNodeIsAnswered(except gone: SimulatedAgent, since moment: Int64) -> Bool {
         agents.allSatisfy { agent in
             guard agent.number != gone.number else { return true }

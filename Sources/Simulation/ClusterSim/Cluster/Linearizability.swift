@@ -1,29 +1,29 @@
-/// One thing that a client asked for, when, and what it was told, with the rule by which it changes what it was asked
-/// of.
+/// A client's operation with its times and its result, and the sequential model that it is checked against.
 protocol RecordedOperation {
     associatedtype State: Hashable
 
-    /// What there is before the first operation.
+    /// The state before the first operation.
     static var initial: State { get }
     var start: Int64 { get }
-    /// nil: nobody knows whether it took effect, or whether it will.
+    /// When the result arrived, or nil if it is unknown whether the operation has taken or will take effect.
     var end: Int64? { get }
-    /// Whether it need not be explained: it changes nothing, and nobody was told anything.
+    /// Whether the operation can be ignored, because it changes nothing and returned no result.
     var isVoid: Bool { get }
 
-    /// The states that the operation may leave when it was answered as it was; none when the answer contradicts the
-    /// state.
+    /// The possible states after the operation; empty if its result contradicts `state`.
     func successors(of state: State) -> [State]
 }
 
-/// Searches for an order of all operations that explains every answer (Wing and Gong, "Testing and verifying concurrent
-/// objects", 1993, with the memory of Lowe, "Testing for linearizability", 2017).
+/// Checks linearizability by searching for a sequential order that respects real time and explains every result.
+///
+/// This is the algorithm of Wing and Gong ("Testing and verifying concurrent objects", 1993), with the memoisation of
+/// Lowe ("Testing for linearizability", 2017).
 struct LinearizabilityChecker<Operation: RecordedOperation> {
-    /// What the search came to.
+    /// The result of the search.
     enum Verdict: Sendable, Equatable {
         case linearizable
         case notLinearizable
-        /// The search was given up.
+        /// The search reached its limit.
         case unknown
     }
 
@@ -48,12 +48,7 @@ struct LinearizabilityChecker<Operation: RecordedOperation> {
         answered = self.operations.count { $0.end != nil }
     }
 
-    /// Whether some order of the operations explains all answers.
-    ///
-    /// - Parameters:
-    ///   - operations: all that anybody did to one object, in any order.
-    ///   - searchLimit: places of the search that are looked at before it is given up.
-    /// - Returns: the verdict.
+    /// Checks the operations on one object, given in any order, visiting at most `searchLimit` search states.
     static func verdict(_ operations: [Operation], searchLimit: Int = 200_000) -> Verdict {
         var checker = LinearizabilityChecker(operations, searchLimit: searchLimit)
         if checker.search(from: 0, Operation.initial) { return .linearizable }
@@ -72,7 +67,7 @@ struct LinearizabilityChecker<Operation: RecordedOperation> {
         guard visited.insert(Place(done: done, state: state)).inserted else { return false }
         var number = first
         var firstEnd = Int64.max
-        // What begins after something has ended cannot come before it; the operations are in the order of their starts.
+        // An operation cannot precede one that ended before it began. The operations are sorted by start.
         while number < operations.count, operations[number].start <= firstEnd {
             if !isDone(number), let end = operations[number].end { firstEnd = min(firstEnd, end) }
             number += 1
@@ -93,10 +88,10 @@ struct LinearizabilityChecker<Operation: RecordedOperation> {
     }
 }
 
-/// What a client asked about one job, and what it was told.
+/// A client's operation on one job, and its result.
 ///
-/// For clients a job is a register: a submission makes it, a resize writes the value, a read returns it. Its end comes
-/// at a moment of the cluster's own choice.
+/// The job is modelled as a register: a submission creates it, a resize writes it, and a read returns its value. The
+/// cluster may end it at any time.
 struct RegisterOperation: RecordedOperation, Sendable, Equatable {
     enum Kind: Sendable, Equatable {
         case submit
@@ -112,7 +107,7 @@ struct RegisterOperation: RecordedOperation, Sendable, Equatable {
         case absent
         /// The job has ended.
         case ended
-        /// The job lives and holds this; 0: nothing was written.
+        /// The job is live and has this value, which is 0 before any write.
         case value(Int)
     }
 
@@ -131,7 +126,7 @@ struct RegisterOperation: RecordedOperation, Sendable, Equatable {
 
     var isVoid: Bool { result == nil && (kind == .read || kind == .cancel) }
 
-    /// A job may end at any moment before the operation, so what lives may count as ended.
+    /// A job may end at any time before the operation, so a live state also explains an `ended` result.
     func successors(of state: State) -> [State] {
         switch (kind, result) {
         case (.submit, .done?), (.submit, nil): return [state == .absent ? .live(0) : state]

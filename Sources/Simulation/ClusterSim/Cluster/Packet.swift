@@ -2,18 +2,18 @@ import JobModel
 import ClusterState
 import Raft
 
-/// What agents say to each other, beside what Raft says.
+/// A message between simulated agents.
 enum Packet {
     case raft(Message)
-    /// Asks the leader for authority; the renewal comes back with the answer.
+    /// A lease request, whose `Renewal` is echoed in the reply.
     case ping(Renewal, revision: UInt64)
     case grant(index: LogIndex, Renewal)
-    /// The sender's process has ended, and its kernel says so.
+    /// The sender's process has exited, and its kernel has closed the connection.
     case hangUp
     case request(number: UInt64, ClusterRequest)
     case reply(number: UInt64, ClusterReply)
 
-    /// Whether it does no harm when it comes twice.
+    /// Whether the network may duplicate the message.
     var mayBeRepeated: Bool {
         switch self {
         case .raft, .ping, .grant: true
@@ -22,18 +22,18 @@ enum Packet {
     }
 }
 
-/// What a node remembers of its request for authority.
+/// A node's record of one lease request.
 struct Renewal {
-    /// By its own clock.
+    /// When the request was sent, on the node's clock.
     var sent: ContinuousClock.Instant
-    /// By how much its next request is to come later than usual.
+    /// How much longer than usual the node will wait before its next request.
     var pause: Duration
 }
 
-/// What an agent asks of the leader for somebody else.
+/// A request that an agent forwards to the leader.
 enum ClusterRequest {
     case propose([UInt8])
-    /// From which entry on a state is fresh enough.
+    /// Asks for the index that must be applied before a linearizable read.
     case readIndex
 }
 
@@ -41,20 +41,20 @@ enum ClusterRequest {
 enum ClusterReply {
     case outcome(Outcome)
     case index(LogIndex)
-    /// This is no leader, or it cannot now; nothing was done.
+    /// The receiver is not the leader or cannot serve now, and did nothing.
     case unavailable
 }
 
-/// Who waits for an answer.
+/// The party that waits for a reply.
 enum Asker {
     case nobody
     case agent(Int, number: UInt64)
     case client(Int, attempt: UInt64)
-    /// A client that wants to know a submission's job.
+    /// A client that reads the job with this idempotency key.
     case reader(Int, attempt: UInt64, key: String)
-    /// A node that asked for authority, perhaps this one.
+    /// A node that requested a lease, which may be the leader itself.
     case node(Int, Renewal)
-    /// A leader that has others do what it concluded, even when it leads no more: a mistake.
+    /// A deposed leader that forwards its decision, which is an injected bug.
     case decision([UInt8], until: ContinuousClock.Instant)
 
     var isNode: Bool { if case .node = self { true } else { false } }

@@ -3,16 +3,16 @@ import ClusterState
 import Raft
 import WireFormat
 
-/// What the agents replicate: the cluster's state itself.
+/// The replicated state machine, which is the real `ClusterState`.
 ///
-/// Log and snapshots carry numbers that stand for the values, because how values are written as bytes is the concern of
-/// other tests.
+/// Log entries and snapshots carry indices into a shared table instead of encoded values, since other tests cover
+/// encoding.
 struct ReplicatedMachine {
     var applied: LogIndex = 0
     var state = ClusterState()
 }
 
-/// The values that numbers in logs and snapshots stand for.
+/// The table of commands and states that log entries and snapshots refer to.
 struct ValueBook {
     private(set) var commands: [Command] = []
     private var states: [ClusterState] = []
@@ -32,7 +32,7 @@ struct ValueBook {
 
     func command(_ bytes: [UInt8]) -> Command? { Self.number(bytes).map { commands[$0] } }
 
-    /// Nobody has applied anything where there is no snapshot.
+    /// The state in a snapshot, or the initial state if there is no snapshot.
     func state(_ bytes: [UInt8]) -> ClusterState? {
         bytes.isEmpty ? founding : Self.number(bytes).map { states[$0] }
     }

@@ -2,41 +2,36 @@ import JobModel
 import ClusterState
 import Raft
 
-/// What the agents of a cluster with the shipped times send while it has nothing to do, beside their gossip.
+/// Measures the messages that an idle cluster sends with the default timeouts, excluding gossip.
 ///
-/// One site, five voters, no jobs. All promises are checked as in ``ClusterSimulation``.
+/// The cluster has one site, five voters and no jobs. All invariants are checked as in ``ClusterSimulation``.
 package struct RestStudy: Sendable, Encodable {
-    /// Members of the cluster.
+    /// The number of agents.
     package let agents: Int
-    /// Messages a second of Raft and for the right to run: the mean of all agents.
+    /// Raft and lease messages per second, averaged over all agents.
     package private(set) var mean = 0.0
-    /// The most of an agent without a vote; 0 when all have one.
+    /// The highest rate of a learner, or 0 if there is none.
     package private(set) var learner = 0.0
-    /// The most of a voter that does not lead.
+    /// The highest rate of a voter other than the leader.
     package private(set) var voter = 0.0
-    /// The leader's.
+    /// The leader's rate.
     package private(set) var leader = 0.0
-    /// Broken promises, and what disturbed the rest.
+    /// Violated invariants, and disturbances of the idle state.
     package private(set) var violations: [String] = []
 
-    /// Lets a cluster come to rest, and watches it.
+    /// Lets a cluster of 5 to 1024 agents become quiescent, and then watches it for at least a second.
     ///
-    /// - Parameters:
-    ///   - agents: members of the cluster, 5...1024.
-    ///   - seconds: how long it is watched, at least 1.
-    ///   - seed: everything follows from it.
-    ///   - bugs: mistakes that tests plant.
-    ///   - origin: what stands for the start of the clocks; it changes nothing.
+    /// `bugs` are injected by tests, and `origin` does not affect the result.
     package init(agents: Int, seconds: Int, seed: UInt64, bugs: ClusterBugs = [], origin: ContinuousClock.Instant) {
         self.agents = agents
         var options = ClusterSimulation.Options()
         options.bugs = bugs
         let profile = ClusterProfile(quiet: agents, voters: 5)
         let world = ClusterSimulation(seed, options, profile, .shipped, SeededGenerator(seed: seed), origin: origin)
-        // Through the log, a thousand agents would each apply a thousand registrations.
+        // Register the nodes in the initial state; through the log, the work would be quadratic.
         for agent in world.agents { _ = world.values.founding.apply(.node(.registerNode(agent.registration))) }
         for agent in world.agents { agent.start() }
-        // Time for a leader, and for two pauses after the calm has begun.
+        // Allow time for an election, and for two idle periods.
         _ = world.advance(to: (.seconds(5) + SimulatedCalm.delay + SimulatedCalm.period * 2).nanoseconds)
         if let leading = world.agents.first(where: { $0.raft?.isLeader == true }) {
             watch(world, under: leading, for: seconds)
@@ -66,7 +61,7 @@ package struct RestStudy: Sendable, Encodable {
         }
     }
 
-    /// What saying so little has cost; nil when nothing.
+    /// Describes any harm that the reduced traffic has caused, or returns nil.
     private static func trouble(in world: ClusterSimulation, under leading: SimulatedAgent) -> String? {
         guard leading.raft?.isQuiescent == true, let liveness = leading.liveness else { return "the leader is awake" }
         if let node = leading.suspects(by: liveness).min() { return "the leader doubts \(node)" }

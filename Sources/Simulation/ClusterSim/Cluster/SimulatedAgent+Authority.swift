@@ -2,16 +2,16 @@ import JobModel
 import ClusterState
 import Raft
 
-/// When an agent may ask for authority seldom: the model of `IdleBackoff`, with the times that it ships with.
+/// A model of `IdleBackoff` with its default times, which lets an idle agent renew its lease less often.
 struct SimulatedCalm {
-    /// It is calm after so long without news.
+    /// The time without activity after which the agent backs off.
     static let delay = Duration.seconds(10)
-    /// Between two requests then.
+    /// The interval between lease requests while idle.
     static let period = Duration.seconds(5)
 
     private var leader: RaftMemberID?
     private var stirred: ContinuousClock.Instant?
-    /// The node does not ask before, unless there is news.
+    /// The node requests no lease before this time, unless there is activity.
     var napEnd: ContinuousClock.Instant?
 
     func isCalm(at now: ContinuousClock.Instant) -> Bool { stirred.map { $0 + Self.delay <= now } ?? false }
@@ -28,12 +28,12 @@ struct SimulatedCalm {
     }
 }
 
-/// Asking for the right to run containers, and granting it.
+/// Requesting and granting leases, without which a node may not run containers.
 extension SimulatedAgent {
     /// Whether this node may start a container now.
     var mayRun: Bool { bugs.contains(.ignoresFence) || authority.mayRun(at: now) }
 
-    /// Asks for authority, also when this is the leader.
+    /// Requests a lease, even if this agent is the leader.
     func askForAuthority() {
         guard let leader = raft?.leader.map({ world.agents[Int($0.rawValue) - 1] }), !calm.isNapping(at: now) else {
             return
@@ -72,7 +72,7 @@ extension SimulatedAgent {
         renewFences()
         guard world.rests else { return }
         raft?.wasAnswered(by: world.agents[leader].member, pause: renewal.pause, now: now)
-        // Between two of its usual moments to ask, so that a clock's drift skips none.
+        // End the pause between two regular renewal times, so that clock drift skips none.
         calm.napEnd = renewal.sent + renewal.pause + world.fencing.period / 2
     }
 

@@ -13,10 +13,10 @@ struct SimulatedContainer {
 
     let job: JobID
     let incarnation: Incarnation
-    /// Never used again.
+    /// A unique ID.
     let number: UInt64
     var phase = Phase.creating
-    /// When the supervisor freezes the container unless it hears otherwise; nil: it never does.
+    /// When the supervisor freezes the container unless the lease is renewed; nil for never.
     var fence: ContinuousClock.Instant?
     /// Whether its supervisor has killed it while it was being created, or is about to.
     var isFenced = false
@@ -37,7 +37,7 @@ enum ContainerStep {
 // MARK: The node's part
 
 extension SimulatedAgent {
-    /// What the agent does at short intervals.
+    /// The agent's periodic work.
     func beat() {
         if world.now % (4 * world.beatInterval) < world.beatInterval || authority.deadline == nil { askForAuthority() }
         register()
@@ -81,7 +81,7 @@ extension SimulatedAgent {
         )
     }
 
-    /// Brings the containers to what the applied state says.
+    /// Reconciles the containers with the applied state.
     func control() {
         for job in machine.state.liveJobs where job.node == node || job.assignedNode == node { carryOut(job) }
         for container in containers where !container.isForgotten {
@@ -109,7 +109,7 @@ extension SimulatedAgent {
         let own = containers.last { $0.job == job.id && $0.incarnation == job.incarnation && !$0.isForgotten }
         let what = "\(job.id) \(job.incarnation) "
         switch job.task {
-        // These agents move nothing: `MigrationSimulation` is about that.
+        // These agents do not migrate jobs; `MigrationSimulation` covers that.
         case .none, .receive: break
         case .wait(let until):
             // Its last container may still be ending here.
@@ -170,7 +170,7 @@ extension SimulatedAgent {
         world.schedule(.container(number, container.number, .created), after: time)
     }
 
-    /// Tells the supervisors how long the authority lasts now.
+    /// Passes the lease's new expiry to the supervisors.
     func renewFences() {
         guard let deadline = deadlineForSupervisors else { return }
         for index in containers.indices where !containers[index].isForgotten {
@@ -221,7 +221,7 @@ extension SimulatedAgent {
         )
     }
 
-    /// What the machine does, whether or not the agent runs.
+    /// Advances a container, which happens even while its agent is down.
     func step(_ step: ContainerStep, of container: UInt64) {
         guard let index = containers.firstIndex(where: { $0.number == container }) else { return }
         let job = containers[index].job
@@ -269,7 +269,7 @@ extension SimulatedAgent {
         world.mix(containers[index].number << 1)
     }
 
-    /// The machine lost its power: what ran is gone without a trace, what had ended was written down.
+    /// Models a power loss: running containers vanish, and recorded exits survive.
     func loseContainers() {
         for container in containers where !container.isGone {
             world.checkers.noteStopped(container.job, container: container.number)

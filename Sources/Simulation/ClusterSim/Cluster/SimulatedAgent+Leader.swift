@@ -5,11 +5,11 @@ import Raft
 
 /// What the agent does while it leads.
 extension SimulatedAgent {
-    /// Declares silent nodes lost, lets the placement choose nodes for jobs, and the voter plan who votes.
+    /// Declares silent nodes lost, places jobs and adjusts the voters.
     func lead() {
         guard let raft, raft.isLeader, let liveness, liveness.term == raft.term else { return }
         if world.profile.siteCount > 1 {
-            // As the agent's loop: the times that it goes by include all that was committed.
+            // As in the real agent, act only on a state that includes every committed timeout.
             guard machine.applied >= raft.commitIndex, raft.snapshotMetadata(at: machine.applied)?.term == raft.term
             else { return }
             lookAtSites(liveness, voters: raft.membership.voters)
@@ -86,13 +86,13 @@ extension SimulatedAgent {
         return liveness.mayBeDeclaredLost(node, siteTimeout: timeout, at: now)
     }
 
-    /// What a leader concludes holds in its reign only, so it is never sent on to another leader.
+    /// Proposes to the local log only, because a leader's decisions are valid only in its own term.
     private func proposeHere(_ command: Command, as what: String) {
         guard raft?.isLeader == true else { return }
         propose(command, as: what, isHandedOn: bugs.contains(.handsDecisionsOn))
     }
 
-    /// Hands on what certainly did not come into the log: the mistake ``ClusterBugs/handsDecisionsOn``.
+    /// Forwards the decisions that were not appended, which is the bug ``ClusterBugs/handsDecisionsOn``.
     func proposeAgain() {
         let decisions = unmade
         unmade = []
@@ -103,7 +103,7 @@ extension SimulatedAgent {
 
     // MARK: Voters
 
-    /// Takes note that a node asks, for the voter plan: since when it does so without a break.
+    /// Records a node's lease request, so that the voter plan knows how long it has been responding.
     func noteAnswering(_ node: NodeID) {
         let silence = liveness?.silence(of: node, at: now) ?? .zero
         if answeringSince[node] == nil || silence > world.freshness { answeringSince[node] = now }

@@ -3,9 +3,9 @@ import ClusterState
 import Placement
 import Raft
 
-/// One agent: the real Raft, the real replicated state, the real fencing rule, and a model of what drives them.
+/// One agent: the real Raft, replicated state and fencing rule, driven by a model of the agent's I/O.
 ///
-/// What belongs to the process is lost with it; disk and containers are the machine's.
+/// A crash loses the process's fields. The disk and the containers belong to the machine.
 final class SimulatedAgent {
     let number: Int
     let node: NodeID
@@ -17,21 +17,21 @@ final class SimulatedAgent {
     // The machine.
     var disk: SimulatedDisk
     var containers: [SimulatedContainer] = []
-    /// No sync ends before.
+    /// No sync completes before this time.
     var diskStalledUntil: Int64 = 0
     /// The number of the newest decision in the agent's own history.
     var lastStoredDecision: UInt64 = 0
 
     // The process.
     var raft: RaftNode?
-    /// Counts starts; events of an earlier life are void.
+    /// The number of process starts; events from an earlier process are ignored.
     var life = 0
-    /// The process does nothing before: it is stopped, or waits for its disk.
+    /// The process is paused or blocked on its disk until this time.
     var busyUntil: Int64 = 0
-    /// The process gets a part of its processor only.
+    /// Set while the process is starved of CPU.
     var starvation: Starvation?
     private var nextTick: Int64 = .max
-    /// The newest term that the process has said to be on disk, or found there.
+    /// The highest term that the process has reported as durable, or loaded from disk.
     private var saidTerm = Term.zero
     private var work: [Ready] = []
     var machine = ReplicatedMachine()
@@ -41,7 +41,7 @@ final class SimulatedAgent {
     var calm = SimulatedCalm()
     var sitePlan = SitePlan()
     var timing: TimingPlan
-    /// The member that this leader is about to shut out.
+    /// The member that this leader is about to revoke.
     var excluded: RaftMemberID?
     /// Since when each node has asked this leader without a break.
     var answeringSince: [NodeID: ContinuousClock.Instant] = [:]
@@ -50,9 +50,9 @@ final class SimulatedAgent {
     private var readers: [(index: LogIndex, asker: Asker)] = []
     private var forwarded: [UInt64: Asker] = [:]
     private var lastNumber: UInt64 = 0
-    /// When something may be proposed again; what is not seen to happen is proposed again after a while.
+    /// When each proposal may be retried if it has had no effect.
     var cooldowns: [String: ContinuousClock.Instant] = [:]
-    /// What a leader of before still wants done.
+    /// The uncommitted decisions from an earlier term of this agent.
     var unmade: [(bytes: [UInt8], until: ContinuousClock.Instant)] = []
 
     /// A process that runs `share` of each `period` only, in nanoseconds.
@@ -81,13 +81,13 @@ final class SimulatedAgent {
         authority = NodeLease(configuration: world.fencing)
     }
 
-    /// What its certificate says.
+    /// The identity in the agent's certificate.
     let identity: String
     var bugs: ClusterBugs { world.options.bugs }
     var isUp: Bool { raft != nil }
     var now: ContinuousClock.Instant { clock.local(at: world.now) }
 
-    // MARK: Life and death of the process
+    // MARK: Starts and crashes
 
     func start() {
         guard raft == nil else { return }
@@ -146,17 +146,17 @@ final class SimulatedAgent {
         }
     }
 
-    // MARK: Raft's shell
+    // MARK: Driving Raft
 
     func tick() {
-        // Rest moves the deadline back and forth, and each tick that was overtaken would begin a chain of its own.
+        // Quiescence moves the deadline back and forth, and each superseded tick would start its own chain of ticks.
         if world.rests, world.now < nextTick { return }
         nextTick = .max
         raft?.tick(now: now)
         drain()
     }
 
-    /// Takes all that Raft wants done and begins with it.
+    /// Takes Raft's pending work and starts on it.
     func drain() {
         while let ready = raft?.ready() {
             noteLeadership()
@@ -181,7 +181,7 @@ final class SimulatedAgent {
     private func noteLeadership() {
         calm.leaderIs(raft?.leader, at: now)
         guard raft?.isLeader == true, let raft else { return }
-        // A sole voter leads before its term is on disk, and is silent until then: if it crashes, nobody was led.
+        // A sole voter leads before its term is durable, but sends nothing until then, so a crash there is harmless.
         if saidTerm >= raft.term { world.checkers.noteLeader(member, term: raft.term, log: disk.log) }
         guard liveness?.term != raft.term else { return }
         world.statistics.reigns += 1
@@ -198,7 +198,7 @@ final class SimulatedAgent {
         }
     }
 
-    /// Goes on with the oldest work until some of it has to wait for the disk.
+    /// Processes pending work in order, until some has to wait for the disk.
     private func carryOut() {
         while let ready = work.first {
             guard ready.needsPersisting, !bugs.contains(.forgetsSync) else {
@@ -219,7 +219,7 @@ final class SimulatedAgent {
         drain()
     }
 
-    /// What comes after persisting: say so, send, apply, answer.
+    /// Completes the oldest work after its write: acknowledges it to Raft, sends, applies and replies.
     private func finishOldest() {
         guard !work.isEmpty else { return }
         let ready = work.removeFirst()
@@ -232,7 +232,7 @@ final class SimulatedAgent {
             machine = ReplicatedMachine(applied: snapshot.metadata.index, state: state ?? ClusterState())
             previousState = machine.state
             world.checkers.compare(machine.state, at: machine.applied, of: number)
-            // What was decided in between is not in a snapshot.
+            // A snapshot does not contain the decisions that it skips.
             lastStoredDecision = max(lastStoredDecision, machine.state.lastDecision)
             raft?.applied(through: snapshot.metadata.index)
             followState()
@@ -313,7 +313,7 @@ final class SimulatedAgent {
     // MARK: Packets
 
     func receive(_ packet: Packet, from sender: Int) {
-        // The handshake would refuse it, and a connection that there was is closed.
+        // A revoked peer would fail the TLS handshake, and its open connections are closed.
         let other = world.agents[sender].identity
         if machine.state.isRevoked(other) {
             guard bugs.contains(.listensToRevoked) else { return }
@@ -346,7 +346,7 @@ final class SimulatedAgent {
             if bugs.contains(.acknowledgesBeforeCommit), acknowledgeEarly(bytes, to: asker) { return }
             waiting[range.lowerBound] = (term, asker)
         } else if case .agent = asker {
-            // Who sent it here knows a newer leader soon; one hop is enough.
+            // Forward only once: the sender will soon learn of the new leader.
             answer(asker, .unavailable)
         } else {
             forward(.propose(bytes), for: asker)
@@ -363,7 +363,7 @@ final class SimulatedAgent {
     private func forward(_ request: ClusterRequest, for asker: Asker) {
         guard let leader = raft?.leader, leader != member else { return answer(asker, .unavailable) }
         lastNumber += 1
-        // Numbers of an earlier life must not be taken for those of this one.
+        // Include the process number, so that request IDs are unique across restarts.
         let number = UInt64(life) << 32 | lastNumber
         forwarded[number] = asker
         world.send(.request(number: number, request), from: self.number, to: Int(leader.rawValue) - 1)
@@ -432,8 +432,7 @@ final class SimulatedAgent {
             serveReaders()
         case .node(let other, let renewal):
             guard case .index = reply, let raft else { return }
-            // Nothing was decided about the node after this entry, nor will be for a while: `liveness` has heard from
-            // it.
+            // No decision about the node follows this entry for a while, because `liveness` has just heard from it.
             let index = raft.lastIndex
             if other == number {
                 granted(renewal, index: index, by: number)
@@ -445,6 +444,6 @@ final class SimulatedAgent {
 }
 
 extension RaftNode {
-    /// The index at which a log has grown by so much since the last snapshot.
+    /// The index at which the log is `threshold` entries past its last snapshot.
     fileprivate func snapshot(after threshold: UInt64) -> LogIndex { compactedIndex + threshold }
 }

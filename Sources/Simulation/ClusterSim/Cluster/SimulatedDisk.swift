@@ -30,9 +30,8 @@ struct SimulatedDisk {
         store(unsynced.removeFirst())
     }
 
-    /// Loses what was not synced, except for a part at the front: whole writes first, then records of the next one.
-    ///
-    /// - Returns: the writes that were not finished.
+    /// Drops the unsynced writes except for a random prefix, which may end inside a write, and returns how many were
+    /// unfinished.
     mutating func crash(using generator: inout SeededGenerator) -> Int {
         let unfinished = unsynced.count
         if !unsynced.isEmpty, Bool.random(using: &generator) {

@@ -40,7 +40,7 @@ extension ClusterSimulation {
 }
 
 extension SimulatedAgent {
-    /// What a leader proposes for schedules, and by mistake for tasks, each with a name for its pause.
+    /// The leader's commands for schedules, and with injected bugs for tasks, each with the key of its retry delay.
     func flowCommands(isNewLeadership: Bool) -> [(String, Command)] {
         var commands: [(String, Command)] = []
         for case .flow(.processDueRun(let job, let due, var next, let time)) in machine.state.dueRuns(at: wall) {
@@ -73,14 +73,15 @@ extension SimulatedAgent {
     }
 }
 
-/// No task or turn is lost, skipped or started twice: judged by what containers did, not by what parents count.
+/// Checks that no task or scheduled run is lost, skipped or started twice, from container exits rather than parents'
+/// counters.
 struct FlowChecker {
     static let turnCount = 5
 
-    /// The job that each piece of work became: a turn is known by its time, all else by its name.
+    /// The job for each unit of work, keyed by time for a scheduled run and otherwise by name.
     private var jobs: [String: JobID] = [:]
     private var ended: Set<String> = []
-    /// How containers ended that ran to their own end.
+    /// The exits of the containers that ran to completion.
     var exits: [JobID: [ContainerExit]] = [:]
 
     private static func work(_ job: JobRecord) -> String {
@@ -88,7 +89,7 @@ struct FlowChecker {
         return time.map { "\(job.specification.name.prefix { $0 != "[" }) at \($0.value)" } ?? job.specification.name
     }
 
-    /// What is wrong with a change that was committed.
+    /// Checks a job after a committed change.
     mutating func violation(in job: JobRecord, _ state: ClusterState) -> String? {
         let work = Self.work(job)
         if jobs.updateValue(job.id, forKey: work) ?? job.id != job.id || ended.contains(work) && !job.state.isFinal {
@@ -107,7 +108,7 @@ struct FlowChecker {
         return count > limit ? "too many: \(count) of \(parent.specification.name) run at once" : nil
     }
 
-    /// What is missing of a parent after the run.
+    /// Checks at the end of the run that a parent has had all its children.
     func violation(atEndOf parent: JobRecord, _ state: ClusterState) -> String? {
         guard let counts = parent.counts, parent.state != .cancelled else { return nil }
         let name = parent.specification.name

@@ -1,8 +1,8 @@
 import JobModel
 
-/// Events by time; equal times in the order in which they were pushed.
+/// A priority queue of events by time, first in, first out for equal times.
 ///
-/// Events stay where they are while the heap moves their places: they are large.
+/// The heap holds indices, because events are large.
 struct EventQueue<Event> {
     private struct Place {
         let time: Int64
@@ -49,7 +49,7 @@ struct EventQueue<Event> {
         return (first.time, event)
     }
 
-    /// Puts a place where it belongs, from the top.
+    /// Sifts an element down from the root.
     private mutating func sink(_ place: Place) {
         let count = heap.count
         var parent = 0
@@ -72,7 +72,7 @@ struct EventQueue<Event> {
 
 /// A machine's clocks: they start anywhere and run a little too fast or too slow.
 struct SimulatedClock {
-    /// What stands for the start of every machine's clock.
+    /// The instant from which all machines' clocks count.
     let origin: ContinuousClock.Instant
     /// Nanoseconds that this clock is ahead at time zero.
     let offset: Int64
@@ -86,7 +86,7 @@ struct SimulatedClock {
         origin + .nanoseconds(offset + Int64(Double(now) * rate))
     }
 
-    /// When the monotonic clock shows this, a little late rather than too early: a timer never fires before its time.
+    /// The true time at which the monotonic clock shows `instant`, rounded up so that no timer fires early.
     func global(_ instant: ContinuousClock.Instant) -> Int64 {
         Int64(Double(origin.duration(to: instant).nanoseconds - offset) / rate) + 1000
     }

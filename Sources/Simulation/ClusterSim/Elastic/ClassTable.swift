@@ -2,20 +2,20 @@ import JobModel
 package import Elasticity
 import Queueing
 
-/// A class as the leader knows it, and what its provider really does.
+/// A machine class's settings, and the behaviour of its simulated provider.
 package struct SimulatedClass: Sendable, Equatable {
     package var settings: MachineClass
-    /// Machines that are on at the beginning; the minimum at least.
+    /// The number of machines that are on at the start, if more than the minimum.
     package var initial = 0
-    /// A start takes up to so many seconds more or less than the settings say.
+    /// The most seconds by which a boot differs from the configured time.
     package var spread = 0.0
     /// Seconds from the order to stop until a machine costs nothing.
     package var shutdown = 0.0
-    /// The provider refuses more machines.
+    /// The provider refuses machines beyond this number.
     package var quota = Int.max
-    /// The share of starts that never join, and of orders to stop that are not heard.
+    /// The fraction of starts that never join, and of stop orders that are lost.
     package var failureRate = 0.0
-    /// Seconds after which a machine vanishes, on average; nil: none does.
+    /// The mean seconds until a machine fails, or nil if none does.
     package var lifetime: Double?
 
     package init(_ settings: MachineClass) { self.settings = settings }
@@ -23,7 +23,7 @@ package struct SimulatedClass: Sendable, Equatable {
 
 /// The classes of a cluster, from a table with one line for each.
 package struct ClassTable: Sendable {
-    /// Every column, with what it means; the first four are needed.
+    /// The columns and their meanings; the first four are required.
     package static let columns: [(name: String, meaning: String)] = [
         ("class", "a name of letters, digits, - and _"),
         ("cpus", "vCPUs of a machine"),
@@ -50,14 +50,14 @@ package struct ClassTable: Sendable {
         ("failures", "the share of orders that fail without a word, 0 to 0.99"),
         ("lifetime", "machines vanish after so long on average, with their jobs"),
     ]
-    /// Of all classes together.
+    /// The most machines in all classes together.
     package static let machineLimit = 100_000
 
     private var rows: [TextTable.Row] = []
 
     init(rows: [TextTable.Row]) { self.rows = rows }
 
-    /// Reads the cells; ``classes()`` says what is wrong with them.
+    /// Parses the table; ``classes()`` validates its cells.
     package init(text: String) throws(TableProblem) {
         guard let table = TextTable(text, isHeader: { $0.contains("class") }) else {
             throw TableProblem("no line names the columns; begin with class,cpus,maximum,boot.")
@@ -93,7 +93,7 @@ package struct ClassTable: Sendable {
         }
     }
 
-    /// In the order of their lines.
+    /// Validates and returns the classes, in table order.
     package func classes() throws(TableProblem) -> [SimulatedClass] {
         var classes: [SimulatedClass] = []
         for row in rows {

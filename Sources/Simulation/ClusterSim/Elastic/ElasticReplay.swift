@@ -3,7 +3,7 @@ import Elasticity
 import MachineRules
 import Queueing
 
-/// A trace of jobs on machines that come and go: the real line and the real fleet, over a simulated provider.
+/// Replays a job trace through the real scheduling queue and autoscaler, with a simulated provider.
 package struct ElasticReplay {
     private enum Event {
         case submission
@@ -12,12 +12,12 @@ package struct ElasticReplay {
         case look
     }
 
-    /// When things last happened, or will.
+    /// The times of the last or next occurrence of recurring events.
     private struct Times {
         var charged = 0.0
         var looked = -Double.infinity
         var nextLook = Double.infinity
-        /// The end of a job.
+        /// When a job last ended.
         var progress = 0.0
         var submission = 0.0
     }
@@ -36,22 +36,22 @@ package struct ElasticReplay {
     private var tell: ((Double, String) -> Void)?
 
     private var now = 0.0
-    /// When each job was submitted, of those that are.
+    /// The submission time of each job submitted so far.
     private var submissions: [Double] = []
-    /// The jobs that are known to come, the next one last.
+    /// The scheduled jobs that have yet to arrive, the next one last.
     private var scheduled: [Int]
-    /// By job.
+    /// The current run of each job.
     private var runs: [(number: Int, machines: [Int], start: Double)?]
-    /// By machine.
+    /// The jobs on each machine.
     private var residents: [[Int]]
-    /// All that have begun, and those that have not ended.
+    /// The number of runs started so far.
     private var (runCount, runningCount) = (0, 0)
     /// By machine: whether it has had a job since it joined.
     private var isSetUp: [Bool]
     private var onCount = 0
     private var times = Times()
 
-    /// Without `knowsLengths` no job says how long it runs; the seed draws what the providers do.
+    /// Prepares a replay; jobs declare their run time only with `knowsLengths`, and `seed` drives the provider.
     package init(
         _ trace: JobTrace,
         classes: [SimulatedClass],
@@ -100,7 +100,7 @@ package struct ElasticReplay {
         }
     }
 
-    /// Runs until all jobs are done and the machines have gone that will go; `tell` hears each order and warning.
+    /// Runs until all jobs have ended and scale-down is complete; `log` receives each order and warning.
     package consuming func run(tell: ((Double, String) -> Void)? = nil) -> ReplayReport {
         self.tell = tell
         expectSubmission()
@@ -120,7 +120,7 @@ package struct ElasticReplay {
         return books.close(provider)
     }
 
-    /// Jobs before this one are submitted.
+    /// The number of jobs submitted so far.
     private var submitted: Int { submissions.count }
     private var isDone: Bool { books.doneCount == jobs.count }
 
@@ -128,7 +128,7 @@ package struct ElasticReplay {
         time > max(times.progress, times.submission) + ReplayBooks.stuckAfter + longestRun
     }
 
-    /// The bits of numbers from zero on are in the order of the numbers.
+    /// Schedules an event, keyed by the time's bit pattern, which sorts like the time if that is not negative.
     private mutating func push(_ event: Event, at time: Double) {
         events.push(event, at: Int64(time.magnitude.bitPattern))
     }
@@ -147,7 +147,7 @@ package struct ElasticReplay {
             times.progress = now
             if books.doneCount == submitted, !isDone, jobs[submitted].submitted == nil { expectSubmission() }
         case .answer(let answer):
-            // What stays on for good would vanish and come back for ever.
+            // Ignore failures after the last job, or permanent machines would fail and restart forever.
             guard !(isDone && answer.news == .lost) else { return false }
             return hear(answer)
         }
@@ -179,7 +179,7 @@ package struct ElasticReplay {
     }
 
     private mutating func pass() {
-        // Shares fade over days.
+        // Fair-share usage decays over days, so once a minute is enough.
         if now >= times.charged + 60 {
             queue.accrueUsage(seconds: now - times.charged)
             times.charged = now
@@ -244,12 +244,12 @@ package struct ElasticReplay {
         for warning in plan.warnings { tell?(now, warning.message) }
         for order in plan.orders { carryOut(order) }
         if plan.orders.contains(where: { $0.action == .undrain }) { pass() }
-        // Once all is done, only the going of machines is still of interest.
+        // After the last job, only scale-down matters.
         guard !isDone || fleet.classes.indices.contains(where: hasSurplus) else { return }
         wantLook(at: min(plan.deadline, later))
     }
 
-    /// Whether a class has machines that will go when nothing happens.
+    /// Whether a class has machines that scale-down will stop.
     private func hasSurplus(_ kind: Int) -> Bool {
         provider.hasSurplus(kind, keepsSpare: policy == .godwit)
             || fleet.machines(of: kind).contains { fleet.machines[$0].power == .stopping }

@@ -1,12 +1,12 @@
 import ClusterState
 
 extension JobTrace {
-    /// Runs a replay; its argument hears each decision with its time.
+    /// Runs a replay, and passes each decision with its time to a callback.
     package typealias Replay = (((Double, String) -> Void)?) throws(TableProblem) -> ReplayReport
 
-    /// A ``LeaderReplay`` where deadlines make a difference to it, and else the quicker ``ElasticReplay``.
+    /// Prepares a ``LeaderReplay`` if deadlines matter, and otherwise the faster ``ElasticReplay``.
     ///
-    /// Without `knowsLengths` no job says how long it runs; the seed draws what the providers do.
+    /// Jobs declare their run time only with `knowsLengths`, and `seed` drives the provider.
     package func replay(
         on classes: [SimulatedClass],
         policy: ScalingPolicy = .godwit,

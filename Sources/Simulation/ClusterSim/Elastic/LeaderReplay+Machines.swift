@@ -6,7 +6,7 @@ import Queueing
 
 /// The machines of a ``LeaderReplay``, numbered class by class, with their provider and the plan that scales them.
 struct ReplayedMachines {
-    /// Leads and calls the provider; it takes no jobs.
+    /// The leader, which calls the provider and takes no jobs.
     static let leader = NodeID(rawValue: "leader")
     static let site = SiteID(rawValue: "here")
 
@@ -17,7 +17,7 @@ struct ReplayedMachines {
     var provider: SimulatedProvider
     var plan = ScalingPlan()
     var observation = MachineObservation()
-    /// By machine: the step for which the provider has its order.
+    /// For each machine, the step whose order has been sent to the provider.
     var ordered: [Int: MachineStep] = [:]
     /// Machines of classes that suspend, which have lost their disks.
     var destroyed: Set<Int> = []
@@ -46,7 +46,7 @@ struct ReplayedMachines {
 
     static func label(pool: Int) -> Label { .init(key: "pool-\(pool)", value: "yes") }
 
-    /// A leader looks once a second at most.
+    /// Schedules an autoscaling pass, at most one per second.
     mutating func wantLook(at time: Double) { nextLook = min(nextLook, max(time, lastLook + 1)) }
 }
 
@@ -68,9 +68,9 @@ extension ClassSettings {
     }
 }
 
-// What leader, provider and agents do about machines.
+// Models the leader, the provider and the agents in autoscaling.
 extension LeaderReplay {
-    /// Whether machines will go when nothing happens.
+    /// Whether any machine remains that scale-down will stop.
     var hasSurplus: Bool {
         machines.classes.indices.contains { machines.provider.hasSurplus($0, keepsSpare: true) }
             || state.machines.all.contains { $0.power == .stopping }
@@ -110,7 +110,7 @@ extension LeaderReplay {
         }
     }
 
-    /// Lets the leader look, if it has a reason or has not for 10 s, and the provider carry out what comes of it.
+    /// Runs an autoscaling pass if one is due or 10 s have passed, and sends its orders to the provider.
     mutating func scale() throws(Refusal) {
         guard seconds >= min(machines.nextLook, machines.lastLook + 10) else { return }
         machines.observation.silences = Dictionary(uniqueKeysWithValues: nodes.keys.map { (machines.names[$0], .zero) })
@@ -164,7 +164,7 @@ extension LeaderReplay {
         let number = answer.machine
         let kind = machines.kinds[answer.machine]
         let since = machines.provider.paidSince[number]
-        // What stays on for good would vanish and come back for ever.
+        // Ignore failures after the last job, or permanent machines would fail and restart forever.
         guard !(isDone && answer.news == .lost), let record = state.machines[machines.names[number]],
             machines.provider.deliver(answer, kind: kind, now: seconds)
         else { return }

@@ -5,34 +5,34 @@ import Placement
 import QoS
 import Queueing
 
-/// A trace of jobs through all that decides in a cluster: the replicated state, admission, the scheduler, the plans for
-/// rescue and scaling, and a QoS controller on each node.
+/// Replays a job trace through the real state, admission, scheduler, rescue and autoscaling, with a QoS controller per
+/// node.
 package struct LeaderReplay {
     enum Event {
         case answer(SimulatedProvider.Answer)
-        /// A job that moves goes on.
+        /// A migrating job resumes.
         case arrival(NodeSimulator.Resident)
     }
 
-    /// A job from its start on.
+    /// A job that has started.
     private struct Run {
         var start: Double
         /// CPU seconds that earlier containers have used.
         var before = 0.0
     }
 
-    /// More would take minutes.
+    /// The largest trace; more jobs would take minutes to replay.
     static var jobLimit: Int { 50_000 }
-    /// Seconds that a timestamp can be after the origin.
+    /// The longest replay in seconds, which keeps timestamps from overflowing.
     private static var timeLimit: Double { 7e9 }
-    /// The beginning of a month, where budgets begin.
+    /// The start of the replay, on the first of a month so that budget periods begin with it.
     static let origin = Timestamp(seconds: 1_798_761_600)
 
     var state = ClusterState()
     var machines: ReplayedMachines
     var books: ReplayBooks
     var events = EventQueue<Event>()
-    /// By the number of the machine, while that is on.
+    /// The node of each running machine, by machine index.
     var nodes: [Int: ReplayedNode] = [:]
     var tell: ((Double, String) -> Void)?
     private(set) var seconds = 0.0
@@ -42,13 +42,13 @@ package struct LeaderReplay {
     private let jobs: [ReplayJobs.Job]
     private var submitted = 0
     private var runs: [JobID: Run] = [:]
-    /// When a job came or ended last.
+    /// When a job last arrived or ended.
     private var progress = 0.0
 
     var now: Timestamp { Self.origin + .seconds(seconds) }
     var isDone: Bool { submitted == jobs.count && state.count(of: .live) == 0 }
 
-    /// Refuses what no cluster could be.
+    /// Prepares a replay, and throws if the state refuses the cluster's settings.
     init(_ prepared: ReplayJobs, of trace: JobTrace, classes: [SimulatedClass], seed: UInt64) throws(Refusal) {
         guard prepared.jobs.count <= Self.jobLimit, prepared.jobs.allSatisfy({ $0.submitted != nil }) else {
             throw Refusal(.exhausted, "That is replayed for up to \(Self.jobLimit) jobs with times of submission.")
@@ -70,13 +70,13 @@ package struct LeaderReplay {
         try found()
     }
 
-    /// The same for any trace, also one without deadlines.
+    /// Prepares a replay of any trace, even one without deadlines.
     package init(_ trace: JobTrace, classes: [SimulatedClass], seed: UInt64 = 1) throws {
         let prepared = try ReplayJobs(trace, classes: classes.map(\.settings), knowsLengths: true)
         try self.init(prepared, of: trace, classes: classes, seed: seed)
     }
 
-    /// Runs until all jobs are done and the machines have gone that will go; `tell` hears each decision.
+    /// Runs until all jobs have ended and scale-down is complete; `log` receives each decision.
     package consuming func run(tell: ((Double, String) -> Void)? = nil) throws(TableProblem) -> ReplayReport {
         self.tell = tell
         // Only a budget makes a job wait for weeks and yet start.
@@ -164,12 +164,12 @@ package struct LeaderReplay {
             }
         }
         try apply(.job(.ledger(readings: readings, time: now)))
-        // A machine is idle from the last look at which it had a job.
+        // Run a pass now, because a machine's idle time counts from the last pass in which it had a job.
         if !ended.isEmpty { try scale() }
         for (machine, id) in ended { try end(id, on: machine) }
     }
 
-    /// What the counter of a job's container shows.
+    /// The CPU time of a job's current container.
     private func counter(of resident: NodeSimulator.Resident) -> Duration {
         .seconds(resident.consumed - (runs[resident.job.declared.id]?.before ?? 0))
     }
@@ -272,7 +272,7 @@ package struct LeaderReplay {
         return resident
     }
 
-    /// What the jobs of a machine have done vanishes with it.
+    /// Discards the progress of the jobs on a failed machine.
     mutating func loseJobs(on machine: Int) {
         for resident in nodes[machine]?.residents ?? [] {
             _ = take(resident.job.declared.id, from: machine)
@@ -281,9 +281,9 @@ package struct LeaderReplay {
         }
     }
 
-    // MARK: Moves
+    // MARK: Migrations
 
-    /// The job stands still for as long as the plan assumes while it has timed no move.
+    /// Migrates a job, with the downtime of the rescue plan's default model.
     private mutating func move(_ step: RescuePlan.Step) throws(Refusal) {
         guard case .move = step.action, let source = state.job(step.job)?.node.flatMap({ machines.numbers[$0] }) else {
             return
@@ -302,7 +302,7 @@ package struct LeaderReplay {
         tell?(seconds, "\(record.specification.name): \(step.reason)")
     }
 
-    /// It goes on at its destination, or at its source when that was lost meanwhile, unless both were.
+    /// Resumes a job at its destination, or at its source if only the destination was lost meanwhile.
     private mutating func arrive(_ resident: NodeSimulator.Resident) throws(Refusal) {
         let id = resident.job.declared.id
         guard let record = state.job(id), record.state.mayHaveContainer, let node = record.node,

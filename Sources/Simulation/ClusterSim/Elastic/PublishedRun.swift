@@ -1,12 +1,12 @@
 import Elasticity
 
-/// An elastic cluster of which a paper tells; its trace and its classes are in `integration/fixtures/traces`.
+/// An autoscaling experiment from a paper, whose trace and classes are in `integration/fixtures/traces`.
 package struct PublishedRun: Sendable {
-    /// Of its files.
+    /// The base name of the fixture files.
     package var name: String
     /// What the paper reports.
     package var result: String
-    /// The nearest to what decided there.
+    /// The policy closest to the paper's.
     package var policy: ScalingPolicy
     /// Changes of the classes that are worth a replay of their own.
     package var variants: [String] = []
@@ -32,7 +32,7 @@ package struct PublishedRun: Sendable {
         ),
     ]
 
-    /// By the published policy, by Godwit's with its own idle times, and then with each variant.
+    /// Replays with the published policy, with Godwit's and its own idle timeouts, and then with each variant.
     package func replay(_ trace: JobTrace, _ table: ClassTable) throws(TableProblem) -> [(String, ReplayReport)] {
         var runs = [(policy.rawValue, try ElasticReplay(trace, classes: table.classes(), policy: policy).run())]
         for variant in [nil] + variants {
@@ -44,8 +44,8 @@ package struct PublishedRun: Sendable {
         return runs
     }
 
-    /// For a trace of blocks: when all is done if every machine is started at once and never lacks a job while one
-    /// waits; nil for other traces.
+    /// A lower bound on the end of a trace of blocks, with all machines started at once and kept busy; nil for other
+    /// traces.
     package static func earliestEnd(of trace: JobTrace, on classes: [SimulatedClass]) -> Double? {
         guard trace.jobs.allSatisfy({ $0.submitted == nil }) else { return nil }
         var seconds = trace.jobs.reduce(0) { $0 + $1.length }

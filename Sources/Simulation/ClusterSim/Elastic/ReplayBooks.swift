@@ -1,15 +1,15 @@
 import Elasticity
 
-/// Takes note of what happens in a replay, and makes the report of it.
+/// Collects the statistics of a replay for its report.
 struct ReplayBooks {
-    /// Seconds without the end of a job after which those that are left count as stuck; budgets are renewed sooner.
+    /// The seconds without a job ending after which the rest count as stuck; longer than any budget period.
     static var stuckAfter: Double { 62 * 86400 }
 
     var report = ReplayReport()
     private let jobCount: Int
     private var log = SampleLog()
     private var waits: [Double] = []
-    /// By machine: its jobs, and since when it has any.
+    /// Each machine's number of jobs, and since when it has been busy.
     private var uses: [(count: Int, since: Double)]
     private var usedCount = 0
 
@@ -47,7 +47,7 @@ struct ReplayBooks {
         report.classes[kind].lateSeconds += now - max(report.end, paidSince ?? now)
     }
 
-    /// Takes note of how many machines a class has now.
+    /// Records the current number of machines in a class.
     mutating func count(_ provider: SimulatedProvider, kind: Int) {
         report.classes[kind].peak = max(report.classes[kind].peak, provider.counts[kind])
     }

@@ -2,12 +2,12 @@ import JobModel
 import Elasticity
 import Queueing
 
-/// The jobs of a trace, made fit for the classes that there are.
+/// The jobs of a trace, adapted to the available machine classes.
 struct ReplayJobs {
     struct Job {
-        /// Its rank's index is its number here.
+        /// The queue entry, whose `rank.index` is the job's index in this list.
         var entry: QueueEntry
-        /// Seconds that it really takes.
+        /// The actual run time in seconds.
         var length: Double
         var submitted: Double?
         var pause: Double?
@@ -17,14 +17,14 @@ struct ReplayJobs {
     }
 
     private(set) var jobs: [Job] = []
-    /// For each pool its classes.
+    /// The machine classes of each pool.
     private(set) var pools: [[Int]] = []
-    /// For each pool its GPUs; all nil in a trace without shares, where their number says enough.
+    /// The GPU request of each pool; all nil if the trace has no shared GPUs, since counts then suffice.
     private(set) var gpuRequests: [GPURequest?] = []
     private(set) var accountCount = 0
     private(set) var notes: [String] = []
 
-    /// Without `knowsLengths` no job says how long it runs.
+    /// Converts a trace; jobs declare their run time only with `knowsLengths`.
     init(_ trace: JobTrace, classes: [MachineClass], knowsLengths: Bool) throws(TableProblem) {
         var accounts = [String: Int]()
         var unfit = [String]()

@@ -1,38 +1,38 @@
-/// What a replay came to; times are seconds from its beginning.
+/// The results of a replay, with times in seconds from its start.
 package struct ReplayReport: Sendable, Codable, Equatable {
-    /// What the machines of one class did.
+    /// The usage of one machine class.
     package struct ClassUse: Sendable, Codable, Equatable {
-        /// As the table has it.
+        /// The class name.
         package var name: String
-        /// From the orders to start until they had stopped; for those that stay on, until the last job ended.
+        /// The machine time from start order to stop, or to the last job's end for machines that stay on.
         package var paidSeconds = 0.0
-        /// Of that, after the last job ended.
+        /// The part of `paidSeconds` after the last job ended.
         package var lateSeconds = 0.0
-        /// In which they had a job.
+        /// The machine time with at least one job.
         package var busySeconds = 0.0
-        /// Of the paid seconds.
+        /// The price of `paidSeconds`.
         package var cost = 0.0
         /// Orders to start or to wake.
         package var starts = 0
         /// Starts that were refused or never joined, and machines that vanished.
         package var failures = 0
-        /// The most that were paid for at once.
+        /// The most machines paid for at once.
         package var peak = 0
-        /// Those that stay on for good.
+        /// The number of machines still on at the end.
         package var left = 0
     }
 
-    /// How things stand from one moment on.
+    /// The job and machine counts at one time.
     package struct Sample: Sendable, Codable, Equatable {
-        /// It holds until the next one.
+        /// The start of the sample, which holds until the next.
         package var time = 0.0
-        /// Jobs; the most since this moment where samples were joined.
+        /// Waiting jobs; the maximum if samples were merged.
         package var waiting = 0
-        /// Jobs.
+        /// Running jobs.
         package var running = 0
         /// Machines with a job.
         package var used = 0
-        /// Machines that are on without one.
+        /// Running machines without a job.
         package var idle = 0
         /// Machines that boot or stop.
         package var changing = 0
@@ -40,40 +40,40 @@ package struct ReplayReport: Sendable, Codable, Equatable {
 
     /// Jobs that ran to their end.
     package var done = 0
-    /// Jobs for which no machine came that lasted.
+    /// Jobs that never finished, because no machine stayed up for them.
     package var stuck = 0
     /// Runs that vanished with their machine.
     package var lostRuns = 0
     /// When the last job ended.
     package var end = 0.0
-    /// From submission to the start that led to the end, of the jobs that are done.
+    /// The mean time from submission to the final start, over completed jobs.
     package var meanWait = 0.0
-    /// See `meanWait`.
+    /// The median wait.
     package var medianWait = 0.0
-    /// See `meanWait`.
+    /// The 95th percentile of the wait.
     package var wait95 = 0.0
-    /// See `meanWait`.
+    /// The longest wait.
     package var longestWait = 0.0
     /// The most jobs that waited at once.
     package var longestQueue = 0
-    /// Jobs that had one.
+    /// Jobs with a deadline.
     package var deadlines = 0
-    /// Jobs that ended by theirs.
+    /// Jobs that met their deadline.
     package var deadlinesMet = 0
     /// Deadlines that a cluster would have refused; their jobs ran all the same.
     package var deadlinesRefused = 0
-    /// Of running jobs to another node, for a deadline.
+    /// Migrations that were made to meet a deadline.
     package var moves = 0
-    /// In the order of the table.
+    /// The usage of each class, in table order.
     package var classes: [ClassUse] = []
-    /// At most a few thousand, by time.
+    /// A time series of at most a few thousand samples.
     package var samples: [Sample] = []
     /// Sentences on what was left out or changed.
     package var notes: [String] = []
 
-    /// Of all classes.
+    /// The paid machine time of all classes.
     package var paidSeconds: Double { classes.reduce(0) { $0 + $1.paidSeconds } }
-    /// Of all classes.
+    /// The cost of all classes.
     package var cost: Double { classes.reduce(0) { $0 + $1.cost } }
 
     mutating func take(waits: [Double]) {
@@ -92,7 +92,7 @@ struct SampleLog {
     private static var limit: Int { 4096 }
 
     private(set) var samples: [ReplayReport.Sample] = []
-    /// Samples within so many seconds are joined.
+    /// Samples within this many seconds are merged.
     private var grain = 0.0
 
     mutating func add(_ sample: ReplayReport.Sample) {

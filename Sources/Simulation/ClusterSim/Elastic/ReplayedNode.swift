@@ -7,7 +7,7 @@ struct ReplayedNode {
     private var controller = QoSController()
     /// Seconds of the last step.
     private var step = 0.0
-    /// So many of the residents, the first ones, were there during that step.
+    /// The number of jobs, from the first, that were present during the last step.
     private var measuredCount = 0
 
     init(vcpus: Double) { cpus = NodeSimulator(capacity: vcpus) }
@@ -17,7 +17,7 @@ struct ReplayedNode {
     /// Seconds until a job ends, while the allocations stay.
     var nextEnd: Double { cpus.nextChange }
 
-    /// What its agent knows of its jobs.
+    /// The jobs as the QoS controller sees them.
     var views: [JobView] {
         cpus.residents.indices.map { cpus.view($0, step: $0 < measuredCount ? step : nil, tellsPressure: true) }
     }

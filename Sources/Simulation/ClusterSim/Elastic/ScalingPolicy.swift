@@ -2,13 +2,13 @@ import Elasticity
 import MachineRules
 import Queueing
 
-/// Who decides about machines in a replay.
+/// The autoscaling policy of a replay.
 package enum ScalingPolicy: String, Sendable, CaseIterable {
-    /// The product's own.
+    /// Godwit's policy.
     case godwit
-    /// As the published systems: machines for the jobs that have waited for 5 s, whatever ends meanwhile.
+    /// The published systems' policy, which starts machines for jobs that have waited 5 s without looking ahead.
     case reactive
-    /// The same through an orchestrator that starts one machine at a time.
+    /// Like `reactive`, through an orchestrator that starts one machine at a time.
     case serial
     /// Every machine is always on.
     case fixed
@@ -29,7 +29,7 @@ struct ReactivePolicy {
     static var threshold: Double { 5 }
     /// Seconds after an order in which no machine is stopped.
     static var coolDown: Double { 300 }
-    /// Seconds without a job after which a machine goes, unless its class says otherwise.
+    /// The default idle timeout in seconds.
     static var idle: Double { 1200 }
 
     let isSerial: Bool
@@ -71,7 +71,7 @@ struct ReactivePolicy {
         return plan
     }
 
-    /// The machines that the minimum lacks, and those on which a job would start if they and all that boot were on.
+    /// The machines needed for the minimum, and those that would get a job if they and all booting ones were on.
     private func wanted(_ demand: Demand, _ fleet: Fleet, booting: [Int], now: Double) -> [Int] {
         var free = [Int]()
         var found = Set<Int>()

@@ -2,9 +2,9 @@ import JobModel
 import Elasticity
 import Queueing
 
-/// Carries out orders as badly as its classes say, and keeps books of its own.
+/// A cloud provider with each class's delays and failure rates, which does its own billing.
 struct SimulatedProvider {
-    /// News of a machine, which holds unless the machine has begun another life by then.
+    /// A future event of a machine, which is dropped if the machine is recreated first.
     struct Answer {
         var machine: Int
         var life: Int
@@ -15,11 +15,11 @@ struct SimulatedProvider {
     private var random: SeededGenerator
     private var lives: [Int]
     private var kinds: [Int: Int] = [:]
-    /// By machine: since when it is paid for.
+    /// When billing began for each machine.
     private(set) var paidSince: [Double?]
-    /// By class: the machines that are paid for now.
+    /// The number of billed machines in each class.
     private(set) var counts: [Int]
-    /// By class: what the machines that have stopped were paid for.
+    /// The billed seconds of each class's stopped machines.
     private(set) var paidSeconds: [Double]
 
     init(_ classes: [SimulatedClass], machineCount: Int, seed: UInt64) {
@@ -38,7 +38,7 @@ struct SimulatedProvider {
         counts[kind] += 1
     }
 
-    /// What will come of an order, and when; nil when nothing does.
+    /// Executes an order, and returns the resulting event and its time, if there is one.
     mutating func carryOut(_ order: Order, kind: Int, now: Double) -> (answer: Answer, time: Double)? {
         let machine = order.machine
         let simulated = classes[kind]
@@ -62,7 +62,7 @@ struct SimulatedProvider {
         return (Answer(machine: machine, life: lives[machine], news: .lost), now + 2 * lifetime * random.unit())
     }
 
-    /// Lets an answer come true; false when it is of an earlier life.
+    /// Applies an event, and returns false if it is stale.
     mutating func deliver(_ answer: Answer, kind: Int, now: Double) -> Bool {
         guard answer.life == lives[answer.machine] else { return false }
         if answer.news == .stopped, let since = paidSince[answer.machine].take() {
@@ -73,7 +73,7 @@ struct SimulatedProvider {
         return true
     }
 
-    /// Since when each machine of a class is paid for that has not stopped.
+    /// When billing began for each machine of a class that has not stopped.
     func staying(of kind: Int) -> [Double] {
         paidSince.indices.filter { kinds[$0] == kind }.compactMap { paidSince[$0] }
     }

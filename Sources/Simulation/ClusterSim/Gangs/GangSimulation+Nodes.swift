@@ -4,15 +4,15 @@ import QoS
 
 /// A node of a ``GangSimulation``.
 struct GangNode {
-    /// The programs that run, with the attempts of those that are members; the checks trust only this.
+    /// The running containers, with the attempt of each gang member; the checks rely only on this.
     var containers: [JobID: Incarnation?] = [:]
-    /// Has the members, which spin, and the jobs with deadlines.
+    /// The CPU model, which holds the busy-waiting members and the jobs with deadlines.
     var cpus = ReplayedNode(vcpus: GangSimulation.vcpus)
     /// Its agent does nothing before this moment.
     var hangsUntil = Timestamp.epoch
 }
 
-// What the agents do, and what must hold whenever a program starts.
+// Models the agents, and checks the invariants whenever a container starts.
 extension GangSimulation {
     /// Three nodes are in one site, and two in another.
     mutating func join(_ number: Int) {
@@ -144,7 +144,7 @@ extension GangSimulation {
 }
 
 extension JobRecord {
-    /// What its node's policy knows of it.
+    /// The job as the QoS controller sees it.
     var view: JobView {
         var view = JobView(id: id, specification: specification, submitted: submitted)
         view.started = firstStarted

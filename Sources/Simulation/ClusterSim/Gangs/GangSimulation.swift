@@ -7,7 +7,7 @@ import QoS
 ///
 /// The flood lasts until every gang has ended, so a gang that small jobs can overtake never ends.
 package struct GangSimulation {
-    /// What happens beside the flood.
+    /// The scenario that runs beside the small jobs.
     package enum Profile: String, Sendable, CaseIterable {
         /// Gangs and single jobs come with deadlines, and every admitted one must be met.
         case deadlines
@@ -15,18 +15,18 @@ package struct GangSimulation {
         case faults
     }
 
-    /// Planted to show that the checks find it.
+    /// A bug that tests inject to show that the checks detect it.
     package enum Mistake: Sendable {
         case ignoresBarrier, favoursSmallJobs, neverPreempts
     }
 
-    /// What one run has shown.
+    /// The result of one run.
     package struct Report: Sendable {
         /// Gangs that have ended.
         package var gangs = 0
         /// Placements of gangs.
         package var attempts = 0
-        /// Of gangs, for deadlines.
+        /// Preemptions of gangs for deadlines.
         package var preemptions = 0
         /// Admitted deadlines of gangs and of other jobs.
         package var deadlines = 0
@@ -35,9 +35,9 @@ package struct GangSimulation {
     }
 
     static let vcpus = 4.0
-    /// Seconds in which gangs, deadlines and faults come.
+    /// The seconds during which gangs, deadlines and faults arrive.
     private let arrivalTime: Int
-    /// Far more than all gangs take one after the other.
+    /// The time after which a run fails, far above that of all gangs in sequence.
     private var timeLimit: Int { 250 + 9 * arrivalTime }
 
     let profile: Profile

@@ -1,48 +1,47 @@
 import JobModel
 import SWIM
 
-/// What gossip costs and how fast it is in a pool of a given size: some runs, each with one crash.
+/// Measures gossip traffic and failure detection time in a pool, over several runs with one crash each.
 package struct GossipStudy: Sendable, Encodable {
-    /// What a pool is put through.
+    /// The pool and network to simulate.
     package struct Shape: Sendable {
         /// Members of the pool, at least 2.
         package var members = 100
-        /// Part of all datagrams that is lost.
+        /// The fraction of datagrams that are lost.
         package var loss = 0.0
         /// One-way delay.
         package var delay: Duration = .milliseconds(1)
-        /// Members that get 100 ms of each 2 s only.
+        /// The number of members that run for only 100 ms in every 2 s.
         package var starved = 0
-        /// Whether the settings for wide areas hold.
+        /// Whether the WAN settings are used.
         package var isWide = false
         /// How long the pool is watched before the crash.
         package var watched: Duration = .seconds(20)
 
-        /// The defaults: a quiet local network.
         package init() {}
     }
 
-    /// Runs.
+    /// The number of runs.
     package private(set) var runs = 0
-    /// Seconds until the first member held the crashed one for dead, run by run.
+    /// For each run, the seconds until the first member declared the crashed one dead.
     package private(set) var firstSeconds: [Double] = []
-    /// Seconds until all did.
+    /// For each run, the seconds until all members did.
     package private(set) var allSeconds: [Double] = []
     /// Runs in which not all did within a minute.
     package private(set) var unfinished = 0
-    /// Verdicts about members that were well, by members that were well.
+    /// How often a healthy member declared a healthy member dead.
     package private(set) var falseVerdicts = 0
     /// Suspicions of members that had not crashed; they are refuted.
     package private(set) var falseSuspicions = 0
     private var packets = 0.0
     private var bytes = 0.0
 
-    /// Bytes that a seal adds to each datagram: nonce, key and tag.
+    /// The bytes that encryption adds to a datagram: nonce, key ID and tag.
     private static let sealBytes: UInt64 = 29
 
-    /// Datagrams of one member in a second, while nothing happens.
+    /// The datagrams that one member sends per second in a stable pool.
     package var packetsPerSecond: Double { packets / Double(max(1, runs)) }
-    /// Bytes of them, sealed.
+    /// The encrypted size of those datagrams.
     package var bytesPerSecond: Double { bytes / Double(max(1, runs)) }
 
     private enum CodingKeys: String, CodingKey {
@@ -51,14 +50,7 @@ package struct GossipStudy: Sendable, Encodable {
 
     private init() {}
 
-    /// Runs a pool for each seed.
-    ///
-    /// - Parameters:
-    ///   - seeds: one run each.
-    ///   - shape: the pool and its network.
-    ///   - origin: what stands for the start of the clocks; it changes nothing.
-    /// - Returns: what all runs showed.
-    /// - Throws: when a configuration is refused.
+    /// Runs one pool per seed, and throws if the configuration is invalid; `origin` does not affect the result.
     package static func run(
         seeds: ClosedRange<UInt64>,
         shape: Shape,

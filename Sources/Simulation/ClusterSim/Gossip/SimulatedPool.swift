@@ -1,15 +1,14 @@
 package import JobModel
 package import SWIM
 
-/// A pool of real memberships on virtual time, with a network that loses, delays, doubles, reorders and cuts.
-///
-/// Everything follows from the seed.
+/// A deterministic simulation of real SWIM members on a network with loss, delay, duplication, reordering and
+/// partitions.
 package struct SimulatedPool {
     /// How the network treats datagrams.
     package struct Network {
         /// The shortest one-way delay.
         package var delay: Duration = .milliseconds(1)
-        /// The mean of what comes on top of it.
+        /// The mean additional delay.
         package var jitter: Duration = .milliseconds(1)
         /// The part of all datagrams that is lost, 0...1.
         package var loss = 0.0
@@ -34,7 +33,7 @@ package struct SimulatedPool {
         case always
         /// Crashed.
         case not
-        /// Stopped until then; what arrives meanwhile waits.
+        /// Paused until this time, while incoming messages are queued.
         case stopped(until: Int64)
         /// Runs `share` of each `period`.
         case starved(period: Int64, share: Int64)
@@ -49,7 +48,7 @@ package struct SimulatedPool {
         var tickAt: Int64 = .max
     }
 
-    /// A report, by whom and when.
+    /// A membership event that a node reported.
     package struct Record {
         /// Nanoseconds of virtual time.
         package let at: Int64
@@ -68,11 +67,11 @@ package struct SimulatedPool {
         case streamAnswer(UInt32, to: Int)
     }
 
-    /// Everything follows from it.
+    /// The seed, which determines the run.
     package let seed: UInt64
     private let configuration: MembershipConfiguration
     private let origin: ContinuousClock.Instant
-    /// May be changed at any time.
+    /// The network conditions, which may change during a run.
     package var network = Network()
     /// In the order in which they were added.
     package private(set) var nodes: [Node] = []
@@ -84,9 +83,9 @@ package struct SimulatedPool {
     package var keepsRecords = true
     /// Datagrams sent.
     package private(set) var packets: UInt64 = 0
-    /// Bytes of datagrams sent, before they are sealed.
+    /// The bytes of all datagrams sent, before encryption.
     package private(set) var packetBytes: UInt64 = 0
-    /// Bytes of exchanges.
+    /// The bytes of full state exchanges.
     package private(set) var streamBytes: UInt64 = 0
     /// A running hash of all that was delivered, to compare two runs.
     package private(set) var trace: UInt64 = 0
@@ -94,7 +93,7 @@ package struct SimulatedPool {
     private var generator: SeededGenerator
     private var indices: [MemberEndpoint: Int] = [:]
 
-    /// An empty pool; `origin` stands for the start of the clocks and changes nothing.
+    /// Creates an empty pool; `origin` is the instant from which clocks count, and does not affect the result.
     package init(seed: UInt64, configuration: MembershipConfiguration = .lan, origin: ContinuousClock.Instant) {
         self.seed = seed
         self.configuration = configuration
@@ -158,7 +157,7 @@ package struct SimulatedPool {
         return index
     }
 
-    /// Starts a node's process anew, at its place and with nothing but its seeds.
+    /// Restarts a node at the same address, knowing only its seeds.
     package mutating func restart(_ index: Int, incarnation: UInt32, seeds: [Int]) throws {
         nodes[index].membership = try Membership(
             node: nodes[index].membership.own.node,
@@ -174,7 +173,7 @@ package struct SimulatedPool {
         act(on: index) { $0.join(seeds: endpoints, now: $1) }
     }
 
-    /// Ends a node without a word.
+    /// Kills a node without notifying its peers.
     package mutating func crash(_ index: Int) { nodes[index].running = .not }
 
     /// Stops a node's process for a while; what comes meanwhile waits.
@@ -187,7 +186,7 @@ package struct SimulatedPool {
         nodes[index].running = .starved(period: nanoseconds(period), share: nanoseconds(share))
     }
 
-    /// Lets a node's process run again.
+    /// Ends a node's pause or starvation.
     package mutating func feed(_ index: Int) { nodes[index].running = .always }
 
     /// Whether a node has not crashed.
@@ -195,7 +194,7 @@ package struct SimulatedPool {
         if case .not = nodes[index].running { false } else { true }
     }
 
-    /// Calls a node and carries out what it asks for.
+    /// Calls a node's membership, and executes the resulting effects.
     package mutating func act(
         on index: Int,
         _ body: (inout Membership, ContinuousClock.Instant) throws -> Void
@@ -244,7 +243,7 @@ package struct SimulatedPool {
         case .datagram(let from, let to, let bytes):
             guard wait(to, step) else { return }
             trace = (trace ^ UInt64(now) ^ UInt64(bytes.count)) &* 0x0000_0100_0000_01B3
-            // Members of one version write what members of that version read.
+            // All members run the same version, so decoding must succeed.
             let span = bytes.span
             do { try nodes[to].membership.receive(span, from: nodes[from].endpoint, now: instant) } catch {
                 preconditionFailure("seed \(seed): a member's datagram was refused: \(error)")
@@ -280,7 +279,7 @@ package struct SimulatedPool {
         }
     }
 
-    /// Whether the node runs now; what must wait is put off.
+    /// Whether the node can take a step now; otherwise the step is postponed.
     private mutating func wait(_ index: Int, _ step: Step) -> Bool {
         switch nodes[index].running {
         case .always: return true
@@ -354,7 +353,7 @@ package struct SimulatedPool {
     }
 }
 
-// MARK: What must hold
+// MARK: Invariants
 
 extension SimulatedPool {
     /// Nodes that run and have not left.
@@ -374,13 +373,13 @@ extension SimulatedPool {
         }
     }
 
-    /// Whether all living nodes hold this one for dead or gone.
+    /// Whether all living nodes consider this one dead or left.
     package func allKnowTheEnd(of index: Int) -> Bool {
         let key = MemberKey(nodes[index].membership.own.node)
         return livingNodes.allSatisfy { nodes[$0].membership.members[key]?.status.isLive != true }
     }
 
-    /// Verdicts about nodes that `isHealthy`, by nodes that are.
+    /// The false positives: healthy nodes that a healthy node declared dead.
     package func falseVerdicts(_ isHealthy: (Int) -> Bool) -> [Record] {
         var indices: [NodeID: Int] = [:]
         for (index, node) in nodes.enumerated() { indices[node.membership.own.node] = index }

@@ -1,10 +1,9 @@
 import JobModel
 package import SWIM
 
-/// Sites with pools of their own, real memberships on virtual time: what agents at several sites do.
+/// A deterministic simulation of gossip across sites, each with its own pool of real SWIM members.
 ///
-/// Each node has the memberships that the plan gives it, and who is in two pools carries between them as the agent's
-/// shell does. Everything follows from the seed.
+/// Each node joins the pools that the plan assigns it. A node in two pools relays between them, as the agent does.
 package struct SimulatedSites {
     /// A node with its memberships.
     package struct Node {
@@ -41,7 +40,7 @@ package struct SimulatedSites {
     package private(set) var nodes: [Node] = []
     /// Nanoseconds of virtual time since the start.
     package private(set) var now: Int64 = 0
-    /// Bytes inside sites, with 62 for the seal and the headers of UDP and IPv4 per datagram.
+    /// The bytes sent within sites, including 62 per datagram for encryption and the UDP and IPv4 headers.
     package private(set) var bytesInside: UInt64 = 0
     /// Those between sites, counted in the same way.
     package private(set) var bytesBetween: UInt64 = 0
@@ -132,10 +131,10 @@ package struct SimulatedSites {
 
     private var instant: ContinuousClock.Instant { origin + .nanoseconds(now) }
 
-    /// Ends a node without a word.
+    /// Kills a node without notifying its peers.
     package mutating func crash(_ index: Int) { nodes[index].isUp = false }
 
-    /// Calls a node's membership and carries out what it asks for.
+    /// Calls a node's membership, and executes the resulting effects.
     package mutating func act(
         on index: Int,
         _ pool: PoolName,

@@ -2,13 +2,13 @@ import Checkpointing
 import JobModel
 import ClusterState
 
-// The shells of the simulation: what an agent does with a state, an answer and a step that ended.
+// Models how an agent drives the migration state machines from state changes, replies and finished steps.
 extension MigrationSimulation {
-    // MARK: Agents come and go
+    // MARK: Agent restarts
 
     mutating func startAgent(_ machine: Int) {
         machines[machine].life += 1
-        // What it knew before may be older than what it has done since: the log says so only when a leader is heard.
+        // A restarted agent's state may lag behind its earlier actions until it hears from a leader.
         let applied = chance(50) ? log.count : below(log.count + 1)
         var state = ClusterState()
         for command in log[..<applied] { _ = state.apply(command) }
@@ -23,11 +23,12 @@ extension MigrationSimulation {
         machines[machine].agent = nil
         report.emptied += machines[machine].containers.count { $0.lacksMemoryOf != nil }
         machines[machine].killIncomplete()
-        // What it held was in its memory.
+        // Buffered packets were in the agent's memory.
         for index in machines[machine].containers.indices { machines[machine].containers[index].hold = nil }
     }
 
-    /// Takes over what runs, thaws what was never handed over, asks about the rest, ends what is not known.
+    /// Recovers containers: adopts running ones, thaws those never handed over, asks about the rest, and kills unknown
+    /// ones.
     private mutating func adopt(_ machine: Int) {
         let node = machines[machine].node
         for container in machines[machine].containers {
@@ -56,7 +57,7 @@ extension MigrationSimulation {
         }
         if machines[machine].agent?.source == nil {
             machines[machine].mark = nil
-            // Only what a container stands still for is kept.
+            // Keep only the dump that belongs to a frozen container.
             machines[machine].dumps = []
         }
     }
@@ -73,7 +74,7 @@ extension MigrationSimulation {
         reconcile(machine)
     }
 
-    /// Holds what should be against what is, as the node controller does.
+    /// Reconciles the machine with its applied state, as the node controller does.
     mutating func reconcile(_ machine: Int) {
         guard let agent = machines[machine].agent, let record = agent.state.job(Self.job) else { return }
         tellCores(machine, record)
@@ -148,7 +149,7 @@ extension MigrationSimulation {
         case .await, .receive:
             guard machines[machine].container(record.incarnation) == nil || !migration.isHandedOver else { return }
             var limits = MigrationDestinationLimits()
-            // Time passes faster here than states reach agents.
+            // Simulated time advances faster than state updates arrive, so the timeout would expire without any fault.
             if !hasFaults { limits.takeFrames = .seconds(1000) }
             let operation = MigrationDestinationOperation(
                 isHandedOver: migration.isHandedOver,
@@ -176,7 +177,7 @@ extension MigrationSimulation {
         }
     }
 
-    /// What has to be done about a job that is on no way.
+    /// Reconciles a job that is not migrating.
     private mutating func ordinary(_ machine: Int, _ record: JobRecord) {
         let node = machines[machine].node
         for incarnation in machines[machine].agent?.ended ?? [] {
@@ -218,7 +219,7 @@ extension MigrationSimulation {
         }
     }
 
-    // MARK: Cores
+    // MARK: State machines
 
     mutating func tick(_ machine: Int) {
         guard machines[machine].agent != nil else { return }
@@ -285,7 +286,7 @@ extension MigrationSimulation {
             if machines[machine].mark?.number == request.number { machines[machine].mark = nil }
         case .finished(let outcome):
             tell("source \(machine): \(outcome)")
-            // A shell waits for what it began: a thaw that is late must not meet the next move.
+            // The real agent awaits its pending steps, so a late thaw never affects the next migration.
             machines[machine].agent?.steps.removeAll { if case .source = $0 { true } else { false } }
             machines[machine].agent?.source = nil
             machines[machine].agent?.offer = nil

@@ -2,10 +2,9 @@ import Checkpointing
 import JobModel
 import ClusterState
 
-// Frames for the job's address: where they go, and who gets what was held.
+// Models the packets sent to the job's address, and their buffering during a migration.
 extension MigrationSimulation {
-    /// Somebody sends a frame to the job's address: it goes to where the address was said to be, or to whoever is
-    /// reached when it is not taken there.
+    /// Sends a packet to the machine that last announced the address, or floods it if that one does not accept it.
     mutating func sendFrame() {
         let order = [way] + machines.indices.filter { $0 != way }
         guard machines.contains(where: { !$0.containers.isEmpty }) else { return }
@@ -23,17 +22,17 @@ extension MigrationSimulation {
                 }
             }
         }
-        // It is lost, and sent again.
+        // The packet is lost, and will be retransmitted.
     }
 
-    /// Lets frames reach a container and says that it is here.
+    /// Connects a container to the network, and announces its address.
     mutating func open(_ machine: Int, _ incarnation: Incarnation) {
         guard hasAddress, let index = machines[machine].container(incarnation) else { return }
         machines[machine].unlock(index)
         way = machine
     }
 
-    /// The source's part ends, once.
+    /// Takes the source's buffered packets and releases its address, at most once.
     mutating func giveFrames(_ machine: Int, _ incarnation: Incarnation) {
         guard machines[machine].agent?.given == nil else { return }
         let held = machines[machine].leaveNetwork(incarnation)
@@ -49,7 +48,7 @@ extension MigrationSimulation {
         return source.agent?.offer == nil
     }
 
-    /// The destination asks the source for what it holds; false when it cannot have it.
+    /// Fetches the source's buffered packets for the destination, and returns whether that succeeded.
     mutating func takeFrames(_ machine: Int, _ record: JobRecord?) -> Bool {
         guard let migration = record?.migration, machines[machine].isReached,
             let source = machines.firstIndex(where: { $0.node == migration.source }), machines[source].isReached,
@@ -63,7 +62,7 @@ extension MigrationSimulation {
         return true
     }
 
-    /// The container runs on where it was, and gets what the destination was given.
+    /// Reconnects the source's container, and replays the packets that were given to the destination.
     mutating func takeNetworkBack(_ machine: Int, _ incarnation: Incarnation) {
         guard hasAddress, let index = machines[machine].container(incarnation) else { return }
         way = machine
@@ -71,7 +70,7 @@ extension MigrationSimulation {
         machines[machine].containers[index].received += held
     }
 
-    /// What a kernel has acknowledged is never lost, and no container gets a frame twice.
+    /// Checks that no acknowledged packet is lost, and that none is delivered twice.
     mutating func checkFrames(_ step: Int) {
         guard hasAddress, report.violation == nil else { return }
         for machine in machines {

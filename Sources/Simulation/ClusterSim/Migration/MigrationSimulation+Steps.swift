@@ -2,9 +2,9 @@ import Checkpointing
 import JobModel
 import ClusterState
 
-// What takes time: steps of the shells, and answers to proposals.
+// Completes the agents' asynchronous steps and proposals in random order.
 extension MigrationSimulation {
-    /// Lets some step of some machine end, well or not.
+    /// Completes a random pending step, successfully or not.
     mutating func answerSomething() {
         let machine = below(3)
         guard machines[machine].isUp, let steps = machines[machine].agent?.steps, !steps.isEmpty else { return }
@@ -30,7 +30,7 @@ extension MigrationSimulation {
         case .kill(let incarnation): machines[machine].kill(incarnation)
         case .drain(let incarnation): drain(machine, incarnation, isCut: fails)
         case .start(let incarnation):
-            // Another one may be wanted by now.
+            // The state may ask for another container by now.
             let task = machines[machine].agent?.state.job(Self.job)?.task
             guard machines[machine].mayRun(at: clock), machines[machine].containers.isEmpty, task == .start(incarnation)
             else { return }
@@ -40,7 +40,7 @@ extension MigrationSimulation {
         reconcile(machine)
     }
 
-    /// Memory comes from the node that still has it; the shim ends what cannot get it.
+    /// Fetches post-copy memory from the source; the shim kills a container that cannot get it.
     private mutating func drain(_ machine: Int, _ incarnation: Incarnation, isCut: Bool) {
         guard let index = machines[machine].container(incarnation),
             let number = machines[machine].containers[index].lacksMemoryOf
@@ -49,14 +49,14 @@ extension MigrationSimulation {
             machines[machine].containers[index].lacksMemoryOf = nil
             report.filled += 1
         } else if giver(of: number, to: machine, isReached: false) == nil || chance(30) {
-            // The agent that could read it is gone, or nothing has come for too long.
+            // The source's agent is gone, or the transfer has timed out.
             tell("\(incarnation) on \(machine) does not get its memory")
             machines[machine].kill(incarnation)
             report.emptied += 1
         }
     }
 
-    /// The machine whose agent can read the memory that was left out of a move's dump.
+    /// The machine whose agent can serve a migration's post-copy memory.
     private func giver(of number: UInt64, to machine: Int, isReached: Bool = true) -> Int? {
         machines.indices.first {
             $0 != machine && machines[$0].agent?.heldMemory.contains(number) == true
@@ -72,7 +72,7 @@ extension MigrationSimulation {
         switch effect {
         case .prepare: event = event ?? .prepared
         case .freeze:
-            // One that fails may have frozen all the same.
+            // A freeze that reports failure may still have taken effect.
             if hasAddress, let index = machines[machine].container(incarnation),
                 machines[machine].containers[index].hold == nil
             {
@@ -95,7 +95,7 @@ extension MigrationSimulation {
             if !fails { machines[machine].mark = (incarnation, source.request.number) }
             event = event ?? .marked
         case .thaw:
-            // What is let go of cannot be read any more.
+            // The memory can no longer be served.
             machines[machine].agent?.heldMemory.remove(source.request.number)
             if !fails {
                 machines[machine].freeze(incarnation, false)
@@ -131,7 +131,7 @@ extension MigrationSimulation {
             {
                 event = .fetched(bytes: .mebibytes(64))
             } else {
-                // Memory that was left out of a dump goes with the agent that could read it.
+                // Post-copy memory is lost with the agent that served it.
                 let isGone =
                     record?.migration?.handover?.isLazy == true && giver?.isReached == true
                     && giver?.agent?.heldMemory.contains(number) == false
@@ -145,7 +145,7 @@ extension MigrationSimulation {
             let number = machines[machine].agent?.destinationMove ?? 0
             let isLazy = record?.migration?.handover?.isLazy == true
             let mayRun = machines[machine].mayRun(at: clock) && (!isLazy || giver(of: number, to: machine) != nil)
-            // What fails may have left a container behind that runs.
+            // A failed restore may leave a running container behind.
             if mayRun, !fails || chance(50), machines[machine].container(incarnation) == nil {
                 machines[machine].agent?.hasRun = true
                 if fails { ranInVain.insert(incarnation) }
@@ -157,7 +157,7 @@ extension MigrationSimulation {
             }
             if mayRun, !fails { event = .restored }
         case .takeFrames:
-            // Who asks before the hand-over is known there waits.
+            // The request waits until the source has learned of the hand-over.
             if !fails, isFrameSourceComing(machine, record) {
                 machines[machine].agent?.steps.append(.destination(.takeFrames))
                 return
@@ -186,7 +186,7 @@ extension MigrationSimulation {
         tellDestination(machine, event)
     }
 
-    /// The container that the destination makes; before the hand-over there is none, but with a mistake there may be.
+    /// The incarnation that the destination restores; nil before the hand-over, unless a bug is injected.
     func restoredIncarnation(_ machine: Int, _ record: JobRecord?) -> Incarnation? {
         guard let record else { return nil }
         if let next = machines[machine].agent?.destinationIncarnation { return next }
@@ -203,7 +203,7 @@ extension MigrationSimulation {
         proposals.append(SimulatedProposal(machine: machine, life: life, command: command, purpose: purpose))
     }
 
-    /// Nobody knows what became of it: the shell proposes it again.
+    /// Retries a proposal whose outcome is unknown.
     mutating func answerUnknown(_ proposal: SimulatedProposal) {
         guard machines[proposal.machine].life == proposal.life, machines[proposal.machine].agent != nil else { return }
         if mistake == .thawsWithoutAsking, proposal.purpose == .handOver {
@@ -227,7 +227,7 @@ extension MigrationSimulation {
             case .isOurs: tellSource(machine, .isOurs(reason: "The state says so"))
             case .released: tellSource(machine, .released)
             case .undecided:
-                // Refused although the move goes on: nothing will be accepted of it after it is given up.
+                // The migration is still open despite the refusal. Abort it, so that no late proposal can be accepted.
                 let abort = Command.migration(
                     .abortMigration(
                         job: Self.job,
@@ -247,7 +247,7 @@ extension MigrationSimulation {
         case .tell:
             let number = machines[machine].agent?.destinationMove ?? 0
             if let migration = record.migration, migration.number == number, migration.phase == .handedOver {
-                // It was handed over between the failure and its news.
+                // The job was handed over between the failure and its report.
                 let failed = Command.migration(
                     .migrationFailed(job: Self.job, number: number, reason: "It broke", time: now)
                 )

@@ -1,37 +1,39 @@
 import JobModel
 import ClusterState
 
-/// One job that is moved about among three machines while agents, machines, leaders and lines fail, drawn from a seed.
+/// A deterministic simulation of one job that migrates among three machines while agents, machines, leaders and links
+/// fail.
 ///
-/// Real are the replicated state and both sides' cores; simulated are the log (what is proposed is applied, lost, or
-/// applied long after its proposer has stopped waiting for it), the freezer, CRIU, the disk's marks, the fence, and the
-/// shells between all of these. After each step no two of the job's containers may run; in the end, when all faults are
-/// over, exactly one does.
+/// The replicated state and both migration state machines are real. The log, the freezer, CRIU, disk markers, fencing
+/// and the agents' I/O are modelled. A proposal may be applied, lost, or applied long after its proposer gave up.
+///
+/// The invariant is that at most one of the job's containers runs after every step. Once the faults have ended, exactly
+/// one must run.
 package struct MigrationSimulation {
-    /// Mistakes that a shell could make; the simulation must find each.
+    /// Bugs that tests inject into the agent model, each of which the simulation must detect.
     package enum Mistake: String, Sendable, CaseIterable {
         /// The source thaws when the answer to its hand-over is lost.
         case thawsWithoutAsking
-        /// An agent that starts thaws whatever it finds.
+        /// A restarted agent thaws every container.
         case thawsWhatItFinds
-        /// An agent that starts believes its own, older state instead of asking through the log.
+        /// A restarted agent trusts its stale state instead of asking through the log.
         case trustsItsMemory
-        /// The destination restores when all has come, handed over or not.
+        /// The destination restores without waiting for the hand-over.
         case restoresEarly
         /// The destination says that it failed while something of the attempt still runs.
         case forgetsToCleanUp
         /// The leader declares nodes lost that may still run containers.
         case declaresLostEarly
-        /// The destination says that nothing is missing as soon as its container runs.
+        /// The destination reports completion before all memory has arrived.
         case concludesEarly
-        /// The destination says that it failed, and not that its container had run for a moment.
+        /// The destination reports a failure without saying that its container ran briefly.
         case saysThatItNeverRan
-        /// An agent that starts lets frames reach whatever it finds.
+        /// A restarted agent connects every container to the network.
         case opensWhatItFinds
-        /// A source that keeps its container does not give it what was held for it.
+        /// A source that resumes its container does not deliver the buffered packets.
         case thawsLocked
 
-        /// How the violation begins that it leads to, after the step.
+        /// The start of the violation message that the bug causes.
         package var symptom: String {
             switch self {
             case .thawsWithoutAsking, .thawsWhatItFinds, .trustsItsMemory, .restoresEarly, .forgetsToCleanUp,
@@ -45,17 +47,17 @@ package struct MigrationSimulation {
         }
     }
 
-    /// What a run came to.
+    /// The result of a run.
     package struct Report: Sendable, Equatable {
         /// What was violated, with the step; nil when nothing was.
         package var violation: String?
-        /// Moves that ended at their destination.
+        /// Completed migrations.
         package var moved = 0
-        /// Containers that ran before their memory was there, and got all of it.
+        /// Post-copy restores that received all their memory.
         package var filled = 0
-        /// Containers that ran before their memory was there, and were ended because it could not be had.
+        /// Post-copy restores that were killed because their memory was unavailable.
         package var emptied = 0
-        /// Moves that were given up or failed, and the job ran on where it was.
+        /// Aborted or failed migrations after which the job kept running at the source.
         package var keptRunning = 0
         /// Starts from a checkpoint or from the beginning.
         package var restarts = 0
@@ -87,13 +89,13 @@ package struct MigrationSimulation {
     var machines: [SimulatedMachine]
     /// Proposals under way.
     var proposals: [SimulatedProposal] = []
-    /// Containers that ran for a moment in a restore that failed: who was dumped for them must not go on.
+    /// The containers that ran briefly in a failed restore, whose sources must therefore not resume.
     var ranInVain: Set<Incarnation> = []
-    /// Proposals that nobody waits for any more and that may be applied all the same.
+    /// Abandoned proposals that may still be applied.
     var ghosts: [Command] = []
     /// When the leader heard each machine last.
     var contacts: [Int] = [0, 0, 0]
-    /// What of the job's traffic a dump has, by its move.
+    /// The packets that the job had received at each migration's dump.
     var dumped: [UInt64: [Int]] = [:]
     /// The machine to which frames for the job's address go first.
     var way = 0
@@ -102,9 +104,7 @@ package struct MigrationSimulation {
     var isCalm = false
     var report = Report()
 
-    /// Prepares a run; `origin` is any moment.
-    ///
-    /// `hasAddress`: the job has one of its own, to which frames are sent all the time.
+    /// Prepares a run; with `hasAddress`, packets are sent continuously to the job's own address.
     package init(
         seed: UInt64,
         mistake: Mistake? = nil,
@@ -200,19 +200,19 @@ package struct MigrationSimulation {
         case 84..<93: lead()
         case 93..<95: deliverGhost()
         default:
-            // Most where it hurts most.
+            // Inject most faults in the critical phases of a migration.
             let isBetween = record?.migration.map { $0.phase != .preparing } ?? false
             if hasFaults, !isCalm, chance(isBetween ? 60 : 15) { fail() }
         }
         check(step)
     }
 
-    /// What goes on by itself: leases, shims, timers.
+    /// Advances leases, shims and timers.
     mutating func beat() {
         for machine in machines.indices {
             if machines[machine].isReached, machines[machine].agent != nil {
                 contacts[machine] = clock
-                // An agent's right counts from when it has seen what was decided about it.
+                // A lease counts only once the agent has applied the decisions about its node.
                 if !hasFaults || machines[machine].agent?.applied == log.count,
                     truth.node(machines[machine].node)?.state == .active
                 {
@@ -302,7 +302,7 @@ package struct MigrationSimulation {
         default:
             tell("the leader crashes")
             contacts = contacts.map { _ in clock }
-            // What was under way is unknown to whoever proposed it: applied, lost, or still on its way.
+            // Pending proposals now have an unknown outcome: applied, lost or still in flight.
             for proposal in proposals where chance(50) { ghosts.append(proposal.command) }
             let lost = proposals
             proposals = []
@@ -351,13 +351,13 @@ package struct MigrationSimulation {
         catchUp(machine, to: agent.applied + 1 + below(log.count - agent.applied))
     }
 
-    // MARK: What must hold
+    // MARK: Invariants
 
-    /// Looks at what was just said of a move.
+    /// Checks a migration command that was just committed.
     private mutating func checkMove(_ command: Command, _ migration: Migration?) {
         guard let migration, let next = migration.next else { return }
         switch command {
-        // Of that mistake it is the lesser evil.
+        // With that injected bug, wait for the more serious violation.
         case .migration(.migrationFailed) where ranInVain.contains(next) && mistake != .forgetsToCleanUp:
             report.violation =
                 "the job goes back to \(migration.source) although \(next) has run on \(migration.destination)"

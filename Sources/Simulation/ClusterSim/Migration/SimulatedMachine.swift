@@ -2,20 +2,20 @@ import Checkpointing
 import JobModel
 import ClusterState
 
-/// A machine: containers and marks, which agents come and go beside.
+/// The state of a machine that survives agent restarts: its containers and disk markers.
 struct SimulatedMachine: Sendable {
     struct Container: Sendable, Equatable {
         var incarnation: Incarnation
         var isFrozen = false
         /// Whether its shim has frozen it because the lease expired.
         var isFenced = false
-        /// The move whose source still has memory of it.
+        /// The migration whose source still has some of the container's memory.
         var lacksMemoryOf: UInt64?
-        /// The move that it came by; 0 when it was started here.
+        /// The migration that brought the container here, or 0 if it started here.
         var move: UInt64 = 0
         /// Frames that its kernel has taken, and acknowledged.
         var received: [Int] = []
-        /// What is held of those that arrive for it; nil while nothing is.
+        /// The buffered incoming packets, or nil while none are being buffered.
         var hold: [Int]?
         /// Whether the bridge lets frames in and out.
         var isOpen = true
@@ -29,11 +29,11 @@ struct SimulatedMachine: Sendable {
     /// Until when its shims let containers run.
     var lease = 0
     var containers: [Container] = []
-    /// A container that may be another node's, and the move that it is about.
+    /// The disk marker of a container that may have been handed over, with its migration.
     var mark: (incarnation: Incarnation, number: UInt64)?
-    /// Moves of which the whole dump is in memory.
+    /// The migrations whose full dump is in memory.
     var dumps: Set<UInt64> = []
-    /// Counts the agents.
+    /// The number of agent starts.
     var life = 0
     var agent: SimulatedMigrationAgent?
 
@@ -49,14 +49,14 @@ struct SimulatedMachine: Sendable {
 
     func container(_ incarnation: Incarnation) -> Int? { containers.firstIndex { $0.incarnation == incarnation } }
 
-    /// Gives a container what was held for it, in order, and opens the way to it.
+    /// Delivers a container's buffered packets in order, and connects it.
     mutating func unlock(_ index: Int) {
         containers[index].received += containers[index].hold ?? []
         containers[index].hold = nil
         containers[index].isOpen = true
     }
 
-    /// Ends this machine's part in a container's address; returns what was held.
+    /// Releases a container's address, and returns its buffered packets.
     mutating func leaveNetwork(_ incarnation: Incarnation) -> [Int] {
         guard let index = container(incarnation) else { return [] }
         defer { (containers[index].hold, containers[index].isOpen) = (nil, false) }
@@ -74,7 +74,7 @@ struct SimulatedMachine: Sendable {
         agent?.ended.append(incarnation)
     }
 
-    /// What the shims do while the lease has expired.
+    /// Freezes all containers, as the shims do when the lease expires.
     mutating func fence() { for index in containers.indices { containers[index].isFenced = true } }
 
     /// Thaws what the lease has frozen, if the agent's state gives it to this node and no migration is under way.
@@ -85,7 +85,7 @@ struct SimulatedMachine: Sendable {
         containers[index].isFenced = false
     }
 
-    /// Ends what has not got all of its memory, which nobody can bring any more.
+    /// Kills the containers whose remaining memory can no longer arrive.
     mutating func killIncomplete() {
         for container in containers where container.lacksMemoryOf != nil { kill(container.incarnation) }
     }
@@ -99,28 +99,28 @@ struct SimulatedMachine: Sendable {
     }
 }
 
-/// What one agent has in its memory.
+/// The volatile state of one agent.
 struct SimulatedMigrationAgent: Sendable {
     /// Its copy of the state, and how much of the log is in it.
     var state: ClusterState
     var applied: Int
     var source: MigrationSourceOperation?
     var destination: MigrationDestinationOperation?
-    /// The move that the destination's core is about.
+    /// The migration for which this agent is the destination.
     var destinationMove: UInt64 = 0
-    /// The container that it makes, as the hand-over named it.
+    /// The incarnation to restore, as named in the hand-over.
     var destinationIncarnation: Incarnation?
-    /// Who may have what is held for the container that leaves.
+    /// The destination that may fetch the leaving container's buffered packets.
     var offer: (number: UInt64, to: NodeID)?
-    /// What was given to him.
+    /// The packets that the destination has fetched.
     var given: [Int]?
-    /// Moves of which the memory is in a container that stands still here; whoever reads it does so through this agent.
+    /// The migrations whose post-copy memory this agent serves from a frozen container.
     var heldMemory: Set<UInt64> = []
-    /// Whether what the destination's core made has run.
+    /// Whether the restored container has run.
     var hasRun = false
-    /// Whether a leader has answered it: what its shims were promised before it started is no right to start anything.
+    /// Whether this process has been granted a lease; one from before its restart does not allow new starts.
     var hasAuthority = false
-    /// Steps that take time.
+    /// The pending asynchronous steps.
     var steps: [SimulatedStep] = []
     /// Containers whose end it has not reported yet.
     var ended: [Incarnation] = []
@@ -139,17 +139,17 @@ struct SimulatedMigrationAgent: Sendable {
     }
 }
 
-/// Something that a shell does and that takes time.
+/// An asynchronous step of an agent.
 enum SimulatedStep: Sendable, Equatable {
     case source(MigrationSourceEffect)
     case destination(MigrationDestinationEffect)
     /// The destination looks whether it can take the job.
     case prepare(UInt64)
-    /// The ordinary end of a container that has no right to be.
+    /// Kills a container that should not exist.
     case kill(Incarnation)
     /// The ordinary start of a container.
     case start(Incarnation)
-    /// Memory of a container comes from the node that it left.
+    /// Fetches a container's post-copy memory.
     case drain(Incarnation)
 }
 
@@ -157,9 +157,9 @@ enum SimulatedStep: Sendable, Equatable {
 struct SimulatedProposal: Sendable {
     enum Purpose: Sendable, Equatable {
         case ordinary
-        /// Of the source's core.
+        /// Proposals of the source.
         case handOver, settle, giveUp
-        /// Of the destination's core.
+        /// Proposals of the destination.
         case announce, conclude, tell
         case exit(Incarnation)
     }

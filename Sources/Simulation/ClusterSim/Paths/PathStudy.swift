@@ -1,12 +1,12 @@
 import JobModel
 
-/// Random gateways and lines, and one silent failure after the other on paths that are in use.
+/// Measures how gateways reroute on a random topology when paths in use fail silently, one at a time.
 package struct PathStudy: Sendable, Encodable {
     /// Replays the run.
     package let seed: UInt64
-    /// Moments at which a packet could have gone in a circle.
+    /// How often the routes formed a loop.
     package private(set) var loopCount = 0
-    /// From each failure until packets arrive again wherever lines lead; ``timeLimit`` if they did not.
+    /// For each failure, the time until all connected pairs had a path again, or ``timeLimit`` if they did not.
     package private(set) var healingMilliseconds: [Int] = []
     /// Each path's length over that of the shortest, before each failure.
     ///
@@ -71,7 +71,7 @@ extension SimulatedGateways {
         return there.milliseconds + back.milliseconds + 3
     }
 
-    /// To the site of `other`: from the lines themselves, and by another algorithm than the gateways'.
+    /// The shortest distance to the site of `other`, computed independently of the gateways' algorithm.
     fileprivate func distance(_ one: Int, _ other: Int) -> Int? {
         var best = [one: 0]
         var waiting = [one][...]

@@ -2,11 +2,11 @@ import JobModel
 package import Overlay
 import WireFormat
 
-/// Gateways on lines, in steps of a millisecond.
+/// Simulates gateways and their links in steps of a millisecond.
 ///
-/// The cores are the real ones; kernels and WireGuard are models.
+/// The routing logic is real, and the kernel and WireGuard are modelled.
 package struct SimulatedGateways {
-    /// One direction between two gateways.
+    /// One direction of a link between two gateways.
     package struct Line: Sendable {
         /// How long a datagram takes; at least 1.
         package var milliseconds: Int
@@ -23,13 +23,13 @@ package struct SimulatedGateways {
 
     /// Number N is node `gN` at the address N, and at site `sM` for M = N / 2.
     package private(set) var cores: [Gateway]
-    /// By sender and receiver.
+    /// The links, by sender and receiver.
     package var lines: [[Line?]]
-    /// They neither act nor hear.
+    /// The gateways that have crashed.
     package var dead: Set<Int> = []
-    /// Since the start.
+    /// The time since the start.
     package private(set) var milliseconds = 0
-    /// Changes of a kernel's maps after which a packet would have come back to a gateway.
+    /// The route updates after which a packet would have looped.
     package private(set) var loopCount = 0
 
     private var generator: SeededGenerator
@@ -41,10 +41,10 @@ package struct SimulatedGateways {
     private var sessions: [TunnelID: (index: UInt32, isDone: Bool, at: Int)] = [:]
     private let numbers: [NodeID: Int]
 
-    /// As the cores have it.
+    /// The time as passed to the gateways.
     package var now: Duration { .milliseconds(milliseconds + 1000) }
 
-    /// Without lines and tunnels.
+    /// Creates gateways without links or tunnels.
     package init(count: Int, seed: UInt64) {
         generator = SeededGenerator(seed: seed)
         cores = (0..<count).map { number in
@@ -62,7 +62,7 @@ package struct SimulatedGateways {
 
     private static func hop(_ number: Int) -> Hop { Hop(to: UDPEndpoint(.init(rawValue: UInt32(number)), port: 7421)) }
 
-    /// Lays a line for both directions.
+    /// Adds a link in both directions.
     package mutating func connect(_ one: Int, _ other: Int, milliseconds: Int, loss: Double = 0) {
         lines[one][other] = Line(milliseconds: milliseconds, loss: loss)
         lines[other][one] = lines[one][other]
@@ -143,7 +143,7 @@ package struct SimulatedGateways {
             guard let line = lines[own][to], generator.unit() >= line.loss else { return }
             events[milliseconds + line.milliseconds, default: []].append(.message(message, from: own, to: to))
         case .advertise:
-            // Each hears of it at another time, so that the maps differ for a while.
+            // Each gateway gets the advertisement at a different time, so their routes disagree for a while.
             for to in cores.indices where !exchange(&isAdvertUnderWay[own][to], with: true) {
                 events[milliseconds + 10 + Int(generator.next() % 60), default: []].append(.advert(of: own, to: to))
             }

@@ -11,7 +11,7 @@ package struct GPUSimulation: Sendable {
         var submitted: Double
         /// Its run time alone on a device.
         var length: Double
-        /// Nil needs a whole device.
+        /// The GPU memory requested, or nil for a whole device.
         var share: ByteCount?
         /// The fraction of its run time in which it keeps the device busy.
         var busy: Double
@@ -26,7 +26,7 @@ package struct GPUSimulation: Sendable {
         package var wait = 0.0
         /// The mean time from submission to end.
         package var response = 0.0
-        /// The same of only the jobs that need a whole device; nil without any.
+        /// The mean response time of the jobs that need a whole device; nil if there are none.
         package var responseOfLarge: Double?
         /// The mean of run time over run time alone.
         package var slowdown = 0.0
@@ -36,7 +36,7 @@ package struct GPUSimulation: Sendable {
         var number: Int
         var device: [String]
         var start: Double
-        /// Seconds alone on the device.
+        /// The remaining seconds if the job had the device alone.
         var left: Double
     }
 

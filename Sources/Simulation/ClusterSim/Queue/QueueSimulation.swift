@@ -2,21 +2,21 @@ package import JobModel
 package import ClusterState
 package import Placement
 
-/// The real state and scheduler in virtual time, with nodes that begin at once what they are given.
+/// Runs the real state and scheduler in virtual time, with nodes that start their jobs instantly.
 package struct QueueSimulation: Sendable {
     private static let origin = Timestamp(seconds: 1_700_000_000)
 
     package private(set) var state = ClusterState()
     package var scheduler = Scheduler()
-    /// Since the beginning.
+    /// The time since the start.
     package private(set) var seconds = 0.0
-    /// In the order in which they happened.
+    /// The job starts, in order.
     package private(set) var starts: [(name: String, node: NodeID, seconds: Double)] = []
     private var lengths: [JobID: Double] = [:]
-    /// The next one last.
+    /// The pending job ends, the next one last.
     private var ends: [(seconds: Double, job: JobID)] = []
 
-    /// The present.
+    /// The current virtual time.
     package var now: Timestamp { Self.origin + .seconds(seconds) }
 
     /// Numbered nodes of one size, each with its `class` as a label.
@@ -45,11 +45,11 @@ package struct QueueSimulation: Sendable {
         if let refusal = state.apply(command).refusal { throw refusal }
     }
 
-    /// Submits a job that will run so long; its name is its identity.
+    /// Submits a job that runs for `length` seconds, with its name as its ID.
     package mutating func submit(_ job: JobSpecification, by user: UserID, runs length: Double) throws(Refusal) {
         let id = JobID(rawValue: job.name)
         lengths[id] = length
-        // No two at one moment, as in life.
+        // Give each job a distinct submission time.
         let time = now + .nanoseconds(lengths.count)
         try apply(.job(.submit(Submission(id: id, specification: job, submitter: user, time: time))))
     }
@@ -60,7 +60,7 @@ package struct QueueSimulation: Sendable {
         return scheduler.plan()
     }
 
-    /// Carries out a plan, and all that follow from it.
+    /// Applies plans until the scheduler has nothing more to propose.
     package mutating func settle(_ first: [Command]? = nil) throws(Refusal) {
         var commands = first ?? plan()
         while !commands.isEmpty {

@@ -1,8 +1,9 @@
 import JobModel
 
-// The machines that a real cluster has, and can have.
+// Imports the nodes and machine classes of a real cluster.
 extension ClassTable {
-    /// Takes its classes, and makes `own`, `own-2` and so on of the nodes that stay; notes say which those are.
+    /// Imports the machine classes, and groups permanent nodes into classes `own`, `own-2` and so on, which the notes
+    /// list.
     package static func of(_ cluster: some ClusterSource) throws -> (table: ClassTable, notes: [String]) {
         let scale: Listed.Scale = try cluster.ask("scale", "status")
         let classes = scale.classes ?? []
@@ -11,7 +12,7 @@ extension ClassTable {
             $0.role != "gateway" && !["draining", "lost", "left"].contains($0.state) && $0.capacityVcpus ?? 0 > 0
                 && !machines.contains($0.name)
         }
-        // Machines of one make differ by what their kernels keep.
+        // Identical machines report slightly different memory, depending on what their kernels reserve.
         let alike = Dictionary(grouping: staying.sorted { $0.name < $1.name }) {
             [$0.capacityVcpus, (($0.memoryBytes?.value ?? 0) / 0x1p30).rounded(), Double($0.gpus?.count ?? 0)]
         }
@@ -53,7 +54,7 @@ extension ClassTable {
         cells["spare"] = min(real.spare ?? 0, maximum)
         if let bytes = real.gpuMemoryBytes, bytes >= 0x1p20 { cells["gpu_memory"] = bytes }
         if real.suspends == true { cells["wake"] = real.timedWakeSeconds ?? boot }
-        // A limit that is only the default is to follow a change of the boot time.
+        // Leave a default boot timeout unset, so that it follows a changed boot time.
         if real.bootLimitSeconds != max(600, 3 * (real.bootSeconds ?? 0)) {
             cells["boot_limit"] = real.bootLimitSeconds
         }

@@ -1,10 +1,10 @@
 import JobModel
 
-/// A real cluster, as the program `godwit` tells of it with `--output json`.
+/// Read access to a real cluster through the JSON output of `godwit`.
 package protocol ClusterSource {
-    /// What `godwit` prints for these arguments; nil when what they name is not known any more.
+    /// The output of `godwit` for these arguments, or nil if the object no longer exists.
     func answer(to words: [String]) throws -> [UInt8]?
-    /// Reads JSON, which this pure module cannot.
+    /// Decodes JSON, which this pure module cannot do itself.
     func decode<Value: Decodable>(_ type: Value.Type, from json: [UInt8]) throws -> Value
 }
 
@@ -41,7 +41,7 @@ enum Listed {
         var startedUnixSeconds, endedUnixSeconds, deadlineUnixSeconds: Double?
         var consumedCpuSeconds, longestRunSeconds, runSeconds: Double?
         var memberCount: UInt16?
-        /// Only of an array, a schedule or a workflow, which do not run themselves.
+        /// Set only for arrays, schedules and workflows, which have no container of their own.
         var counts: Counts?
     }
 

@@ -26,7 +26,7 @@ extension JobTrace {
                 (0...1e10).contains(moment)
             else { throw row.problem("submit", "write it like 2027-01-31T12:00:00; unset SLURM_TIME_FORMAT for sacct") }
             var job = Job(name: name, submitted: moment, cpus: cpus, length: length)
-            // UNLIMITED and Partition_Limit say nothing.
+            // UNLIMITED and Partition_Limit give no duration.
             if row["timelimit"]?.first?.isNumber == true {
                 job.declared = try row.number("timelimit", in: 0...3.2e8, unit: Self.slurmSeconds)
             }
@@ -78,7 +78,7 @@ extension JobTrace {
             }
             return value > 0 ? value : nil
         }
-        // No line of 18 numbers is shorter, and room that stays empty is never touched.
+        // A line of 18 numbers has at least 36 bytes, and unused reserved memory costs nothing.
         jobs.reserveCapacity(min(Self.jobLimit, text.utf8.count / 36))
         while line.advance() {
             // The states 2 to 4 mark parts of a job, which has a line of its own as well.

@@ -1,6 +1,6 @@
 import JobModel
 
-// The jobs that a real cluster remembers.
+// Imports the job history of a real cluster.
 extension JobTrace {
     /// The most arrays whose tasks are listed, and the most jobs whose resources are asked for: each takes a process.
     package static let questionLimit = 1000
@@ -30,7 +30,8 @@ extension JobTrace {
             let need = own ?? needs.byFamily[entry.family]
             if need == nil { guessed += 1 } else if own == nil { borrowed += 1 }
             let cpus = need.map { $0.resources?.cpus?.value ?? 1 } ?? (entry.consumedCpuSeconds ?? 0) / length
-            // Its time is that on its node: with more vCPUs than that has, the replay would stretch it once more.
+            // Cap the vCPUs at those of the job's node. Its run time already reflects that cap, which the replay would
+            // otherwise apply again.
             let width = min(entry.node.flatMap { widths[$0] ?? nil } ?? .infinity, 4096)
             var job = Job(name: entry.name, submitted: submitted, cpus: max(0.01, min(cpus, width)), length: length)
             job.megabytes = (need?.resources?.memory?.value ?? 0) / 0x1p20
@@ -63,7 +64,7 @@ extension JobTrace {
         order()
     }
 
-    /// All jobs from a moment on that run themselves; the list of all has no tasks that have ended.
+    /// All runnable jobs since a given time, including the ended tasks that the general job list omits.
     private mutating func withTasks(
         of cluster: some ClusterSource,
         since: Double,
@@ -108,12 +109,12 @@ extension JobTrace {
     }
 }
 
-/// What jobs asked for, which no list tells.
+/// The jobs' resource requests, which must be queried one job at a time.
 private struct Needs {
     private(set) var byOrigin: [Substring: Listed.Specification] = [:]
     private(set) var byFamily: [[Substring]: Listed.Specification] = [:]
 
-    /// Asks about one job of each name first, then about the others; of both, those that ran longest.
+    /// Queries one job of each name first and then the others, longest running first, up to `limit`.
     init(of jobs: [Listed.Job], in cluster: some ClusterSource, limit: Int) throws {
         var origins: [Substring: (family: [Substring], seconds: Double)] = [:]
         var families: [[Substring]: Double] = [:]
@@ -134,12 +135,12 @@ private struct Needs {
 }
 
 extension Listed.Job {
-    /// What was submitted: tasks and turns have its identity before a `-`, and its resources.
+    /// The ID of the submission; tasks and scheduled runs have it before a `-`, and share its resources.
     fileprivate var origin: Substring { id.prefix { $0 != "-" } }
 
     fileprivate var family: [Substring] { [(user ?? "")[...], name.prefix { $0 != "[" }] }
 
-    /// Nil unless it has run and ended; only a job with a limit tells its time without the pauses.
+    /// The run time of an ended job, which excludes pauses only if the job has a time limit.
     fileprivate var length: Double? {
         guard let startedUnixSeconds, let endedUnixSeconds else { return nil }
         return max(0.001, runSeconds ?? endedUnixSeconds - startedUnixSeconds)

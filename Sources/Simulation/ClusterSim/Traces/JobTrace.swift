@@ -1,19 +1,18 @@
 import JobModel
 
-/// Jobs as somebody once submitted them: from a table of jobs or of blocks, from `sacct`, or in the Standard Workload
-/// Format.
+/// A recorded workload, from a table of jobs or blocks, from `sacct`, or in the Standard Workload Format.
 package struct JobTrace: Sendable {
-    /// One of them; times are seconds.
+    /// One job of the trace, with times in seconds.
     package struct Job: Sendable, Equatable {
         /// Unique in its trace.
         package var name: String
-        /// From the beginning; nil for a job of a block.
+        /// The submission time from the start of the trace; nil for a job in a block.
         package var submitted: Double?
-        /// Of the first job of a block: it comes so long after all before it are done.
+        /// For the first job of a block, the delay after all earlier jobs have ended.
         package var pause: Double?
-        /// Of the nodes that it needs, or `any`.
+        /// The machine class that the job needs, or `any`.
         package var nodeClass = "any"
-        /// Nil for a whole node.
+        /// The requested vCPUs, or nil for a whole node.
         package var cpus: Double?
         /// Over how many nodes its vCPUs, memory and GPUs are divided.
         package var nodes = 1
@@ -25,13 +24,13 @@ package struct JobTrace: Sendable {
         package var gpuMegabytes = 0.0
         /// How long it runs with all of its vCPUs.
         package var length: Double
-        /// How long it was said to run; nil when the trace does not tell.
+        /// The declared run time, if the trace has one.
         package var declared: Double?
-        /// After its submission.
+        /// The deadline, relative to submission.
         package var deadline: Double?
-        /// Whose share it counts to.
+        /// The fair-share account.
         package var account = ""
-        /// Whether it was known to come, as the turn of a schedule is.
+        /// Whether the job's arrival was known in advance, as for a scheduled run.
         package var isScheduled = false
 
         package init(name: String, submitted: Double? = nil, cpus: Double? = nil, length: Double) {
@@ -56,7 +55,7 @@ package struct JobTrace: Sendable {
 
     package init(jobs: [Job]) { self.jobs = jobs }
 
-    /// Tells the format by the text; the seed draws the lengths of the jobs of blocks.
+    /// Parses a trace and detects its format; `seed` draws the run times of jobs in blocks.
     package init(text: String, seed: UInt64) throws(TableProblem) {
         jobs = []
         if let table = TextTable(text, isHeader: { $0.contains("submit_s") }) {
@@ -84,7 +83,7 @@ package struct JobTrace: Sendable {
         jobs.append(job)
     }
 
-    /// Sorts the jobs, lets their times begin at zero unless they do so roughly, and tells equal names apart.
+    /// Sorts the jobs, shifts their times to start near zero, and makes their names unique.
     mutating func order() {
         if zip(jobs, jobs.dropFirst()).contains(where: { $0.submitted ?? 0 > $1.submitted ?? 0 }) {
             jobs.sort { $0.submitted ?? 0 < $1.submitted ?? 0 }
@@ -159,7 +158,7 @@ package struct JobTrace: Sendable {
         }
     }
 
-    /// Says which columns mean nothing here: one may be mistyped.
+    /// Adds a note about unknown columns, which may be typos.
     private mutating func note(_ table: TextTable, beside known: String) {
         let others = table.columns.filter { !$0.isEmpty && !known.split(separator: " ").contains($0[...]) }
         if !others.isEmpty { notes.append("These columns are not read: \(others.joined(separator: ", ")).") }

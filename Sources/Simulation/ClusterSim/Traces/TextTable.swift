@@ -1,17 +1,17 @@
 import JobModel
 
-/// What is wrong with a file of the simulator, where, and what to write instead.
+/// An error in an input file, with its location and a remedy.
 package struct TableProblem: Error, CustomStringConvertible {
     package var description: String
 
     package init(_ description: String) { self.description = escapingControls(description) }
 }
 
-/// A table as programs and spreadsheets save it: with commas, semicolons, tabs or bars, below a title or not.
+/// A table separated by commas, semicolons, tabs or bars, optionally below a title.
 struct TextTable {
     /// One line; a cell is found by the name of its column.
     struct Row {
-        /// From 1; for messages.
+        /// The row's location, for messages.
         var place: String
         var columns: [String: Int]
         var cells: [String]
@@ -34,7 +34,7 @@ struct TextTable {
 
         func missing(_ column: String) -> TableProblem { problem(column, "it is empty; fill it in") }
 
-        /// A number within a range, or what `unit` makes of another text; nil for an empty cell.
+        /// A cell as a number within a range, parsed by `unit` if it is not plain; nil if it is empty.
         func number(
             _ names: String...,
             in range: ClosedRange<Double>,
@@ -43,7 +43,7 @@ struct TextTable {
             guard let (name, written) = cell(names) else { return nil }
             var text = written
             if hasDecimalComma, let mark = text.lastIndex(where: { $0 == "," || $0 == "." }) {
-                // Three digits behind the mark may be thousands.
+                // Three digits after the separator are ambiguous, since it may group thousands.
                 guard
                     text[mark...].count != 4 || text.hasPrefix("0") || !text[mark...].dropFirst().allSatisfy(\.isNumber)
                 else {
@@ -78,12 +78,12 @@ struct TextTable {
         }
     }
 
-    /// In small letters, with `_` for spaces.
+    /// The column names in lower case, with `_` for spaces.
     let columns: [String]
     private let separator: UInt8
     private let lines: ArraySlice<Substring.UTF8View>
 
-    /// Takes the first of fifty lines whose names are those of a header; nil when there is none.
+    /// Finds the header within the first fifty lines, or fails.
     init?(_ text: String, isHeader: ([String]) -> Bool) {
         for (index, line) in text.lines(limit: 50).enumerated() {
             for separator in ",;\t|".utf8 {
@@ -118,7 +118,7 @@ struct TextTable {
         }
     }
 
-    /// Quotes as in RFC 4180, within one line; `sacct`, which writes bars, knows none.
+    /// Splits a line into cells, with RFC 4180 quoting except in the bar-separated output of `sacct`.
     private static func cells(of line: Substring.UTF8View, _ separator: UInt8) -> [String] {
         let quote = UInt8(ascii: "\"")
         let space = UInt8(ascii: " ")
@@ -148,7 +148,7 @@ struct TextTable {
 }
 
 extension String {
-    /// Its first lines, empty ones too; by bytes, since a trace may have millions.
+    /// The first `limit` lines, including empty ones, split as bytes because a trace may have millions.
     func lines(limit: Int = .max) -> [Substring.UTF8View] {
         let lines = self[...].utf8.split(
             separator: UInt8(ascii: "\n"),

@@ -1,14 +1,14 @@
-/// Goes through the lines of the Standard Workload Format; a trace has millions, so nothing is allocated for one.
+/// A cursor over the lines of a Standard Workload Format file, which allocates nothing per line.
 struct WorkloadLine {
-    /// From 1.
+    /// The line number, from 1.
     private(set) var number = 0
-    /// Of the 18 that the format has; more are passed over.
+    /// The number of fields in the line, ignoring any beyond the format's 18.
     private(set) var fieldCount = 0
     private let file: String
     private var next = 0
     private var fields = Array(repeating: 0..<0, count: 18)
 
-    /// Stands before the first line.
+    /// Positions the cursor before the first line.
     init(_ text: String) { file = text }
 
     /// Goes to the next line that is neither empty nor a comment; false when there is none.
@@ -37,18 +37,18 @@ struct WorkloadLine {
         return false
     }
 
-    /// Fields count from 1, as the format's description has them.
+    /// The text of a field, numbered from 1 as in the format's specification.
     func text(_ field: Int) -> String {
         let range = fields[field - 1]
         return String(decoding: file.utf8.dropFirst(range.lowerBound).prefix(range.count), as: UTF8.self)
     }
 
-    /// Nil for what is no number.
+    /// The value of a field, or nil if it is not a number.
     func value(_ field: Int) -> Double? {
         let utf8 = file.utf8
         let bytes = utf8.span.extracting(fields[field - 1])
         let isNegative = bytes.count > 1 && bytes[0] == UInt8(ascii: "-")
-        // Nearly all are whole, and those of 15 digits are exact.
+        // A fast path for integers, which nearly all fields are; up to 15 digits convert exactly.
         var whole = 0
         for index in (isNegative ? 1 : 0)..<bytes.count {
             let digit = bytes[index] &- UInt8(ascii: "0")
