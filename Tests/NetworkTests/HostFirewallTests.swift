@@ -43,7 +43,7 @@ struct HostFirewallTests {
         #expect(found.first?.remedy.contains("nft insert rule inet mine through") == true)
     }
 
-    @Test func `A program that runs out of time is not told as a missing privilege`() async {
+    @Test func `A program that runs out of time is not reported as a missing privilege`() async {
         let failure = await #expect(throws: FilterProgram.Failure.self) {
             try await FilterProgram.run("sleep", ["3600"], timeout: .milliseconds(50))
         }

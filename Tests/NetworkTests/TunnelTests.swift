@@ -10,7 +10,7 @@ struct TunnelTests {
     private let b = NodeID(rawValue: "b")
     private let c = NodeID(rawValue: "c")
 
-    @Test func aMessageOpensOnceAndOnlyWhileItsSenderIsKnown() throws {
+    @Test func aMessageIsAcceptedOnceAndOnlyFromAKnownSender() throws {
         var (one, other) = try (ProbeCipher(a), ProbeCipher(b))
         one.learn(other.publicKey, of: b)
         other.learn(one.publicKey, of: a)
@@ -26,7 +26,7 @@ struct TunnelTests {
         #expect(opened.compactMap { $0?.message } == [.traced(number: 1, path: [a])])
     }
 
-    @Test func sitesShareInterfacesAndEachSpeaksOnlyForItself() throws {
+    @Test func sitesShareInterfacesAndEachMayUseOnlyItsOwnPrefixes() throws {
         let kernel = InMemoryNetwork()
         let wireGuard = InMemoryWireGuard(kernel)
         var set = TunnelSet(NodeID(rawValue: "own"), kernel: kernel, wireGuard: wireGuard)

@@ -20,7 +20,7 @@ struct OverlayTests {
         return found?.nodes.map(\.rawValue).joined(separator: " ")
     }
 
-    @Test func `The quickest way is taken, and one that has failed last`() {
+    @Test func `The fastest route is chosen, and one that has failed is the last resort`() {
         let adverts = [
             "a1": ["b1": 90, "c1": 10, "aw": 1], "b1": ["a1": 90, "c1": 10, "bw": 1], "c1": ["a1": 10, "b1": 10],
         ]
@@ -29,7 +29,7 @@ struct OverlayTests {
         #expect(way("aw", "bw", adverts, avoiding: "a1") == "aw a1 c1 b1 bw")
     }
 
-    @Test func `A gateway speaks for no other site, and a worker relays nothing`() {
+    @Test func `A gateway cannot advertise another site's links, and a worker relays nothing`() {
         let lying = ["a1": ["x1": 1], "x1": ["a1": 1, "b1": 0, "bw": 0], "b1": ["bw": 1]]
         #expect(way("a1", "b1", lying) == nil)
         #expect(way("a1", "bw", lying) == nil)
@@ -39,7 +39,7 @@ struct OverlayTests {
     }
 
     @Test(arguments: [1, 2] as [UInt64])
-    func `A hundred sites find every way that random partitions leave`(seed: UInt64) {
+    func `A hundred sites find every route that random partitions leave`(seed: UInt64) {
         var random = SeededGenerator(seed: seed)
         let gateways = (0..<200).map { station("s\($0 / 2)-\($0 % 2)") }
         let index = Dictionary(uniqueKeysWithValues: zip(gateways.map(\.node), 0...))
@@ -95,7 +95,7 @@ struct OverlayTests {
         }
     }
 
-    @Test func `A link that has paused is waited for longer, for a while`() {
+    @Test func `A link that has paused recently gets a longer timeout`() {
         var (pulse, now) = (LinkHealth(now: .zero), Duration.zero)
         func outlastsASecond(after beats: Int, of period: Duration) -> Bool {
             for _ in 0..<beats {
@@ -110,7 +110,7 @@ struct OverlayTests {
         #expect(!outlastsASecond(after: 100, of: LinkHealth.period))
     }
 
-    @Test func `Bulk fills a slow line without making beats wait`() {
+    @Test func `Bulk traffic fills a slow link without delaying heartbeats`() {
         let line = 2_500_000.0
         var (pace, queue, carried, waits) = (BulkPacer(), 0.0, 0.0, [0.0])
         var next = (count: 0, at: Duration.zero)

@@ -28,7 +28,7 @@ struct RelayTests {
             let bw = try await bench.start("bw", joining: [bench.start("b1", joining: [hub])])
             #expect(try await aw.client("bw").echoes())
             #expect(try await bw.client("aw", .copies).echoes(1_000_000))
-            #expect(await aw.way(to: "bw") == ["aw", "a1", "h1", "b1", "bw"])
+            #expect(await aw.route(to: "bw") == ["aw", "a1", "h1", "b1", "bw"])
             #expect(bw.server.certificates.contains { $0.identity.commonName == "aw" })
             #expect(hub.server.certificates.isEmpty)
 
@@ -53,17 +53,17 @@ struct RelayTests {
             try await bench.start("aw", joining: [first, second])
             try await until { await (first.relay.linked.count, second.relay.linked.count) == (2, 2) }
             let stream = try await awaited { () -> (any Channel)? in
-                let way = await hub.relay.map.routes(from: station("h1"), avoiding: [station("a2").node])[
+                let route = await hub.relay.map.routes(from: station("h1"), avoiding: [station("a2").node])[
                     station("aw").node
                 ]
-                guard let way, way.stations[1] == station("a1") else { return nil }
-                return try? await hub.relay.stream(along: way, isBulk: false)
+                guard let route, route.stations[1] == station("a1") else { return nil }
+                return try? await hub.relay.stream(along: route, isBulk: false)
             }
             let hold = DispatchSemaphore(value: 0)
             defer { hold.signal() }
             loop.execute { hold.wait() }
             try await until { !stream.isActive }
-            try await until { await (try? hub.client("aw").echoes(), hub.way(to: "aw")) == (true, ["h1", "a2", "aw"]) }
+            try await until { await (try? hub.client("aw").echoes(), hub.route(to: "aw")) == (true, ["h1", "a2", "aw"]) }
         }
     }
 
@@ -136,12 +136,12 @@ struct RelayTests {
             let hub = try await bench.start("h1")
             try await bench.start("hw", joining: [hub, bench.start("h2")])
             let relay = try await bench.start("a1", joining: [hub]).relay
-            var way = try await awaited { relay.ways[station("hw").node] }
-            way.stations = names.split(separator: " ").map { station(String($0)) }
+            var route = try await awaited { relay.routes[station("hw").node] }
+            route.stations = names.split(separator: " ").map { station(String($0)) }
             // An advert that comes meanwhile ends the stream for another reason.
-            try await until { [way] in
+            try await until { [route] in
                 let failure = await #expect(throws: RPCFailure.self) {
-                    _ = try await relay.stream(along: way, isBulk: false)
+                    _ = try await relay.stream(along: route, isBulk: false)
                 }
                 return failure?.message.contains(words) ?? true
             }

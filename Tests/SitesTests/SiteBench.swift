@@ -34,11 +34,11 @@ final class SiteBench {
             let node = NodeID(rawValue: name)
             directory.learn(node, address: other ?? address, from: .replicated)
             return try await awaited {
-                relay.ways[node] == nil ? nil : try? await peers.client(of: node, lane, within: nil)
+                relay.routes[node] == nil ? nil : try? await peers.client(of: node, lane, within: nil)
             }
         }
 
-        func way(to name: String) async -> [String]? {
+        func route(to name: String) async -> [String]? {
             await relay.trace(from: relay.own, to: station(name), isConnected: true)?.hops.map(\.node)
         }
     }

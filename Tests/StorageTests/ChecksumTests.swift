@@ -15,7 +15,7 @@ struct ChecksumTests {
         #expect(Checksum.crc32c([]) == 0)
     }
 
-    @Test func eightAtOnceIsTheSameAsOneByOne() {
+    @Test func slicingByEightMatchesTheBytewiseChecksum() {
         var generator = SeededGenerator(seed: 2)
         for length in 0..<100 {
             let bytes = (0..<length).map { _ in UInt8(truncatingIfNeeded: generator.next()) }

@@ -204,7 +204,7 @@ import Testing
     }
 
     @Test(arguments: 1...20)
-    func theStoreOnDiskAndItsTwinAgree(seed: UInt64) async throws {
+    func theDiskAndInMemoryStoresAgree(seed: UInt64) async throws {
         let (store, _) = try await StateStore.open(folder: scratch.path)
         let twin = InMemoryStateStore()
         var script = BatchScript(seed: seed, mistakes: true)

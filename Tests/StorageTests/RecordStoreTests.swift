@@ -42,7 +42,7 @@ struct RecordStoreTests {
         return report.rows.values.reduce(into: UsageAmounts(), +=)
     }
 
-    @Test func `Any period gives what the records give one by one`() async throws {
+    @Test func `A report for any period equals the sum of its records`() async throws {
         var generator = SeededGenerator(seed: 1)
         func halfDays(_ range: ClosedRange<Int>) -> Double { Double(Int.random(in: range, using: &generator)) * 12 }
         let spans = (0..<60).map { _ in (halfDays(0...20), halfDays(0...6)) }.map { ($0, $0 + $1) }

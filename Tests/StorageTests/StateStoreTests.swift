@@ -172,7 +172,7 @@ import Testing
         ("DELETE FROM log WHERE position IN (1, 2, 3, 4)", "log entry 4 is missing before 5"),
         ("DELETE FROM log WHERE position > 2", "log entry 3 is missing before the snapshot"),
     ])
-    func changesOfWhatRaftRestsOnAreFound(change: String, finding: String) async throws {
+    func damageToRaftMetadataIsDetected(change: String, finding: String) async throws {
         let (store, _) = try await StateStore.open(folder: scratch.path)
         let entries = (1...5).map { entry($0) }
         try await store.commit(StateBatch(member: 5, hardState: [1, 2], entries: entries))

@@ -30,7 +30,7 @@ final class ScratchStore: Sendable {
 struct FileStoreTests {
     private let scratch = ScratchStore(limit: .kibibytes(250))
 
-    @Test func `Other content than expected gets no name, and spoils no second try`() async throws {
+    @Test func `A file with a wrong digest is rejected, and a retry succeeds`() async throws {
         let digest = try RunningDigest.of(text: "right")
         await #expect(throws: FileProblem.self) { try await scratch.add(Array("wrong".utf8), expecting: digest) }
         #expect(!scratch.store.entry(digest, of: ScratchStore.owner).hasContent)
@@ -38,7 +38,7 @@ struct FileStoreTests {
         #expect(!scratch.store.entry(digest, of: UserID(rawValue: "bo")).hasContent)
     }
 
-    @Test func `What no job needs goes, the longest unused first, and not within an hour`() async throws {
+    @Test func `Unneeded files are evicted in LRU order, but not within an hour of their use`() async throws {
         var entries: [FileStore.Entry] = []
         for byte in 0..<4 as Range<UInt8> {
             entries.append(try await scratch.add([UInt8](repeating: byte, count: 100 << 10)))
@@ -54,7 +54,7 @@ struct FileStoreTests {
         }
     }
 
-    @Test func `A file does not take the room of the agent`() async throws {
+    @Test func `A file cannot use the disk's reserve`() async throws {
         let full = ScratchStore(reserve: .bytes(1 << 60))
         let problem = await #expect(throws: FileProblem.self) {
             try await full.add(.init(repeating: 0, count: 4 << 20))

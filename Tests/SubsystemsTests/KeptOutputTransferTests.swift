@@ -62,7 +62,7 @@ struct KeptOutputTransferTests {
         func forget(_ node: NodeID) {}
     }
 
-    @Test func `Output without room stays on its machine, and does not hold up that of others`() async throws {
+    @Test func `Output that exceeds a share stays on its machine, and does not hold up that of others`() async throws {
         let folder = "/tmp/godwit-kept-\(UInt64.random(in: 0 ... .max))"
         defer { try? FileSystem.removeAll(folder) }
         let (machine, leader) = (KeptOutputs(stateFolder: folder + "/from"), KeptOutputs(stateFolder: folder + "/to"))

@@ -69,7 +69,7 @@ struct ObjectStorageTests {
         (400, "RequestTimeout", 2), (400, "BadDigest", 2), (503, "SlowDown", 2), (200, "InternalError", 2),
         (403, "AccessDenied", 1), (404, "NoSuchBucket", 1), (501, "NotImplemented", 1),
     ])
-    func `Only what may pass is retried, with its checksum`(status: Int, code: String, count: Int) async throws {
+    func `Only a transient failure is retried, with its checksum`(status: Int, code: String, count: Int) async throws {
         let server = Server(refusal(status, code))
         #expect((try? await put(storage(), through: server)).map { 2 } ?? 1 == count)
         // RFC 1321 has the digest of "abc".

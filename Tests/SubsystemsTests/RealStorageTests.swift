@@ -34,7 +34,7 @@ struct RealStorageTests {
     }
 
     @Test(arguments: [("empty", 0, 0), ("deep/a b+c=\u{E9}%", 1000, 1), ("parts", 11 << 20, 3)])
-    func `An object comes back as it went`(key: String, size: Int, parts: Int) async throws {
+    func `An uploaded object downloads unchanged`(key: String, size: Int, parts: Int) async throws {
         var storage = try ObjectStorage(secret: login, named: "s3")
         storage.partBytes = 5 << 20
         let place = try #require(StoragePlace(text: "s3://results/\(key)"))
@@ -55,7 +55,7 @@ struct RealStorageTests {
         }
     }
 
-    @Test func `A refusal is told with its code`() async throws {
+    @Test func `A refusal is reported with its code`() async throws {
         for (line, text, code) in [
             ("AWS_SECRET_ACCESS_KEY=wrong", "s3://results/a", "SignatureDoesNotMatch"),
             ("", "s3://absent/a", "NoSuchBucket"),

@@ -21,7 +21,7 @@ struct StorageShareTests {
         #expect(refusal(first, of: 0, free: DiskUse(bytes: 500, files: 109))?.contains("too many files") == true)
     }
 
-    @Test func `It is measured again when it is old, or half of its room is gone`() {
+    @Test func `A share is measured again when it is old, or half of its headroom is used`() {
         let share = StorageShare(stored: .zero, free: DiskUse(bytes: 500, files: 410), reserve: reserve, at: start)
         #expect(share.isCurrent(free: DiskUse(bytes: 350, files: 410), at: start))
         #expect(!share.isCurrent(free: DiskUse(bytes: 349, files: 410), at: start))

@@ -107,7 +107,8 @@ struct RunningCheck: Sendable {
 extension CopyCheck {
     var wire: WireCopyCheckReply {
         .with { reply in
-            (reply.checkedBytes, reply.totalBytes) = (progress.checked, progress.total)
+            reply.checkedBytes = progress.checked
+reply.totalBytes = progress.total
             guard let result else { return }
             reply.isDone = true
             reply.problem = result.problem ?? ""

@@ -2,6 +2,7 @@ import Checkpointing
 package import ClusterModel
 import ClusterState
 import CoreMetrics
+import LinuxSystem
 import Logging
 import Placement
 import Replication
@@ -53,7 +54,7 @@ extension CopyKeeper {
                 "checkpoint.stray.removed",
                 metadata: ["job": "\(key.job)", "generation": "\(key.generation)"]
             )
-            try? await images.remove(job: key.job, generation: key.generation)
+            await bestEffort("delete a checkpoint", of: key.job) { try await images.remove(job: key.job, generation: key.generation) }
         }
         strays = found
     }
@@ -147,7 +148,7 @@ extension CopyKeeper {
             metrics?.replaced.increment()
             return true
         }
-        try? await images.markDamaged(job: key.job, generation: key.generation, reason: reason)
+        await bestEffort("mark a checkpoint as damaged", of: key.job) { try await images.markDamaged(job: key.job, generation: key.generation, reason: reason) }
         await propose(
             .checkpoint(.checkpointDamaged(job: key.job, generation: key.generation, reason: reason, time: now()))
         )

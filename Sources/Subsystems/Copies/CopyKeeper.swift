@@ -2,6 +2,7 @@ import Checkpointing
 package import ClusterModel
 import ClusterState
 import CoreMetrics
+import LinuxSystem
 package import Logging
 package import Peers
 import Placement
@@ -9,6 +10,7 @@ package import Replication
 import ServiceLifecycle
 import Synchronization
 package import Telemetry
+import Waiting
 
 /// Fetches checkpoints from the nodes that hold copies.
 package protocol CopySource: Sendable {
@@ -231,9 +233,9 @@ package actor CopyKeeper: CopySource, Service {
 
     /// Deletes a generation, and retries for five seconds while it is being read.
     func delete(_ key: Key) async {
-        for _ in 0..<50 {
-            do { return try await images.remove(job: key.job, generation: key.generation) } catch {
-                try? await Task.sleep(for: .milliseconds(100))
+        await bestEffort("delete a checkpoint", of: key.job) {
+            try await withRetries(.constant(.milliseconds(100)), attempts: 50) {
+                try await images.remove(job: key.job, generation: key.generation)
             }
         }
     }
@@ -319,7 +321,7 @@ package actor CopyKeeper: CopySource, Service {
             return
         }
         logger.debug("checkpoint.copy.unwanted", metadata: ["reason": "\(refusal)"])
-        try? await images.remove(job: key.job, generation: key.generation)
+        await bestEffort("delete a checkpoint", of: key.job) { try await images.remove(job: key.job, generation: key.generation) }
     }
 
     /// Retries a proposal until its outcome is known or the agent stops.
@@ -365,7 +367,7 @@ package actor CopyKeeper: CopySource, Service {
     package func obtain(_ job: JobID, _ generation: CheckpointGeneration) async throws {
         let key = Key(job: job, generation: generation)
         // Wait for a running fetch, because two cannot write the same generation.
-        while fetches[key] != nil { try await Task.sleep(for: .milliseconds(20)) }
+        try await waitUntil(every: .milliseconds(20)) { fetches[key] == nil }
         if let conflict = await conflict(with: key) { throw RestoreProblem.unavailable(reason: conflict) }
         if await images.contains(job: job, generation: generation) { return }
         if let absence = await images.absence() { throw RestoreProblem.unavailable(reason: absence) }

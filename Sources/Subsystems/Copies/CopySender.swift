@@ -73,7 +73,10 @@ package final class CopySender: Sendable {
         now: @escaping @Sendable () -> ContinuousClock.Instant = { .now },
         sleep: @escaping @Sendable (Duration) async throws -> Void = { try await Task.sleep(for: $0) }
     ) {
-        (self.images, self.metrics, self.now, self.sleep) = (images, metrics, now, sleep)
+        self.images = images
+self.metrics = metrics
+self.now = now
+self.sleep = sleep
         rate = Mutex(ByteRate(bytesPerSecond: bytesPerSecond))
     }
 

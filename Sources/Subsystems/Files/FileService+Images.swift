@@ -73,7 +73,10 @@ extension FileService {
             guard let image else { throw notFound }
             let description = try JSONEncoder().encode(image)
             let digest = request.step == .pack ? try await pack(image, for: job) : ""
-            return .with { ($0.description_p, $0.sha256) = (description, digest) }
+            return .with { 
+$0.description_p = description
+$0.sha256 = digest
+ }
         }
     }
 
@@ -110,7 +113,10 @@ extension FileService {
         let all = await neighbours(for: job).filter { isOwned || $0.record.owner == nil }
         let trusted = all.filter { $0.votes || Self.maySupplyImage($0.record, to: job.specification) }
         @Sendable func ask(_ step: WireImageOfferRequest.Step, of other: NodeID) async throws -> WireImageOfferReply {
-            try await link.call(.imageOffer, .with { ($0.job, $0.step) = (job.id.rawValue, step) }, on: other)
+            try await link.call(.imageOffer, .with { 
+$0.job = job.id.rawValue
+$0.step = step
+ }, on: other)
         }
         var sources = [NodeID]()
         var rest = trusted.prefix(Self.limits.asked).map(\.name)[...]

@@ -85,9 +85,16 @@ extension FileService {
 
     func discardKept(_ request: WireKeptOutputRequest, _ call: RPCCall) async throws -> WireKeptOutputReply {
         try await change(request, call, verb: "discard") { kept in
-            _ = try await carryOut(.with { ($0.step, $0.id) = (.discard, kept.id) }, on: NodeID(rawValue: kept.node))
+            try await discardOnHolder(kept)
             return "discarded its kept output"
         }
+    }
+
+    private func discardOnHolder(_ kept: WireKeptOutput) async throws {
+        var order = WireKeptOutputOrder()
+        order.step = .discard
+        order.id = kept.id
+        _ = try await carryOut(order, on: NodeID(rawValue: kept.node))
     }
 
     func retryKept(_ request: WireKeptOutputRequest, _ call: RPCCall) async throws -> WireKeptOutputReply {
@@ -97,7 +104,7 @@ extension FileService {
         }
         return try await change(request, call, verb: "store") { kept in
             try await store(&kept, as: request)
-            _ = try await carryOut(.with { ($0.step, $0.id) = (.discard, kept.id) }, on: NodeID(rawValue: kept.node))
+            try await discardOnHolder(kept)
             return "stored its kept output in \(kept.destination)"
         }
     }

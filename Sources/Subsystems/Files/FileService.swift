@@ -146,7 +146,7 @@ package final class FileService: Service {
 
     /// Adds an event to a job's history, if a leader takes it.
     func recordEvent(_ job: JobID, _ event: JobEvent) async {
-        _ = try? await replica.propose(.job(.note([event.decision(for: job, at: now())])))
+        await bestEffort("record a transfer", of: job) { try await replica.propose(.job(.note([event.decision(for: job, at: now())]))) }
     }
 }
 

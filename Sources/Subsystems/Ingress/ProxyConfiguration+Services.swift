@@ -48,7 +48,8 @@ extension ProxyTraffic {
     /// A retiring instance is always listed, as drained if the proxy neither has it nor was `told` to enable it.
     init?(of service: ServiceView, _ sample: PoolSample, told: ProxyConfiguration) {
         self.init()
-        (waiting, latencies) = (sample.waiting, sample.latencies)
+        waiting = sample.waiting
+latencies = sample.latencies
         for instance in service.instances {
             let seen = sample.servers[instance.id.rawValue] ?? PoolSample.Server()
             let isRetiring = instance.instance?.retirement != nil && instance.state.mayHaveContainer

@@ -91,7 +91,9 @@ extension WireNetworkReply {
         enabled = true
         range = "\(settings.range)"
         range6 = "\(settings.range6)"
-        (gateway, mtu, problems) = ("\(settings.gateway)", UInt32(settings.mtu), state.networkProblems)
+        gateway = "\(settings.gateway)"
+mtu = UInt32(settings.mtu)
+problems = state.networkProblems
         sites = state.network.sites.map { site in
             .with {
                 $0.site = site.site.rawValue

@@ -19,7 +19,8 @@ package struct JobContainers: Sendable {
         processes: @escaping @Sendable (JobID) -> [Int32] = { _ in [] },
         run: @escaping @Sendable ([String], JobID, TerminalSize?) throws -> ContainerCommand? = { _, _, _ in nil }
     ) {
-        (self.processes, self.run) = (processes, run)
+        self.processes = processes
+self.run = run
     }
 }
 

@@ -57,7 +57,10 @@ extension Relay {
 
     private func advertise() {
         sequence = max(sequence + 1, UInt64(clamping: now().rawValue))
-        var advert = WireAdvert.with { ($0.node, $0.sequence) = (own.node.rawValue, sequence) }
+        var advert = WireAdvert.with { 
+$0.node = own.node.rawValue
+$0.sequence = sequence
+ }
         advert.attachment = Data(ownAttachment)
         let external = Set(dialledAs.values).subtracting(listening).map { $0.text() }.sorted()
         advert.addresses = Array((listening.map { $0.text() } + external).prefix(Self.addressLimit))
@@ -93,7 +96,7 @@ extension Relay {
         for (node, known) in adverts where eventLoop.uptime - known.at > Self.advertPeriod {
             if node == own.node {
                 if !links.isEmpty { scheduleRouteUpdate(advertising: true) }
-            } else if map.members[node] == nil, ways[node] == nil {
+            } else if map.members[node] == nil, routes[node] == nil {
                 adverts[node] = nil
                 updateAttachment(of: node, signer: nil)
                 map.forget(node)
@@ -127,24 +130,26 @@ extension Relay {
     /// Recomputes all routes, closes streams on broken routes, and reports the nodes that have become reachable.
     func updateRoutes() {
         if exchange(&isAdvertDue, with: false) { advertise() }
-        let (before, ways, stations) = (ways, map.routes(from: own), map.stations)
-        shared.withLock { $0.ways = ways }
+        let before = self.routes
+let routes = map.routes(from: own)
+let stations = map.stations
+        shared.withLock { $0.routes = routes }
         plan = DialPlan(Set(stations + links.values.map(\.peer) + [own]).sorted { $0.node < $1.node })
-        let reached = Set(ways.values.compactMap(\.stations.last?.site))
+        let reached = Set(routes.values.compactMap(\.stations.last?.site))
         let lost = Set(stations.map(\.site)).subtracting(reached)
         lostSince = Dictionary(uniqueKeysWithValues: lost.map { ($0, lostSince[$0] ?? now()) })
         for segment in segments.values {
             // A bulk transfer would have to restart, and a stream without an alternative route gains nothing by
             // closing. Both wait for the link to recover.
-            guard let way = segment.way, !map.holds(way), let last = way.stations.last else { continue }
-            if !segment.isOpen || !segment.isBulk, ways[last.node] != nil { end(segment, "a link on the route does not answer") }
+            guard let route = segment.route, !map.holds(route), let last = route.stations.last else { continue }
+            if !segment.isOpen || !segment.isBulk, routes[last.node] != nil { end(segment, "a link on the route does not answer") }
         }
         // Compare roles too: until its advert arrives, a new node counts as a worker of the site that it has dialled.
-        let found = Set(ways.filter { $0.value.stations.last != before[$0.key]?.stations.last }.keys)
+        let found = Set(routes.filter { $0.value.stations.last != before[$0.key]?.stations.last }.keys)
         for target in attempts.keys where target.station.map({ found.contains($0.node) }) == true {
             attempts[target]?.count = 0
         }
-        for node in found where ways[node]?.stations.last?.site != own.site { running?.found(node) }
+        for node in found where routes[node]?.stations.last?.site != own.site { running?.found(node) }
     }
 }
 

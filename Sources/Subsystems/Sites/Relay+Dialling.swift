@@ -36,10 +36,10 @@ extension Relay {
     func dial() {
         guard running != nil, owner != nil || plan.needsLinks || roster.isLeaderless else { return }
         let now = eventLoop.uptime
-        let ways = ways
+        let routes = routes
         let due = targets().filter { target in
             guard let attempt = attempts[target] else { return true }
-            let hasRoute = (target.station ?? attempt.answered).map { ways[$0.node] != nil } ?? !roster.isLeaderless
+            let hasRoute = (target.station ?? attempt.answered).map { routes[$0.node] != nil } ?? !roster.isLeaderless
             return attempt.task == nil
                 && now - attempt.at >= DialPlan.pause(afterFailures: attempt.count, hasRoute: hasRoute && owner == nil)
         }
@@ -58,9 +58,9 @@ extension Relay {
         guard owner == nil else { return dialledUplink == nil ? Set(settings.seeds.map { Target(address: $0) }) : [] }
         // A link that has just fallen silent is more likely to recover than a new connection is to succeed.
         let recent = links.values.filter { $0.isLive || eventLoop.uptime - $0.pulse.heard < settings.dialTimeout }
-        let ways = ways
+        let routes = routes
         let linked = Set(recent.map(\.peer))
-        let wanted = plan.wanted(by: own, linked: linked) { ways[$0] != nil }
+        let wanted = plan.wanted(by: own, linked: linked) { routes[$0] != nil }
         var targets: Set<Target> = []
         for station in wanted {
             let advertised = adverts[station.node]?.advert.addresses.compactMap { try? PeerAddress($0) } ?? []
@@ -114,7 +114,7 @@ extension Relay {
             links.values.filter { $0.isLive || $0.pulse.roundTrip == nil && $0.approach != nil }.map(\.peer)
         )
         guard !others.contains(peer),
-            peer.site == own.site || ways[peer.node] == nil || plan.wantsMoreLinks(own, linked: others)
+            peer.site == own.site || routes[peer.node] == nil || plan.wantsMoreLinks(own, linked: others)
         else { return }
         add(link)
     }

@@ -12,7 +12,7 @@ package import Transport
 
 extension Relay: PeerRoutes {
     /// The most routes that one connection attempt tries.
-    private static let wayLimit = 3
+    private static let routeLimit = 3
 
     // Not isolated: an attempt that was cancelled may outlast the event loop.
     package nonisolated func connect(
@@ -23,12 +23,12 @@ extension Relay: PeerRoutes {
         if ownedLinks.neighbours.contains(node) {
             return try await attempt(.over(stream(toNeighbour: node), place: "node \(node)"))
         }
-        guard let way = ways[node], let site = way.stations.last?.site, site != own.site else {
+        guard let route = routes[node], let site = route.stations.last?.site, site != own.site else {
             return await trackDirect(try await attempt(.direct(within: nil)), isBulk: isBulk)
         }
         // Linked nodes have no shorter route than their link, and its heartbeats detect a failure much sooner.
-        if way.stations.count > 2, settings.proxy == nil, await mayGoDirectly(to: node, at: site, isBulk: isBulk) {
-            if let client = try? await attempt(.direct(within: way.roundTrip * 1.5 + .milliseconds(50))) {
+        if route.stations.count > 2, settings.proxy == nil, await mayGoDirectly(to: node, at: site, isBulk: isBulk) {
+            if let client = try? await attempt(.direct(within: route.roundTrip * 1.5 + .milliseconds(50))) {
                 return await trackDirect(client, isBulk: isBulk)
             }
             try Task.checkCancellation()
@@ -36,18 +36,18 @@ extension Relay: PeerRoutes {
         }
         var avoided: Set<NodeID> = []
         var failure: any Error = RPCFailure(.unavailable, "no link leads to site \(site)")
-        for _ in 0..<Self.wayLimit where !Task.isCancelled {
-            guard let way = await (avoided.isEmpty ? ways : map.routes(from: own, avoiding: avoided))[node] else {
+        for _ in 0..<Self.routeLimit where !Task.isCancelled {
+            guard let route = await (avoided.isEmpty ? routes : map.routes(from: own, avoiding: avoided))[node] else {
                 break
             }
             do {
-                let channel = try await stream(along: way, isBulk: isBulk)
+                let channel = try await stream(along: route, isBulk: isBulk)
                 return try await attempt(.over(channel, place: "node \(node) of site \(site)"))
-            } catch let refusal as RPCFailure where refusal.code == .forbidden && way.stations.count == 2 {
+            } catch let refusal as RPCFailure where refusal.code == .forbidden && route.stations.count == 2 {
                 throw refusal
             } catch { failure = error }
             // A gateway may send heartbeats and yet relay nothing.
-            avoided.formUnion(way.nodes.dropFirst())
+            avoided.formUnion(route.nodes.dropFirst())
         }
         try Task.checkCancellation()
         await note(node, isIndirect: false)
@@ -90,9 +90,12 @@ extension Relay: PeerRoutes {
     }
 
     package nonisolated func send(_ datagram: [UInt8], to node: NodeID) -> Bool {
-        guard let way = ways[node]?.nodes, way.count > 1 else { return false }
-        let message = WireLinkDatagram.with { ($0.way, $0.sealed) = (way.map(\.rawValue), Data(datagram)) }
-        eventLoop.execute { self.assumeIsolated { $0.link(to: way[1])?.send(.datagram(message)) } }
+        guard let route = routes[node]?.nodes, route.count > 1 else { return false }
+        let message = WireLinkDatagram.with { 
+$0.way = route.map(\.rawValue)
+$0.sealed = Data(datagram)
+ }
+        eventLoop.execute { self.assumeIsolated { $0.link(to: route[1])?.send(.datagram(message)) } }
         return true
     }
 

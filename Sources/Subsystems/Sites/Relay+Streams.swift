@@ -20,7 +20,7 @@ final class Segment {
     let confirmed: EventLoopPromise<Void>
     var channel: (any Channel)?
     /// The whole route; set only on the node that opened the stream.
-    var way: SourceRoute?
+    var route: SourceRoute?
     var isOpen = false
 
     init(_ ticket: [UInt8], on link: Link, isBulk: Bool) {
@@ -48,9 +48,9 @@ extension Relay {
     private static let datagramByteLimit = 16 << 10
 
     /// Opens a raw connection to the RPC server of a route's last node; throws `RPCFailure`.
-    func stream(along way: SourceRoute, isBulk: Bool) async throws -> any Channel {
-        let segment = try extend(way.nodes.map(\.rawValue), to: way.nodes[1], over: link(to: way.nodes[1]), isBulk: isBulk)
-        segment.way = way
+    func stream(along route: SourceRoute, isBulk: Bool) async throws -> any Channel {
+        let segment = try extend(route.nodes.map(\.rawValue), to: route.nodes[1], over: link(to: route.nodes[1]), isBulk: isBulk)
+        segment.route = route
         return try await segment.opened()
     }
 
@@ -61,25 +61,29 @@ extension Relay {
         return try await extend([own.node.rawValue, node.rawValue], to: node, over: link, isBulk: false).opened()
     }
 
-    private func extend(_ way: [String], to next: NodeID, over link: Link?, isBulk: Bool) throws -> Segment {
+    private func extend(_ route: [String], to next: NodeID, over link: Link?, isBulk: Bool) throws -> Segment {
         guard let link else { throw RPCFailure(.unavailable, "\(own.node) has no link to \(next)") }
         let segment = try begin(SecureRandom.bytes(Greeting.ticketByteCount), on: link, isBulk: isBulk)
-        link.send(.open(.with { ($0.ticket, $0.way, $0.isBulk) = (Data(segment.ticket), way, isBulk) }))
+        link.send(.open(.with { 
+$0.ticket = Data(segment.ticket)
+$0.way = route
+$0.isBulk = isBulk
+ }))
         return segment
     }
 
     /// Validates a route that arrived over a link, and returns its next node; nil if it ends here.
     ///
     /// A route names nodes and follows existing links, so nobody can make a gateway connect to an arbitrary address.
-    private func next(on way: [String], from link: Link) throws -> NodeID? {
-        guard way.count <= SourceRoute.nodeLimit, Set(way).count == way.count, way.allSatisfy(isLabel),
-            let position = way.firstIndex(of: own.node.rawValue), position > 0, way[position - 1] == link.peer.node.rawValue
+    private func next(on route: [String], from link: Link) throws -> NodeID? {
+        guard route.count <= SourceRoute.nodeLimit, Set(route).count == route.count, route.allSatisfy(isLabel),
+            let position = route.firstIndex(of: own.node.rawValue), position > 0, route[position - 1] == link.peer.node.rawValue
         else { throw RPCFailure(.invalid, "that is not a route from \(link.peer.node) through \(own.node)") }
-        let isLast = position == way.count - 1
+        let isLast = position == route.count - 1
         guard isLast || own.isGateway && !isUplink(link), position == 1 || link.peer.isGateway else {
             throw RPCFailure(.forbidden, "only gateways relay")
         }
-        return isLast ? nil : NodeID(rawValue: way[position + 1])
+        return isLast ? nil : NodeID(rawValue: route[position + 1])
     }
 
     /// Handles a request for a stream: extends it to the next node, or hands it to the RPC server.
@@ -99,7 +103,10 @@ extension Relay {
                 }
                 link.send(.opened(.with { $0.ticket = request.ticket }))
             } catch {
-                link.send(.opened(.with { ($0.ticket, $0.refusal) = (request.ticket, "\(error)") }))
+                link.send(.opened(.with { 
+$0.ticket = request.ticket
+$0.refusal = "\(error)"
+ }))
                 // Closing the first segment here could overtake the refusal, so the peer or the timeout closes it.
                 made.first?.isOpen = false
                 for segment in made.dropFirst() { end(segment, "\(error)") }

@@ -62,7 +62,7 @@ package actor Relay {
 
     /// The state that other threads read without entering the actor.
     struct Shared {
-        var ways: [NodeID: SourceRoute] = [:]
+        var routes: [NodeID: SourceRoute] = [:]
         var owned = OwnedLinks()
         var receive: (@Sendable ([UInt8], NodeID) -> Void)?
         var seedProblems: [String] = []
@@ -119,7 +119,7 @@ package actor Relay {
     var unpaced: [ObjectIdentifier: (site: SiteID, client: RPCClient)] = [:]
 
     nonisolated var settings: RelaySettings { dialler.settings }
-    nonisolated var ways: [NodeID: SourceRoute] { shared.withLock { $0.ways } }
+    nonisolated var routes: [NodeID: SourceRoute] { shared.withLock { $0.routes } }
 
     /// Makes the relay of the node that the TLS contexts identify; it does nothing before `start`.
     package init(
@@ -169,7 +169,7 @@ package actor Relay {
             updateRoutes()
         }
         for (site, client) in unpaced.values where limit(to: site) != nil {
-            guard let node = client.peer.node, ways[node] != nil else { continue }
+            guard let node = client.peer.node, routes[node] != nil else { continue }
             Task(name: "relay.limit") { await client.close() }
         }
         if eventLoop.uptime - prunedAt >= .seconds(1) {

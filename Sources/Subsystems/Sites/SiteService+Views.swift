@@ -39,7 +39,7 @@ extension SiteService {
 
     private func summary(of site: SiteID, _ stations: [Station]) async -> WireSiteSummary {
         let state = await replica.state
-        let ways = relay?.ways ?? [:]
+        let routes = relay?.routes ?? [:]
         var summary = WireSiteSummary()
         summary.site = site.rawValue
         summary.nodeCount = UInt32(stations.count)
@@ -54,9 +54,9 @@ extension SiteService {
         summary.state = site == own.site ? "here" : "reached"
         guard site != own.site else { return summary }
         let live = stations.filter { state.node($0.node)?.state.isLive == true }
-        if let way = stations.compactMap({ ways[$0.node] }).min(by: { $0.roundTrip < $1.roundTrip }) {
-            summary.roundTripSeconds = way.roundTrip.inSeconds
-            summary.through = way.sitesBetween
+        if let route = stations.compactMap({ routes[$0.node] }).min(by: { $0.roundTrip < $1.roundTrip }) {
+            summary.roundTripSeconds = route.roundTrip.inSeconds
+            summary.through = route.sitesBetween
         } else if let time = await roundTrip(toAnyOf: Array(live.prefix(8))) {
             summary.roundTripSeconds = time.inSeconds
         } else {
@@ -97,9 +97,9 @@ extension SiteService {
     /// Finds the node with this name, or else the nearest gateway of the site with this name.
     private func resolve(_ name: String) async throws -> Station {
         let all = await stations()
-        let ways = relay?.ways ?? [:]
+        let routes = relay?.routes ?? [:]
         func rank(_ station: Station) -> (Int, Int, Duration) {
-            (ways[station.node] == nil ? 1 : 0, station.isGateway ? 0 : 1, ways[station.node]?.roundTrip ?? .zero)
+            (routes[station.node] == nil ? 1 : 0, station.isGateway ? 0 : 1, routes[station.node]?.roundTrip ?? .zero)
         }
         let ofSite = all.filter { $0.site.rawValue == name }.min { rank($0) < rank($1) }
         guard let found = all.first(where: { $0.node.rawValue == name }) ?? ofSite else {
@@ -109,7 +109,8 @@ extension SiteService {
     }
 
     func trace(_ request: WireSiteTraceRequest) async throws -> WireSiteTraceReply {
-        let (from, to) = try await (resolve(request.from), resolve(request.to))
+        let from = try await resolve(request.from)
+let to = try await resolve(request.to)
         var reply = WireSiteTraceReply()
         reply.hops = [WireSiteHop(from)]
         reply.why = "Both ends are node \(from.node)."
@@ -187,7 +188,7 @@ extension Relay {
 
     /// Lists a site's links to other sites, without those of unreachable nodes, whose adverts are stale.
     fileprivate func links(of site: SiteID) -> [WireSiteLink] {
-        let stations = map.stations.filter { adverts[$0.node] != nil && ways[$0.node] != nil }
+        let stations = map.stations.filter { adverts[$0.node] != nil && routes[$0.node] != nil }
         return stations.flatMap { from in
             stations.filter { ($0.site == site) != (from.site == site) }.compactMap { advertisedLink(from, $0) }
         }
@@ -195,13 +196,13 @@ extension Relay {
 
     /// Describes the route in use, or else the best one; nil if there is none or the connection is direct.
     func trace(from: Station, to: Station, isConnected: Bool) -> WireSiteTraceReply? {
-        let used = segments.values.filter { !$0.isBulk }.compactMap(\.way).first { $0.stations.last == to }
-        let best = ways[from.node] == nil ? nil : map.routes(from: from)[to.node]
-        guard let way = isConnected ? used : best else { return nil }
+        let used = segments.values.filter { !$0.isBulk }.compactMap(\.route).first { $0.stations.last == to }
+        let best = routes[from.node] == nil ? nil : map.routes(from: from)[to.node]
+        guard let route = isConnected ? used : best else { return nil }
         var reply = WireSiteTraceReply()
-        reply.roundTripSeconds = way.roundTrip.inSeconds
+        reply.roundTripSeconds = route.roundTrip.inSeconds
         reply.hops = [WireSiteHop(from)]
-        for (last, next) in zip(way.stations, way.stations.dropFirst()) {
+        for (last, next) in zip(route.stations, route.stations.dropFirst()) {
             var how = last.site == next.site ? "within the site" : "over a silent link"
             if last.site != next.site, let link = advertisedLink(last, next) ?? advertisedLink(next, last) {
                 how = "\(link.from) dialled \(link.address)" + (link.throughProxy ? " through its proxy" : "")
@@ -210,15 +211,15 @@ extension Relay {
             reply.hops.append(WireSiteHop(next, map.roundTrip(from: last, to: next) ?? .zero, how: how))
         }
         reply.why =
-            way.nodes == best?.nodes
+            route.nodes == best?.nodes
             ? "It is the fastest route over the links that answer."
             : "It was the fastest route when the connection was made, and is kept while it works."
         let hasLink = links(of: from.site).contains { link in
             [link.from, link.to].contains { map.station(NodeID(rawValue: $0))?.site == to.site }
         }
-        if !hasLink, !way.sitesBetween.isEmpty {
+        if !hasLink, !route.sitesBetween.isEmpty {
             reply.why +=
-                " Sites \(from.site) and \(to.site) have no link, so it leads through \(way.sitesBetween.joined(separator: ", "))."
+                " Sites \(from.site) and \(to.site) have no link, so it leads through \(route.sitesBetween.joined(separator: ", "))."
         }
         return reply
     }
@@ -234,6 +235,9 @@ extension SourceRoute {
 extension WireSiteHop {
     fileprivate init(_ station: Station, _ time: Duration = .zero, how: String = "") {
         self.init()
-        (node, site, roundTripSeconds, self.how) = (station.node.rawValue, station.site.rawValue, time.inSeconds, how)
+        node = station.node.rawValue
+site = station.site.rawValue
+roundTripSeconds = time.inSeconds
+self.how = how
     }
 }

@@ -41,7 +41,8 @@ package struct SiteService: Sendable {
         var roster = Roster()
         var records = [NodeRecord]()
         while !Task.isCancelled {
-            let (status, nodes) = await (replica.status, replica.state.members)
+            let status = await replica.status
+let nodes = await replica.state.members
             if nodes != records {
                 records = nodes
                 let members = nodes.filter { $0.state != .left }

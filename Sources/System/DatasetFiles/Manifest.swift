@@ -96,7 +96,9 @@ package struct Manifest: Sendable {
         }
         let running = try RunningDigest()
         running.update(bytes)
-        (self.entries, self.bytes, digest) = (entries, bytes, running.text())
+        self.entries = entries
+self.bytes = bytes
+digest = running.text()
     }
 
     /// The bytes of all files.

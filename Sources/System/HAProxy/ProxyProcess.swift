@@ -117,8 +117,8 @@ package actor ProxyProcess {
     /// Ends the proxy and its connections, also if an earlier agent started it, and removes its files.
     package func stop() {
         detach()
-        if let master { try? Pidfd(of: master).signal(SIGTERM) }
-        try? FileSystem.removeAll(folder)
+        if let master { bestEffort("stop HAProxy") { try Pidfd(of: master).signal(SIGTERM) } }
+        bestEffort("delete HAProxy's files") { try FileSystem.removeAll(folder) }
         loaded = nil
         verdicts = [:]
     }
@@ -175,7 +175,7 @@ package actor ProxyProcess {
             let path = "\(certificateFolder)/\(host)"
             if let pem, verdicts[host]?.pem != pem {
                 let trial = folder + "/trial"
-                defer { for file in [".pem", ".cfg"] { try? FileSystem.removeAll(trial + file) } }
+                defer { for file in [".pem", ".cfg"] { bestEffort("delete a trial certificate") { try FileSystem.removeAll(trial + file) } } }
                 try FileSystem.writeAtomically(pem, to: trial + ".pem", mode: 0o600)
                 try FileSystem.writeAtomically(
                     "frontend trial\n  bind 127.0.0.1:1 ssl crt \(trial).pem\n",

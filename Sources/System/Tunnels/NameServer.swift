@@ -44,8 +44,8 @@ package actor Dnsmasq: NameServer {
     }
 
     package func stop() {
-        if let process { try? Pidfd(of: process).signal(SIGTERM) }
-        for file in [addressFile, processFile, hostsFile, hostsFile + ".next"] { try? FileSystem.removeAll(file) }
+        if let process { bestEffort("stop dnsmasq") { try Pidfd(of: process).signal(SIGTERM) } }
+        for file in [addressFile, processFile, hostsFile, hostsFile + ".next"] { bestEffort("delete dnsmasq's files") { try FileSystem.removeAll(file) } }
         served = nil
     }
 

@@ -11,7 +11,8 @@ package enum NetworkPrograms {
         var filter = FilterProgram.find("nft")
         var filterRemedy = ""
         do { _ = try await FilterProgram.run("nft", ["list", "tables"]) } catch {
-            (filter, filterRemedy) = (nil, "\(error)")
+            filter = nil
+filterRemedy = "\(error)"
         }
         let blocking = await SystemHostFirewall.blockingChain()
         return [

@@ -141,7 +141,8 @@ extension WireDatasetGrant {
         case .user(let name): user = name.rawValue
         case .account(let name): account = name.rawValue
         }
-        (access, untilUnixSeconds) = (grant.access.rawValue, grant.until?.seconds ?? 0)
+        access = grant.access.rawValue
+untilUnixSeconds = grant.until?.seconds ?? 0
     }
 }
 

@@ -272,7 +272,8 @@ extension [Manifest.Entry] {
 extension WireDatasetScanReply {
     fileprivate init(_ progress: Progress) {
         self.init()
-        (readBytes, totalBytes) = (UInt64(progress.done), UInt64(progress.total ?? 0))
+        readBytes = UInt64(progress.done)
+totalBytes = UInt64(progress.total ?? 0)
     }
 }
 

@@ -27,14 +27,20 @@ struct TransferHandler: Sendable {
         let now = service.now()
         if request.create { try await create(name, request, for: user) }
         let state = await replica.state
-        var order = WireDatasetOrder.with { ($0.name, $0.user) = (name.rawValue, user.rawValue) }
-        let (version, nodes): (DatasetVersion?, [NodeID])
+        var order = WireDatasetOrder.with { 
+$0.name = name.rawValue
+$0.user = user.rawValue
+ }
+        let version: DatasetVersion?
+let nodes: [NodeID]
         switch request.purpose {
         case .download:
             let read = try state.readableVersion(reference, for: user, at: now)
-            (version, nodes) = (read, try ranked(read.holders, within: read.sites, in: state))
+            version = read
+nodes = try ranked(read.holders, within: read.sites, in: state)
             try await propose(.readDataset(read.id, by: user, time: now))
-            (order.version, order.key) = (UInt32(read.id.number), try await key(read.content.origin, of: read.creator))
+            order.version = UInt32(read.id.number)
+order.key = try await key(read.content.origin, of: read.creator)
             if let failed = nodes.first(where: { $0.rawValue == request.failedNodes.last }) {
                 var complaint = order
                 complaint.verify = true
@@ -55,7 +61,8 @@ struct TransferHandler: Sendable {
                 throw RPCFailure(.conflict, "data set '\(name)' has no files; withdraw its versions by their numbers")
             }
             let sites = SiteRestriction.intersection(of: kept.map(\.sites))
-            (version, nodes) = (newest, try ranked(newest.holders, within: sites, in: state))
+            version = newest
+nodes = try ranked(newest.holders, within: sites, in: state)
         case .UNRECOGNIZED: throw RPCFailure(.unimplemented, "the leader does not know this transfer; upgrade it")
         }
         var reply = WireDatasetOpenReply()

@@ -30,7 +30,10 @@ extension DatasetContent.Origin {
     var wire: WireDatasetSource? {
         switch self {
         case .stored: nil
-        case .storage(let place, let login): .with { ($0.place, $0.login) = (place.description, login) }
+        case .storage(let place, let login): .with { 
+$0.place = place.description
+$0.login = login
+ }
         case .folder(let path): .with { $0.place = path }
         }
     }
@@ -39,7 +42,9 @@ extension DatasetContent.Origin {
 extension WireDatasetTransferReply {
     init(_ content: DatasetContent) {
         self.init()
-        (manifest, sizeBytes, fileCount) = (content.manifest, UInt64(content.size.rawValue), UInt64(content.fileCount))
+        manifest = content.manifest
+sizeBytes = UInt64(content.size.rawValue)
+fileCount = UInt64(content.fileCount)
     }
 
     init(_ name: DatasetID, _ version: DatasetVersion?) {
@@ -52,12 +57,17 @@ extension WireDatasetTransferReply {
 extension WireDatasetReadRequest {
     init(_ id: DatasetVersionID, for job: JobID?) {
         self.init()
-        (name, version, self.job) = (id.name.rawValue, UInt32(id.number), job?.rawValue ?? "")
+        name = id.name.rawValue
+version = UInt32(id.number)
+self.job = job?.rawValue ?? ""
     }
 
     var id: DatasetVersionID { DatasetVersionID(DatasetID(rawValue: name), Int(version)) }
 }
 
 extension Selection {
-    var wire: WireDatasetSelection { .with { ($0.bitmap, $0.offsetBytes) = (Data(bitmap), UInt64(offset)) } }
+    var wire: WireDatasetSelection { .with { 
+$0.bitmap = Data(bitmap)
+$0.offsetBytes = UInt64(offset)
+ } }
 }

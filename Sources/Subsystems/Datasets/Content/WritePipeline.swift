@@ -28,6 +28,7 @@ actor WritePipeline {
         }
         defer { flusher.cancel() }
         do { try await receive(pipeline) } catch {
+            // Write what has arrived, so that a retry resumes from there. The first error is the cause.
             try? await pipeline.finish()
             throw error
         }

@@ -1,5 +1,6 @@
 import ClusterModel
 package import ClusterState
+import LinuxSystem
 package import Tunnels
 
 /// Writes the cluster's firewall rules into this node's packet filter.
@@ -32,5 +33,5 @@ package actor FirewallPart: NetworkPart {
         try await filter.replace(FilterTable(Self.name, text))
     }
 
-    package func remove() async { try? await filter.remove(Self.name) }
+    package func remove() async { await bestEffort("remove the firewall rules") { try await filter.remove(Self.name) } }
 }

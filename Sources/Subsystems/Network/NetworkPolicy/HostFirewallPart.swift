@@ -1,5 +1,6 @@
 import ClusterModel
 package import ClusterState
+import LinuxSystem
 package import Tunnels
 
 /// Lets the cluster's packets through the machine's own firewall, which Docker and ufw set to drop forwarded packets.
@@ -40,6 +41,6 @@ package actor HostFirewallPart: NetworkPart {
 
     package func remove() async {
         allowed = nil
-        try? await firewall.allow([])
+        await bestEffort("remove the iptables rules") { try await firewall.allow([]) }
     }
 }

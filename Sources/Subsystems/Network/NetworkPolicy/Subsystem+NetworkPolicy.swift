@@ -97,10 +97,10 @@ private struct NetworkPolicyEndpoint: Sendable {
             throw RPCFailure(.invalid, "that date is too far away; use --until never")
         }
         var state = await replica.state
-        let fit = state.networkMembers.filter { $0.isGateway && $0.isLive && !$0.isDraining }.compactMap {
+        let candidates = state.networkMembers.filter { $0.isGateway && $0.isLive && !$0.isDraining }.compactMap {
             state.networkPolicy.entrance(at: $0.node)
         }
-        let chosen = request.gateway.isEmpty ? (fit.first(where: \.isPublic) ?? fit.first)?.node : nil
+        let chosen = request.gateway.isEmpty ? (candidates.first(where: \.isPublic) ?? candidates.first)?.node : nil
         try await propose(
             .addGuest(
                 name: request.name,

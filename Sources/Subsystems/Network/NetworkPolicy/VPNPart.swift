@@ -65,8 +65,8 @@ package actor VPNPart: NetworkPart {
     }
 
     package func remove() {
-        try? stop(but: nil)
-        try? context.kernel.setRoutes([], of: .guests)
+        bestEffort("remove the VPN interface") { try stop(but: nil) }
+        bestEffort("remove the VPN routes") { try context.kernel.setRoutes([], of: .guests) }
         applied = nil
     }
 
@@ -113,6 +113,7 @@ package actor VPNPart: NetworkPart {
     private func report(_ entrance: VPNEndpoint) {
         guard !exchange(&isReporting, with: true) else { return }
         Task(name: "network.entrance") {
+            // A later pass proposes it again for as long as the state lacks it.
             _ = try? await context.replica.propose(.networkPolicy(.reportEntrance(entrance)))
             try? await Task.sleep(for: .seconds(1))
             isReporting = false

@@ -80,7 +80,8 @@ package actor Paths: NetworkPart, Service {
     }
 
     private func start(_ relay: Relay) throws -> ProbeLoop {
-        let (wake, (ended, end)) = (try ThreadEvent(), AsyncStream<Never>.makeStream())
+        let wake = try ThreadEvent()
+let (ended, end) = AsyncStream<Never>.makeStream()
         let loop = try ProbeLoop(context.own.node, site: context.own.site, configuration, exitsChanged: wake) {
             relay.attach($0.bytes)
         }
@@ -112,7 +113,10 @@ package actor Paths: NetworkPart, Service {
         loop.state.withLock { $0.isEnded = true }
         wake.signal()
         for await _ in ended {}
-        keeperState.withLock { ($0.plan, $0.problem) = (nil, nil) }
+        keeperState.withLock { 
+$0.plan = nil
+$0.problem = nil
+ }
     }
 
     /// Waits for the agent's shutdown, and then gives other gateways time to switch paths.
@@ -133,7 +137,7 @@ package actor Paths: NetworkPart, Service {
         if wasRunning { relay.attach([]) }
         sites = [:]
         var set = TunnelSet(context.own.node, kernel: context.kernel, wireGuard: SystemWireGuard(context.kernel))
-        try? set.clear()
-        try? await filter.remove(SteeringTable.name)
+        bestEffort("remove the tunnels") { try set.clear() }
+        await bestEffort("remove the steering table") { try await filter.remove(SteeringTable.name) }
     }
 }

@@ -18,7 +18,8 @@ struct ProbeCipher {
         [NodeID: (key: [UInt8], sealing: AuthenticatedCipher, opening: AuthenticatedCipher, last: UInt64)] = [:]
 
     init(_ node: NodeID) throws {
-        (self.node, key) = (node, try SealingKey(secret: SecureRandom.bytes(SealingKey.byteCount)))
+        self.node = node
+key = try SealingKey(secret: SecureRandom.bytes(SealingKey.byteCount))
     }
 
     var publicKey: [UInt8] { key.publicKey }
