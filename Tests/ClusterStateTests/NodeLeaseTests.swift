@@ -61,7 +61,7 @@ struct NodeLeaseTests {
         #expect(authority.mayRun(at: at(8)))
     }
 
-    @Test func whatWaitsIsBounded() {
+    @Test func pendingGrantsAreBounded() {
         var authority = NodeLease(configuration: configuration)
         for number in 0..<10_000 {
             authority.granted(index: UInt64(number + 1), toRequestSentAt: at(Double(number) / 1000))
@@ -76,7 +76,7 @@ struct NodeLivenessTests {
     private let configuration = FencingConfiguration(partitionTimeout: .seconds(30), stopTime: .seconds(5))
     private let node = NodeID(rawValue: "n1")
 
-    @Test func anUnheardNodeCountsAsHeardWhenTheReignBegan() {
+    @Test func aNodesSilenceCountsFromTheStartOfTheTerm() {
         let liveness = NodeLiveness(configuration: configuration, term: Term(rawValue: 3), leadingSince: at(100))
         #expect(liveness.lastContact(with: node) == at(100))
         #expect(!liveness.mayBeDeclaredLost(node, siteTimeout: .zero, at: at(140)))

@@ -26,7 +26,7 @@ struct NodePlatformRecordTests {
         )
     }
 
-    @Test func aPlatformIsToldWhenAllNodesKnowWhatItIs() {
+    @Test func aPlatformIsRegisteredOnceAllNodesAreUpgraded() {
         var state = ClusterState()
         var told = Self.registration(speaks: 5)
         #expect(state.apply(.node(.registerNode(told))).refusal == nil)

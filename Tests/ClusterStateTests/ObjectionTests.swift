@@ -94,7 +94,7 @@ struct ObjectionTests {
         #expect(objection?.message.contains("n5 (0.6) and 2 more first") == true)
     }
 
-    @Test func whatALogMayHoldAsAcceptedIsAcceptedAgain() {
+    @Test func aCommandThatAnOldLogAcceptedIsStillAccepted() {
         let both = Self.submission { ($0.network, $0.checkpoint.spaceLimit) = (.init(), .gibibytes(1)) }
         for (version, command) in [(5, Command.job(.submit(both))), (6, .node(.registerNode(Self.withLargePages)))] {
             var bench = Self.cluster(7, version)

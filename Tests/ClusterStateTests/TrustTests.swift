@@ -37,7 +37,7 @@ struct TrustTests {
         #expect(bench.state.revocations.count == 1)
     }
 
-    @Test func whatHasExpiredIsForgotten() {
+    @Test func expiredRevocationsArePruned() {
         var bench = Bench()
         let revocation = Revocation(
             .certificate(serial: "1", issuer: "x"),
@@ -52,7 +52,7 @@ struct TrustTests {
         #expect(bench.state.revocations.isEmpty)
     }
 
-    @Test func ofTwoRotationsAtOnceOneIsTold() {
+    @Test func oneOfTwoConcurrentRotationsIsRefused() {
         var bench = Bench()
         func keyring(_ version: UInt64, _ byte: UInt8) -> Command {
             .trust(

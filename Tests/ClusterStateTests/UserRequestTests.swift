@@ -24,7 +24,7 @@ struct UserRequestTests {
         #expect(bench.refusal(command)?.message.contains("counts once") == true)
     }
 
-    @Test func aRefusedActLeavesNothing() {
+    @Test func aRefusedRequestChangesNothing() {
         var bench = Bench.running()
         let cancel = JobCommand.requestCancel(job: Bench.id(2), grace: .zero, by: Bench.user, time: Bench.at(5))
         #expect(bench.refusal(.attributed(.ofUser(act: Self.act(signed: 5), command: .job(cancel))))?.code == .notFound)
@@ -58,7 +58,7 @@ struct UserRequestTests {
     }
 
     /// The golden logs hold every command, so a new one has to be named here before a worker may say it.
-    @Test func whatAWorkerMayEverSay() throws {
+    @Test func aWorkerMaySendOnlyTheListedCommands() throws {
         var open: Set<String> = []
         for log in ["log-7.jsonl", "log-8.jsonl"] {
             let file = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "Stored/\(log)")

@@ -41,7 +41,7 @@ package enum NodeCommand: SubsystemCommand {
     package var safeVersion: Int {
         // Version 6 would drop the length of a page, and place memory where it cannot go on.
         if case .registerNode(let registration) = self, registration.platform?.largePageBytes != nil {
-            return max(StateFeature.hugePageSizes.version, requiredVersion)
+            return max(StateFeature.pageSizes.version, requiredVersion)
         }
         return requiredVersion
     }
@@ -138,7 +138,7 @@ package struct NodeRegistration: Sendable, Codable, Equatable {
         // On a single node the list raises the version.
         if reduced.gpuDevices != nil { reduced.speaks = max(speaks, StateFeature.gpuDevices.version) }
         if !StateFeature.gpuModels.exists(in: version) { reduced.gpus = nil }
-        if !StateFeature.hugePageSizes.exists(in: version) { reduced.platform?.largePageBytes = nil }
+        if !StateFeature.pageSizes.exists(in: version) { reduced.platform?.largePageBytes = nil }
         if !StateFeature.nodePlatforms.exists(in: version) { reduced.platform = nil }
         if !StateFeature.nodeNetworks.exists(in: version) { reduced.network = nil }
         return reduced

@@ -21,7 +21,7 @@ package enum StateFeature: Sendable {
     /// A job waits and retries when something blocks its restore.
     case waitingRestores
     /// A node registers the size of its huge pages.
-    case hugePageSizes
+    case pageSizes
 
     /// Commands name the user or node that they come from.
     case attributedCommands
@@ -129,7 +129,7 @@ package enum StateFeature: Sendable {
         case .checkpointCopies: 4
         case .nodeNetworks: 5
         case .migrations, .nodePlatforms, .sharedCheckpointData, .checkpointRelease: 6
-        case .waitingRestores, .hugePageSizes: 7
+        case .waitingRestores, .pageSizes: 7
         case .attributedCommands, .encryptedSecrets, .sites, .adaptiveElectionTimeout: 8
         case .parentJobs, .usageAccounting, .jobControl, .jobArchive, .snapshotParts, .quiescence, .gpuModels,
             .peerImages, .dumpsWithoutMaskedFolders:
