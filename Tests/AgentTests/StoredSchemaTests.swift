@@ -32,7 +32,7 @@ struct StoredSchemaTests {
         "listingOrder": ListingOrder.self,
         "serviceReport": ServiceReport.self,
         "recordPage": RecordPage.self,
-        "archiveParcel": ArchiveService.Parcel.self,
+        "archiveParcel": ArchiveService.TransferredJob.self,
         // What a node stores for itself.
         "provenance": ProvenanceRecord.self,
         "datasetNote": DatasetNote.self,

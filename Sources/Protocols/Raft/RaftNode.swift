@@ -135,7 +135,7 @@ package struct RaftNode: Sendable {
     }
 }
 
-// MARK: What can be asked
+// MARK: Queries
 
 extension RaftNode {
     /// The current term (Raft, section 5.1); not necessarily on disk yet.

@@ -24,7 +24,7 @@ extension Membership {
     /// local health.
     private static let alertPeriods: Int64 = 20
 
-    // MARK: Whom to probe
+    // MARK: Choosing targets
 
     private var isAlert: Bool { clock < alertUntil }
 

@@ -127,7 +127,7 @@ extension JobSpecification {
 extension AccessPolicy {
     /// Judges the job of a user who is no administrator.
     ///
-    /// - Returns: the account that the job is bound to for its life; nil when it needs none.
+    /// - Returns: the Unix user that the job is permanently bound to; nil when it needs none.
     package func admit(_ job: JobSpecification, of user: UserID) throws(AccessDenial) -> UnixUser? {
         guard isEnforced(.paths) || job.runsOnNodeFiles else { return nil }
         // With every other transport skopeo reads files or stores of the node, as root.

@@ -211,7 +211,7 @@ extension ClusterState {
             expires: login.time + provider.loginLifetime
         )
         try users.add(key)
-        // The limit on volumes must not keep anybody from logging in.
+        // The limit on volumes must not keep anybody from logging in; the first job that mounts the home retries.
         if role.permissions.contains(.run) { try? createHome(of: record.name, at: login.time) }
         let origin = login.address.isEmpty ? "" : " from \(login.address)"
         let what = "Logged in at \(provider.name)\(origin) with the role \(role), as \(key.kind) \(key.id)."

@@ -18,7 +18,7 @@ import SwiftProtobuf
 /// because a worker is not trusted to report other nodes' jobs.
 package actor ArchiveService: Service {
     /// The wire form of an archived job and its history.
-    private struct TransferredJob: Codable {
+    struct TransferredJob: Codable {
         var job: ArchivedJob
         var decisions: [NumberedDecision]
     }
