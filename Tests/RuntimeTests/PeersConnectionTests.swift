@@ -265,7 +265,7 @@ struct PeersConnectionTests {
             )
             let others = OtherNodes(facts, link: agents[0].link, timeout: Self.wait)
             let words = await others.statuses(of: agents[1...].map(\.node))
-            #expect(StatusHandler.Survey(words: words).expired == [agents[1].node])
+            #expect(StatusHandler.Survey(answers: words).expired == [agents[1].node])
         }
     }
 

@@ -46,9 +46,7 @@ extension JobRecord {
         let round = Int(tasks[position].round)
         return (tasks.rounds[round].child(index, round: round), index)
     }
-}
 
-extension JobRecord {
     /// The deadline of an array's tasks; the array itself has none.
     package var deadlineOfTasks: Timestamp? { tasks == nil ? nil : endOfObjective }
 
