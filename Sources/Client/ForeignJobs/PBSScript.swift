@@ -214,7 +214,7 @@ struct PBSScript {
             path += (options["t"] == nil ? "." : "-") + task
         }
         let parts = path.parts(between: "\0")
-        script.mountFolder(folderOf: parts[0])
+        script.mountFolder(containing: parts[0])
         return .init(
             word: Draft.word(path),
             shown: parts.joined(separator: "$GODWIT_TASK_INDEX"),

@@ -390,7 +390,7 @@ struct SlurmScript {
             if let value = known[letter] {
                 text += String(repeating: "0", count: max(0, width - value.count)) + value
             } else if let variable = late[letter] {
-                if word.isEmpty { script.mountFolder(folderOf: text) }
+                if word.isEmpty { script.mountFolder(containing: text) }
                 word +=
                     shellWord(text) + (width > 0 ? "\"$(printf %0\(width)d \"$\(variable)\")\"" : "\"$\(variable)\"")
                 let placeholder = Self.placeholders[variable].map { (width > 0 ? "*" : "") + $0 } ?? "*"
@@ -399,7 +399,7 @@ struct SlurmScript {
                 isFixed = isFixed && "AN".contains(letter)
             }
         }
-        if word.isEmpty { script.mountFolder(folderOf: text) }
+        if word.isEmpty { script.mountFolder(containing: text) }
         return .init(word: word + shellWord(text), shown: absolute(shown + text, from: script.folder), isFixed: isFixed)
     }
 }

@@ -16,7 +16,9 @@ package struct JobSecrets: Sendable {
     }
 
     /// The placeholder for a value that the caller may not see.
-    static let (hiddenValue, sealedValue) = ("(hidden)", "(sealed)")
+    static let hiddenValue = "(hidden)"
+    /// The placeholder for a value that cannot be decrypted because no voter answers.
+    static let sealedValue = "(sealed)"
 
     /// Whether the caller is the job's owner or an administrator; a node never sees the values.
     static func showsSecrets(of record: JobRecord?, to caller: PeerIdentity) -> Bool {
