@@ -204,7 +204,7 @@ struct SecretsTests {
         }
     }
 
-    @Test func `A node tells only its own key, and only one that can be sealed for`() async throws {
+    @Test func `A node may publish only its own public key, and only a valid one`() async throws {
         try await Self.with { bench in
             let (a, b) = (try await bench.agent("a"), try await bench.agent("b", seeds: ["a"]))
             let zeros = [UInt8](repeating: 0, count: 32).base64
@@ -259,7 +259,7 @@ struct SecretsTests {
         }
     }
 
-    @Test func `The only voter leaves the secrets to its heir`() async throws {
+    @Test func `The only voter passes the secrets to its successor`() async throws {
         try await Self.with { bench in
             let a = try await bench.agent("a")
             let job = try await Self.submit("one", to: a, on: "d")
@@ -271,7 +271,7 @@ struct SecretsTests {
         }
     }
 
-    @Test func `Who loses its vote loses its shares, on its disk too, and never has the next key`() async throws {
+    @Test func `A demoted voter loses its key shares, also on disk, and never gets the next key`() async throws {
         try await Self.with { bench in
             let a = try await bench.agent("a")
             let job = try await Self.submit("one", to: a, on: "a")
@@ -371,7 +371,7 @@ struct SecretsTests {
         return store
     }
 
-    @Test func `What stood plain beside an old agent is hidden from readers, and leaves all files when that is gone`()
+    @Test func `Plaintext kept for an old agent is hidden from readers, and erased when that agent is gone`()
         async throws
     {
         try await Self.with { bench in
@@ -464,7 +464,7 @@ struct SecretsTests {
         }
     }
 
-    @Test func `What is sealed opens only unchanged, for its recipient, its purpose and its job`() throws {
+    @Test func `A ciphertext decrypts only unchanged, and for its recipient, purpose and job`() throws {
         let (own, other) = (
             try SealingKey(secret: SecureRandom.bytes(32)), try SealingKey(secret: SecureRandom.bytes(32))
         )

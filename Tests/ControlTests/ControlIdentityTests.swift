@@ -97,7 +97,7 @@ struct ControlIdentityTests {
         }
     }
 
-    @Test func `What is no authority of this cluster is not trusted`() async throws {
+    @Test func `A certificate that is not a CA of this cluster is not trusted`() async throws {
         try await ControlBench.with { control in
             let moment = control.bench.time.now
             let stranger = try CertificateAuthority.create(cluster: ClusterID(rawValue: "swarm"), now: moment)

@@ -49,7 +49,7 @@ struct ControlPlacementTests {
         }
     }
 
-    @Test func ofAJobThatHasNoNodeOnlyTheLeaderSpeaks() async throws {
+    @Test func `Only the leader reports on a job without a node`() async throws {
         try await ClusterBench.with(["a", "b", "c"]) { _, agents in
             let request = WireJobSubmitRequest.with { request in
                 request.document = .text("{name: large, image: {rootfs: /r}, resources: {memory: 100GiB}}")

@@ -39,7 +39,7 @@ extension ControlServiceTests {
         }
     }
 
-    @Test func whoAsksForARestoreIsAnsweredWhenNoNodeCanTakeTheCheckpoint() throws {
+    @Test func `A restore request is answered when no node can take the checkpoint`() throws {
         var state = ClusterState()
         let id = JobID(rawValue: "job1aaaaaaaa")
         let time = Timestamp(seconds: 1_700_000_000)
@@ -86,7 +86,7 @@ extension ControlServiceTests {
         #expect(failure?.message.hasPrefix("'job' was restored and then ended: ") == true)
     }
 
-    @Test func aRestoreThatSomethingIsInTheWayOfIsAnsweredAndGoesOnLater() async throws {
+    @Test func `A blocked restore is answered, and continues later`() async throws {
         try await ControlBench.with { control in
             let id = try await control.running()
             try await control.bench.checkpoint(id, stops: true)
@@ -268,7 +268,7 @@ extension ControlServiceTests {
         }
     }
 
-    @Test func jobsAreNotHeldAtMoreThanTheirNodeHasTogether() async throws {
+    @Test func `Pinned allocations cannot exceed their node's capacity`() async throws {
         try await ControlBench.with { control in
             for name in ["one", "two"] { try await control.running(ControlBench.job(name)) }
             let all = control.bench.controller.settings.capacity.rawValue

@@ -18,7 +18,7 @@ import Transport
 
 /// Lists, watches, logs and status.
 extension ControlServiceTests {
-    @Test func aJobThatIsNotThereIsNamedWithTheClosestOne() async throws {
+    @Test func `An unknown job name gets the closest one as a suggestion`() async throws {
         try await ControlBench.with { control in
             try await control.running()
             let failure = await control.failure { _ = try await $0.call(.jobShow, .with { $0.job = .named("sovler") }) }
@@ -104,7 +104,7 @@ extension ControlServiceTests {
         }
     }
 
-    @Test func explanationsHoldTheDecisionsAndThePoints() async throws {
+    @Test func `An explanation has the history and the usage samples`() async throws {
         try await ControlBench.with { control in
             try await control.running()
             await control.bench.advance(12)
@@ -162,7 +162,7 @@ extension ControlServiceTests {
         }
     }
 
-    @Test func aCheckpointThatBeginsWhileAMoveIsAskedForIsWaitedFor() async throws {
+    @Test func `A migration request waits for a checkpoint that begins meanwhile`() async throws {
         try await ControlBench.with { control in
             let (bench, far) = (control.bench, NodeID(rawValue: "far"))
             let now = bench.time.now

@@ -22,7 +22,7 @@ import Transport
 struct ControlServiceTests {
     // MARK: Rights
 
-    @Test func whoMayOnlyReadChangesNothing() async throws {
+    @Test func `The read role changes nothing`() async throws {
         try await ControlBench.with { control in
             let id = try await control.running()
             let solver = WireJobReference.named("solver")
@@ -54,7 +54,7 @@ struct ControlServiceTests {
         }
     }
 
-    @Test func whoMayOnlyReadSeesEverything() async throws {
+    @Test func `The read role sees everything`() async throws {
         try await ControlBench.with { control in
             try await control.running()
             let solver = WireJobReference.named("solver")
@@ -104,7 +104,7 @@ struct ControlServiceTests {
         }
     }
 
-    @Test func aRepeatedSubmissionFindsItsJobAndHoldsNoRoom() async throws {
+    @Test func `A retried submission finds its job and reserves no capacity`() async throws {
         try await ControlBench.with { control in
             let request = WireJobSubmitRequest.document(
                 ControlBench.job("solver", "resources: {memory: 3GiB}\n"),
@@ -153,7 +153,7 @@ struct ControlServiceTests {
         }
     }
 
-    @Test func ofTwoSubmissionsAtOnceOnlyOneIsPromisedWhatIsLeft() async throws {
+    @Test func `Only one of two concurrent submissions is admitted to the remaining capacity`() async throws {
         try await ControlBench.with { control in
             // Each asks for 60 % of the node's two vCPUs.
             let more = "objective: {cpuTime: 120s, frame: 100s}\nresources: {cpus: 2}\n"
@@ -178,7 +178,7 @@ struct ControlServiceTests {
         }
     }
 
-    @Test func whatCanNeverRunHereIsRefused() async throws {
+    @Test func `A job that can never run on this node is refused`() async throws {
         try await ControlBench.with { control in
             let text = ControlBench.job("wide", "resources: {memory: 8GiB}\n")
             let failure = await control.failure { _ = try await $0.call(.jobSubmit, .document(text)) }
@@ -230,7 +230,7 @@ struct ControlServiceTests {
         }
     }
 
-    @Test func aDiskThatIsFullIsToldAndNothingIsAcknowledged() async throws {
+    @Test func `A full disk is reported, and nothing is acknowledged`() async throws {
         try await ControlBench.with { control in
             try await control.bench.store.failNextWrite(of: control.bench.replica)
             let failure = await control.failure { _ = try await $0.call(.jobSubmit, .document(ControlBench.job())) }

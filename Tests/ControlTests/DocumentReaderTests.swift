@@ -10,7 +10,7 @@ import Testing
 struct DocumentReaderTests {
     private static let shell = DocumentReader()
 
-    @Test func relativePathsStartWhereTheUserStood() throws {
+    @Test func `Relative paths start at the user's working directory`() throws {
         let text = "name: solver\nimage: {rootfs: ./root}\ncommand: [work]\n"
         let specification = try Self.shell.jobSpecification(Array(text.utf8), name: "j.yaml", baseFolder: "/home/ada")
         #expect(specification.image == .rootFolder(path: "/home/ada/root"))

@@ -66,7 +66,7 @@ struct OtherNodesTests {
         }
     }
 
-    @Test func `What a node has that is gone is said to be missing`() async throws {
+    @Test func `Data on an unreachable node is reported as missing`() async throws {
         try await ClusterBench.with(["a", "b", "c"]) { bench, agents in
             let (job, holder, key) = try await Self.elsewhere(agents)
             holder.host.end(key, .exited(code: 0))
@@ -84,7 +84,7 @@ struct OtherNodesTests {
         }
     }
 
-    @Test func `A status counts who answers now, and tells what is wrong anywhere`() async throws {
+    @Test func `A status counts the reachable nodes, and reports the problems of all`() async throws {
         try await ClusterBench.with(["a", "b", "c"]) { _, agents in
             func status(_ agent: ClusterAgent) async throws -> WireStatusReply {
                 try await agent.ask(.status, WireStatusRequest())
@@ -115,7 +115,7 @@ struct OtherNodesTests {
         }
     }
 
-    @Test func `The nodes that had a job are read from its history, and what one has of several stays is parted`() throws
+    @Test func `A job's nodes are read from its history, and repeated stays on a node are separated`() throws
     {
         func decision(_ kind: Decision.Kind, _ sentence: String, at seconds: Double = 0) -> Decision {
             var old = Decision(

@@ -45,7 +45,7 @@ extension ControlBench {
 /// Accounts, queues, reservations and acts on jobs, as users meet them.
 @Suite(.timeLimit(.minutes(5)))
 struct SharesTests {
-    @Test func `A job gets the terms of its account, and the remedies of refusals work`() async throws {
+    @Test func `A job gets its account's scheduling options, and the remedies of refusals work`() async throws {
         try await ControlBench.with { control in
             let lab = "name: 'lab' members: 'ada' quota {vcpus: 1 memory_bytes: 1e9} longest_run_seconds: 60"
             try await control.say("root", .accountSet, "account {\(lab)}")
@@ -82,7 +82,7 @@ struct SharesTests {
         }
     }
 
-    @Test func `A reservation breaks no earlier promise`() async throws {
+    @Test func `A reservation breaks no admitted deadline`() async throws {
         try await ControlBench.with { control in
             try await control.running(ControlBench.job("due", "objective: {cpuTime: 90s, frame: 100s}"))
             let now = control.bench.time.now.seconds
@@ -104,7 +104,7 @@ struct SharesTests {
         }
     }
 
-    @Test func `Acts reach the jobs that are chosen, and only the caller's`() async throws {
+    @Test func `Job control applies to the selected jobs, and only to the caller's`() async throws {
         try await ControlBench.with { control in
             try await control.running(ControlBench.job("runs", "labels: {p: x}\nlongestRun: 60s"))
             for (user, name) in [("ada", "a"), ("bo", "b"), ("ada", "many, array: 100")] {
@@ -133,7 +133,7 @@ struct SharesTests {
         }
     }
 
-    @Test func `Only an admitted deadline is a promise`() async throws {
+    @Test func `Only an admitted deadline is guaranteed`() async throws {
         try await ControlBench.with { control in
             let objective = "objective: {cpuTime: 10s, frame: 100s}"
             try await control.submit("ada", "name: one, \(objective)")
@@ -145,7 +145,7 @@ struct SharesTests {
         }
     }
 
-    @Test func `An agent ends a job in time whose shim does not`() async throws {
+    @Test func `The agent enforces a time limit if the shim does not`() async throws {
         try await ControlBench.with { control in
             let (bench, id) = (control.bench, try await control.running(ControlBench.job("a", "longestRun: 60s")))
             try await control.say("ada", .jobSteer, "verb: 'pause' jobs: 'a'")
@@ -184,7 +184,7 @@ struct SharesTests {
         }
     }
 
-    @Test func `A reservation that is over hinders no restart, and an array promises nothing`() async throws {
+    @Test func `An expired reservation blocks no restart, and an array gets no guarantee`() async throws {
         try await ControlBench.with { control in
             let now = control.bench.time.now.seconds
             let times = "start_unix_seconds: \(now + 50) end_unix_seconds: \(now + 99)"

@@ -76,7 +76,7 @@ struct WireJobsTests {
         #expect(over.wireSummary(status: nil, now: Self.start).address.isEmpty)
     }
 
-    @Test func aQueuedJobShowsWhoSubmittedItAndNothingThatIsNot() throws {
+    @Test func `A queued job shows its submitter and no runtime values`() throws {
         let summary = try Self.record(Bench.specification("solver")).wireSummary(status: nil, now: Self.start)
         #expect(summary.id == "job1aaaaaaaa")
         #expect(summary.name == "solver")
@@ -91,7 +91,7 @@ struct WireJobsTests {
         #expect(summary.node == "")
     }
 
-    @Test func aRunningJobShowsItsNewestReadingsAndTheWordOfThePolicy() throws {
+    @Test func `A running job shows its newest readings and its condition`() throws {
         let record = try Self.record(Self.urgent, Self.run(until: 0, consumed: .zero, exit: nil))
         var status = JobRuntimeStatus()
         status.condition = "underprogress"
@@ -206,7 +206,7 @@ struct WireJobsTests {
         return try M(serializedBytes: bytes)
     }
 
-    @Test func checkpointsDecisionsAndPointsKeepTheirNumbersThroughTheirBytes() throws {
+    @Test func `Checkpoints, decisions and samples survive encoding`() throws {
         let entry = CatalogEntry(
             generation: .init(rawValue: 3),
             taken: Self.start,

@@ -117,7 +117,7 @@ struct YAMLProblemTests {
         #expect(found?.message.contains("replace it by spaces") == true)
     }
 
-    @Test func whatCameFromAPageIsNamed() {
+    @Test func `Characters pasted from a web page are named`() {
         #expect(problem("```yaml\na: 1\n```\n")?.message.contains("remove them") == true)
         #expect(problem("{\n  // mine\n  \"a\": 1\n}\n")?.message == "line 2 begins with //; comments begin with #")
         #expect(problem("// mine\n{\n  \"a\": 1\n}\n")?.message.hasPrefix("line 1 begins with //") == true)

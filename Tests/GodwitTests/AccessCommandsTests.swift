@@ -4,7 +4,7 @@ import Testing
 
 /// `godwit access`.
 struct AccessCommandsTests {
-    @Test func whatIsHalfSaidIsNotSent() async {
+    @Test func `An incomplete command sends no request`() async {
         let agent = ScriptedAgent()
         let runs = await [
             execute("access", "open", agent: agent), execute("access", "close", "doors", agent: agent),

@@ -41,7 +41,7 @@ struct ClusterTests {
         #expect(verdict(3, of: 5) == "degraded")
     }
 
-    @Test func whoIsCutOffSaysSo() throws {
+    @Test func `A partitioned agent reports the partition`() throws {
         let reply = Scene.status { $0.health.leaderlessSeconds = 12 }
         let verdict = ClusterVerdict(reply, .reader())
         #expect(verdict.summary == "no leader")
@@ -63,7 +63,7 @@ struct ClusterTests {
         }
     }
 
-    @Test func whoIsShutOutIsNotWaitedFor() {
+    @Test func `A revoked node is not expected back`() {
         let reply = Scene.status {
             ($0.health.lostNodes, $0.health.suspectNodes) = (["knot", "ruff"], ["stint"])
             $0.health.revokedNodes = ["ruff", "stint"]
@@ -75,7 +75,7 @@ struct ClusterTests {
         #expect(ClusterVerdict(reply, .reader()).summary == "degraded")
     }
 
-    @Test func whoseCertificateHasExpiredIsNotToldToStart() {
+    @Test func `The remedy for an expired certificate is not to start the agent`() {
         let reply = Scene.status {
             ($0.health.votersAnswering, $0.health.silentVoters) = (2, ["ruff"])
             $0.health.suspectNodes = ["ruff", "stint"]
@@ -224,7 +224,7 @@ struct ClusterTests {
 
     // MARK: Nodes
 
-    @Test func theTimeOfASiteIsToldWithItsPrice() async throws {
+    @Test func `A site's partition timeout is shown with its consequence`() async throws {
         let reply = WireSiteSetReply.with {
             ($0.partitionTimeoutSeconds, $0.lossDelaySeconds, $0.waitsFor) = (300, 310, ["stint"])
         }
@@ -296,7 +296,7 @@ struct ClusterTests {
         #expect(bySerial.reason == "lost laptop")
     }
 
-    @Test func whatIsNoSubjectIsNotRevoked() async {
+    @Test func `An invalid subject is not revoked`() async {
         for wrong in ["ada", "bob", "user/", "deadbeef", "users/bob", "4f00112233445566778899zz"] {
             let agent = ScriptedAgent()
             let run = await execute("ca", "revoke", wrong, agent: agent)
@@ -307,7 +307,7 @@ struct ClusterTests {
         #expect(gone.status == .notFound && gone.diagnostics.contains("there is no node 'curlew'"))
     }
 
-    @Test func revocationsAreToldBack() async throws {
+    @Test func `Revocations are printed`() async throws {
         let list = await execute("ca", "revocations", agent: ScriptedAgent().answer(Scene.revocations))
         try expectGolden(list.output, "ca-revocations.txt")
         #expect(await execute("ca", "revocations").output == "nothing is revoked\n")

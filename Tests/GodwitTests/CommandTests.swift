@@ -140,7 +140,7 @@ struct CommandTests {
         #expect(run.output == "linpack was submitted, but cannot start: node node1 has no /data/in\n")
     }
 
-    @Test func whatHoldsUpACommandIsTold() async {
+    @Test func `A slow command shows what delays it`() async {
         let agent = ScriptedAgent()
             .answer(WireJobShowReply.with { $0.job.waitsFor = "Node n2, where it is, does not answer." })
             .answer(WireJobCancelReply.with { $0.state = "cancelled" })
@@ -218,7 +218,7 @@ struct CommandTests {
         )
     }
 
-    @Test func waitingEndsWithTheJobsFate() async {
+    @Test func `Waiting ends with the job's outcome`() async {
         func agent(_ state: String, _ message: String) -> ScriptedAgent {
             let agent = ScriptedAgent().answer(
                 WireJobSubmitReply.with { ($0.id, $0.name) = (Scene.linpack.id, "linpack") }
@@ -272,7 +272,7 @@ struct CommandTests {
         )
     }
 
-    @Test func theFateOfAJobIsToldThoughItsAgentHasGone() async {
+    @Test func `A job's outcome is reported although its agent has stopped`() async {
         let agent = ScriptedAgent().answer(WireJobSubmitReply.with { ($0.id, $0.name) = ("k3vq7m2xw5ab", "linpack") })
         var ended = Scene.linpack
         (ended.state, ended.endedUnixSeconds) = ("completed", noon + 49)
@@ -327,7 +327,7 @@ struct CommandTests {
         #expect(run.status == .unreachable && agent.requests(WireJobWatchRequest.self).count == 1)
     }
 
-    @Test func resizingTellsApartWhatToLeave() async throws {
+    @Test func `A resize request distinguishes the values to keep`() async throws {
         func request(_ arguments: String...) async throws -> WireJobResizeRequest {
             let agent = ScriptedAgent()
             #expect(await execute(["job", "resize", "x"] + arguments, agent: agent).status == .success)

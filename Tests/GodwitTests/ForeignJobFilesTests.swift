@@ -128,7 +128,7 @@ struct ForeignJobFilesTests {
         ),
     ]
 
-    @Test func whatCanBeSaidIsCarriedOver() async {
+    @Test func `Supported settings are converted`() async {
         for (cases, more) in [(Self.withImage, []), (Self.onNode, ["--image", "/"])] as [([Case], [String])] {
             for one in cases {
                 let run = await execute(["job", "convert", "-"] + more, input: one.file)

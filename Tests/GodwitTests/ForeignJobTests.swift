@@ -378,7 +378,7 @@ struct ForeignJobTests {
         #expect(run.status.rawValue == status && sent.count == (status == 0 ? 1 : 0))
     }
 
-    @Test func takesTheNextNameAndGivesWayToAnAccount() async throws {
+    @Test func `A converted job takes the next free name, and runs as the mapped Unix user`() async throws {
         var (list, running) = (WireJobListReply(), WireJobSummary())
         running.name = "train"
         list.jobs = [running]

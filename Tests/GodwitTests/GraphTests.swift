@@ -6,7 +6,7 @@ import Testing
 @testable import godwit
 
 struct GraphTests {
-    @Test func linesLeadToThoseThatWait() {
+    @Test func `The graph's lines lead to dependent jobs`() {
         let after: [[UInt32]] = [[], [0], [0], [1, 2], []]
         let graph = WireJobGraphReply.with {
             $0.jobs = after.map { some in .with { $0.after = some.map { from in .with { $0.from = from } } } }

@@ -86,7 +86,7 @@ struct SavedDocumentTests {
         #expect(LocalCalendar.reading(ofClock: clock, offset: Self.berlin) == reading)
     }
 
-    @Test func whatIsOddAboutAMomentIsSaid() throws {
+    @Test func `An ambiguous local time gets a warning`() throws {
         let autumn = try #require(WrittenMoment(text: "2026-10-25 02:30"))
         let (first, twice) = offset(of: autumn, .twice(first: 120, second: 60))
         #expect(first == 120 && twice.hasPrefix("2026-10-25 02:30:00 occurs twice"))

@@ -6,7 +6,7 @@ import Testing
 
 /// `godwit scale`.
 struct ScaleRenderingTests {
-    @Test func `Classes, machines, plan and story read as recorded`() throws {
+    @Test func `Classes, machines, plan and history read as recorded`() throws {
         var large = WireMachineClass()
         (large.name, large.provider, large.via, large.site) = ("large", "aws", ["gate"], "cloud")
         (large.vcpus, large.memoryBytes, large.maximum, large.options) = (16, 0x1p35, 20, ["type": "c7i.4xlarge"])

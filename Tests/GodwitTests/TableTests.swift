@@ -72,7 +72,7 @@ struct TableTests {
         try expectGolden(text(Presentation.reader(width: 80).historyLines(failed)), "job-explain-failed.txt")
     }
 
-    @Test func aStoryFoldsOnlyLongRunsOfOneKind() {
+    @Test func `A history merges only long runs of one kind`() {
         let iterations = (1...4).map { Scene.decision($0, 40, .iterationCompleted, "Iteration \($0) of 9.") }
         #expect(HistoryStep.steps(Array(iterations.dropLast()), style: .reader()).count == 3)
         #expect(HistoryStep.steps(iterations, style: .reader()).count == 1)
@@ -92,7 +92,7 @@ struct TableTests {
         )
     }
 
-    @Test func howTheMemoryCameAfterARestoreIsADetail() {
+    @Test func `Paging after a restore appears only in the full history`() {
         let restored = Scene.decision(1, 40, .restored, "Restored.", ["generation": 1])
         #expect(restored.matters(to: Scene.linpack))
         #expect(!Scene.decision(2, 40, .restored, "It ran again after 0.10 s.").matters(to: Scene.linpack))

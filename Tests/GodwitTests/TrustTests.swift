@@ -54,7 +54,7 @@ struct TrustTests {
         #expect(agent.requests(WireAuthorityRemoveRequest.self).map(\.force) == [true])
     }
 
-    @Test func aDelegateIssuesForNodesAndItsIdentitiesTrustOthersToo() async throws {
+    @Test func `An intermediate CA issues node identities that also trust other CAs`() async throws {
         let folder = try TemporaryFolder()
         let folders = try (0..<3).map { _ in try TemporaryFolder() }
         let (root, issuer, second) = (folders[0].path, folders[1].path, folders[2].path)
@@ -105,7 +105,7 @@ struct TrustTests {
         #expect(try folder.read("b.pem").split(separator: "-----BEGIN CERTIFICATE-----").count == 4)
     }
 
-    @Test func nodesGoForGood() async throws {
+    @Test func `Nodes are removed permanently`() async throws {
         let agent = ScriptedAgent().answer(WireNodeRemoveReply.with { $0.revoked = true })
         let removed = await execute("node", "remove", "ruff", "--revoke", "--force", agent: agent)
         #expect(removed.output == "ruff is no longer a node of the cluster, and its certificates are revoked\n")

@@ -48,7 +48,7 @@ import YAML
         #expect(report(.booting, listed: .failed("no host")) == .failed("no host"))
     }
 
-    @Test func `A list takes back what a list has said, and never that output was fetched`() {
+    @Test func `A listing replaces an earlier listing's report, but not that of an output fetch`() {
         var record = MachineRecord(NodeID(rawValue: "m-1"), of: "m", at: Self.now)
         record.power = .draining
         #expect(Inventory.merge(.suspended, into: .emptied(keeper: nil), of: record) == .emptied(keeper: nil))
@@ -89,7 +89,7 @@ import YAML
         #expect(try problem("kind: local\nsubnet: 10.0.0.0/24\nprogram: /usr/bin/true") == nil)
     }
 
-    @Test func `Words of administrators stay words in the text for cloud-init`() throws {
+    @Test func `Administrators' values are quoted in the text for cloud-init`() throws {
         let url = "https://example.org/a\"; reboot #.deb"
         let launch = Launch(className: "m", options: ["package": url], seeds: ["a:1", "b:2"], identity: "KEY\nCERT\n")
         let text = CloudInit.text(name: "m-1", launch)
