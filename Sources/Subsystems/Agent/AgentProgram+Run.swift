@@ -93,7 +93,15 @@ extension AgentProgram {
             logger.warning("node.marker.failed", metadata: ["error": "\(error)"])
         }
         let group = MultiThreadedEventLoopGroup(numberOfThreads: min(4, Machine.processorCount))
-        let agent = try await SystemAgent(configuration, base, engine: engine, criu: probed.facts.criu, inventory: inventory, monitor: monitor, group: group)
+        let agent = try await SystemAgent(
+            configuration,
+            base,
+            engine: engine,
+            criu: probed.facts.criu,
+            inventory: inventory,
+            monitor: monitor,
+            group: group
+        )
         watchdog?.observe { agent.hasLease }
         let departure = try await agent.run()
         agent.host.releaseHelpers()
