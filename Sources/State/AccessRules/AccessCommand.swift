@@ -1,23 +1,23 @@
 package import JobModel
 import StateCore
 
-/// Changes what administrators allow.
+/// Changes the security settings and allowlists.
 package enum AccessCommand: SubsystemCommand {
-    /// Closes gates, or opens them again; `by` is nil when a new cluster begins closed.
+    /// Enforces (`closed`) or relaxes security settings; `by` is nil for the defaults of a new cluster.
     ///
     /// `startsPrivate` enforces `privacy` in a new cluster without raising its version, so that 0.4.0 can still join.
     case setGates([SecuritySetting], closed: Bool, by: UserID?, time: Timestamp, startsPrivate: Bool? = nil)
-    /// Allows a path, instead of what was said of it for the same user.
+    /// Allows a host path, replacing the entry for the same path and user.
     case allowPath(AllowedPath, by: UserID, time: Timestamp)
-    /// Takes back what was said of a path for one user, or for all.
+    /// Removes the entry of a path for one user, or the entry for all users.
     case withdrawPath(String, user: UserID?, by: UserID, time: Timestamp)
-    /// Says which account a user's name stands for; nil for none.
+    /// Maps a user to a Unix user; nil removes the mapping.
     case setAccount(UnixUser?, user: UserID, by: UserID, time: Timestamp)
     /// Opens an address for forwarding, or closes it again.
     case setAddress(OpenAddress, isOpen: Bool, by: UserID, time: Timestamp)
-    /// Says which nodes may vote; empty for any.
+    /// Limits which nodes may be voters; empty allows all.
     case allowVoters([NodeID], by: UserID, time: Timestamp)
-    /// Says where files run that name no image.
+    /// Sets where batch scripts without an image run.
     case setScripts(ScriptRules, by: UserID, time: Timestamp)
     /// Allows host names or ports for routes, or withdraws that.
     case setClaim(RouteClaim, isAllowed: Bool, by: UserID, time: Timestamp)

@@ -8,7 +8,7 @@ extension AccessPolicy {
     /// By name.
     package var workspaceTemplates: [WorkspaceTemplate] { templates ?? [] }
 
-    /// Returns the message for the audit log, as does the next.
+    /// Stores a template, and returns the message for the audit log.
     mutating func store(_ template: WorkspaceTemplate) throws(Refusal) -> String {
         let others = workspaceTemplates.filter { $0.name != template.name }
         let limits = Self.templateLimits

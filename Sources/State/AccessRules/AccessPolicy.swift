@@ -1,19 +1,19 @@
 package import JobModel
 package import StateCore
 
-/// Something that earlier releases allowed, and that an upgraded cluster allows until an administrator closes it.
+/// A restriction that earlier releases lacked; an upgraded cluster has it only once an administrator enforces it.
 package enum SecuritySetting: String, Sendable, Codable, CaseIterable {
-    /// A user's act that reaches the leader without a signature, on the word of the agent that passed it on.
+    /// Refuses users' requests that another agent forwards to the leader without a signature.
     case unsignedActs
-    /// Any path of a node, for any job.
+    /// Limits jobs to the allowed host paths.
     case paths
-    /// Users with the submit role see each other's work, and share the nodes without limits.
+    /// Hides and isolates each user's work from other users with the submit role.
     case privacy
 
     /// The version of the state that all nodes must know before it can be changed.
     package var since: Int { self == .privacy ? StateFeature.privacy.version : StateFeature.attributedCommands.version }
 
-    /// What administrators call it.
+    /// The setting's name in the CLI.
     package var name: String {
         switch self {
         case .unsignedActs: "unsigned-acts"
@@ -23,11 +23,11 @@ package enum SecuritySetting: String, Sendable, Codable, CaseIterable {
     }
 }
 
-/// Where files of other systems run that name no image, and how batch scripts recover.
+/// Where batch scripts and other foreign job files without an image run, and how they recover.
 package struct ScriptRules: Sendable, Codable, Equatable {
-    /// What `image:` takes, or a folder with a root file system if it ends with a slash; nil for none.
+    /// The default image, or a folder with a root file system if it ends with a slash; nil for none.
     package var image: String?
-    /// Whether jobs may run among the node's own programs.
+    /// Whether jobs may use the node's own root file system in place of an image.
     package var runsOnNodes: Bool
     /// Whether `checkpoint.recovery` of Slurm and PBS scripts defaults to `restore`; nil rather than false.
     package var restores: Bool?
@@ -38,15 +38,15 @@ package struct ScriptRules: Sendable, Codable, Equatable {
     }
 }
 
-/// What administrators allow.
+/// The security settings and allowlists of a cluster.
 package struct AccessPolicy: Sendable, Codable, Equatable {
-    /// In the order of their declaration, without `privacy`: 0.4.0 could not read that name.
+    /// The enforced settings in declaration order, without `privacy`, whose name 0.4.0 cannot read.
     private var closedGates: [SecuritySetting] = []
     /// Whether `privacy` is enforced; nil when it is not.
     private var isPrivate: Bool?
-    /// Sorted by path, then by user.
+    /// The allowed host paths, sorted by path and then by user.
     package private(set) var paths: [AllowedPath] = []
-    /// By the names of users.
+    /// The Unix user of each user name.
     package private(set) var accounts: [String: UnixUser] = [:]
     /// The nodes that may vote, sorted; empty when any may.
     package private(set) var voters: [NodeID] = []
@@ -56,7 +56,7 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
     private var claims: [RouteClaim]?
     /// Left out of the stored form until it is set.
     private var retention: Duration?
-    /// Nil until an administrator says something.
+    /// Nil until an administrator sets them.
     package private(set) var scripts: ScriptRules?
 
     /// Sorted by scope; left out of the stored form until there is one.
@@ -68,7 +68,7 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
     /// Nil until an administrator sets it.
     private var rate: Int?
 
-    /// Most paths, most accounts, and most addresses.
+    /// The most entries in each list.
     package static let entryLimit = 2048
     /// Most bytes of a path.
     package static let pathLimit = 1024
@@ -76,7 +76,7 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
     /// Allows what earlier releases allowed.
     package init() {}
 
-    /// Whether what a gate stands for is refused.
+    /// Whether a security setting is enforced.
     package func isEnforced(_ setting: SecuritySetting) -> Bool {
         setting == .privacy ? isPrivate == true : closedGates.contains(setting)
     }
@@ -87,10 +87,10 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
     /// Relaxes `privacy` because a node has joined that cannot enforce it.
     package mutating func relaxPrivacy() { isPrivate = nil }
 
-    /// The account that a user's name stands for.
+    /// The Unix user that a user is mapped to.
     package func account(of user: UserID) -> UnixUser? { accounts[user.rawValue] }
 
-    /// Where users may forward to, the oldest first.
+    /// The addresses to which users may forward ports, oldest first.
     package var openAddresses: [OpenAddress] { addresses ?? [] }
 
     /// The host names and ports that users may claim, the oldest first.
@@ -102,7 +102,7 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
     /// Whether administrators let a node vote.
     package func mayVote(_ node: NodeID) -> Bool { voters.isEmpty || voters.contains(node) }
 
-    /// What an owned node needs of it to run the jobs of these users.
+    /// The part of the policy that an owned node needs to run the jobs of these users.
     package func restricted(to users: Set<UserID>) -> AccessPolicy {
         var policy = AccessPolicy()
         policy.closedGates = closedGates

@@ -6,7 +6,7 @@ package struct AllowedPath: Sendable, Codable, Hashable {
     package let path: String
     /// Whether a job may mount it for writing.
     package let isWritable: Bool
-    /// Whose jobs; nil means those of every user who has an account.
+    /// The user whose jobs may use it; nil means every user who has a Unix user.
     package let user: UserID?
 
     /// Takes the values as they are; the policy checks them.
@@ -19,15 +19,15 @@ package struct AllowedPath: Sendable, Codable, Hashable {
 
 /// A path as the kernel compares it: name by name and byte by byte.
 ///
-/// Strings would take two spellings of one letter for equal, and a slash with an accent for no slash.
+/// `String` would treat two Unicode spellings of a letter as equal, and miss a slash that has a combining accent.
 package struct NodePath: Sendable, Equatable {
-    /// From the root.
+    /// The path's components.
     package var names: [[UInt8]]
 
     /// Cuts a path at its slashes.
     package init(_ path: String) { names = path.utf8.split(separator: UInt8(ascii: "/")).map(Array.init) }
 
-    /// Whether the other is this one, or below it by names alone.
+    /// Whether the other path equals this one or is below it, without following symbolic links.
     package func contains(_ other: NodePath) -> Bool { other.isDirect && other.names.starts(with: names) }
 
     /// Whether one of the two contains the other.

@@ -2,7 +2,7 @@ package import JobModel
 
 /// A TCP port in the nodes' networks to which users who are no administrators may forward connections.
 package struct OpenAddress: Sendable, Codable, Hashable, CustomStringConvertible {
-    /// By its first address.
+    /// The network, without host bits.
     package let network: IPv4Prefix
     /// A TCP port.
     package let port: UInt16
@@ -16,9 +16,9 @@ package struct OpenAddress: Sendable, Codable, Hashable, CustomStringConvertible
         self.node = node
     }
 
-    /// Whether it lets a node connect there.
+    /// Whether this entry allows a node to connect to an address and port.
     ///
-    /// Services on a loopback trust whoever reaches them, so no wider network opens that by the way.
+    /// Loopback services trust every caller, so a wide network such as 0.0.0.0/0 does not include them.
     package func covers(_ address: IPv4Address, port: UInt16, from node: NodeID) -> Bool {
         port == self.port && self.node ?? node == node && network.contains(address)
             && (address.isUnicastHost || network.length >= 8)

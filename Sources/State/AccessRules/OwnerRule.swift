@@ -21,7 +21,7 @@ package struct OwnerRule: Sendable, Codable, Equatable {
 }
 
 extension AccessPolicy {
-    /// Who may bring nodes, by name.
+    /// The rules for owned nodes, sorted by user.
     package var ownerRules: [OwnerRule] { owners ?? [] }
 
     /// The rule for a user; nil when they may bring no nodes.
@@ -29,7 +29,7 @@ extension AccessPolicy {
         ownerRules.first { $0.user == user } ?? ownerRules.first { $0.user == nil }
     }
 
-    /// Whose jobs the nodes of a user take; nil when they may bring none.
+    /// The user and account whose jobs run on a user's nodes; nil if the user may have no nodes.
     package func owner(_ user: UserID) -> NodeOwner? {
         ownerRule(for: user).map { NodeOwner(user: user, account: $0.account) }
     }

@@ -2,7 +2,7 @@ import ClusterModel
 
 /// The parts of a `docker://` reference, with Docker's defaults.
 package struct RegistryName {
-    /// With the port, if one is written.
+    /// The registry's domain, with its port if the reference has one.
     package let domain: String
     /// The path below the domain, without a tag or digest.
     package let repository: String
@@ -12,7 +12,7 @@ package struct RegistryName {
     /// Where its API is served.
     package var host: String { domain == "docker.io" ? "registry-1.docker.io" : domain }
 
-    /// Nil for another transport, and for what no registry can have.
+    /// Returns nil for another transport or an invalid name.
     package init?(_ reference: String) {
         guard let text = URLParts(reference, scheme: "docker")?.afterScheme, !text.contains(".."),
             text.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || "._-/:@".contains($0)) })

@@ -1,14 +1,14 @@
 package import JobModel
 
-/// What of a node one job may use, and with whose rights; the leader and the job's node both judge by it.
+/// The host paths and the Unix user of one job; both the leader and the job's node check the job against it.
 package struct SecurityContext: Sendable, Hashable {
     /// Who submitted the job.
     package let user: UserID
     package let unixUser: UnixUser
     let paths: [AllowedPath]
-    /// Whether the user's name has come to stand for another account, or none, since the job was accepted.
+    /// Whether the user's mapping to a Unix user has changed since the job was accepted.
     var isOutdated = false
-    /// Whether administrators let jobs run among the node's own programs.
+    /// Whether jobs may use the node's own root file system.
     var mayRunOnNodeFiles = false
 
     /// `paths` are those that are allowed to this user.
@@ -18,7 +18,7 @@ package struct SecurityContext: Sendable, Hashable {
         self.paths = paths
     }
 
-    /// Refuses a job that names a path which is not allowed, or wants to be another than the account.
+    /// Refuses a job that uses a forbidden path, or asks for another Unix user or more capabilities.
     package func check(_ job: JobSpecification) throws(AccessDenial) {
         guard unixUser != .forOwnNodes else {
             throw AccessDenial(
@@ -61,7 +61,7 @@ package struct SecurityContext: Sendable, Hashable {
         }
     }
 
-    /// What a job among the node's own programs sees besides its mounts: all that is open to its user.
+    /// The allowed paths that a job on the node's root file system sees in addition to its mounts.
     package func openFolders(beside mounts: [JobSpecification.Mount]) -> [JobSpecification.Mount] {
         var open: [JobSpecification.Mount] = []
         for path in Set(paths.map(\.path)).sorted() where path != "/" && !mounts.contains(where: { $0.target == path })
@@ -72,7 +72,7 @@ package struct SecurityContext: Sendable, Hashable {
         return open
     }
 
-    /// Refuses a path that is not allowed; it is judged by its names, so a node asks again when it has followed links.
+    /// Refuses a path that is not allowed; this compares names only, so the node checks again after resolving links.
     package func check(_ path: String, isWritten: Bool) throws(AccessDenial) {
         let wanted = NodePath(path)
         let covering = paths.filter { NodePath($0.path).contains(wanted) }
@@ -90,7 +90,7 @@ package struct SecurityContext: Sendable, Hashable {
         )
     }
 
-    /// An administrator will paste it into a shell, and it is the user who chose it.
+    /// Quotes a path that a user chose, because an administrator will paste it into a shell.
     private static func quoted(_ path: String) -> String {
         if path.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || "/._-".contains($0)) }) { return path }
         return "'" + path.unicodeScalars.map { $0 == "'" ? #"'\''"# : String($0) }.joined() + "'"
@@ -101,7 +101,7 @@ package struct SecurityContext: Sendable, Hashable {
 package struct AccessDenial: Error, Equatable, CustomStringConvertible {
     /// What is missing, as a sentence.
     package let reason: String
-    /// Who can give it and how, as a sentence.
+    /// Who can allow it and how, as a sentence.
     package let remedy: String
 
     init(_ reason: String, remedy: String) {
@@ -118,14 +118,14 @@ extension JobSpecification {
         constraints.labels.contains(Label(key: NodeOwner.labelKey, value: user.rawValue))
     }
 
-    /// Whether files of the node show in its container, rather than a copy that was unpacked.
+    /// Whether the container sees host files directly, through a mount or its root folder.
     fileprivate var seesNode: Bool {
         if case .rootFolder = image { true } else { !mounts.isEmpty }
     }
 }
 
 extension AccessPolicy {
-    /// Judges the job of a user who is no administrator.
+    /// Checks the job of a user who is not an administrator.
     ///
     /// - Returns: the Unix user that the job is permanently bound to; nil when it needs none.
     package func admit(_ job: JobSpecification, of user: UserID) throws(AccessDenial) -> UnixUser? {
@@ -152,7 +152,7 @@ extension AccessPolicy {
         return unixUser
     }
 
-    /// Judges the import of a checkpoint by a user who is no administrator.
+    /// Checks the import of a checkpoint by a user who is not an administrator.
     package func admitImport(by user: UserID) throws(AccessDenial) {
         guard isEnforced(.paths) || isEnforced(.privacy) else { return }
         throw AccessDenial(
@@ -161,7 +161,7 @@ extension AccessPolicy {
         )
     }
 
-    /// What holds now for a job that was bound to an account.
+    /// The current security context of a job that was bound to a Unix user.
     package func securityContext(of user: UserID, boundTo unixUser: UnixUser) -> SecurityContext {
         guard unixUser != .forOwnNodes else { return SecurityContext(user: user, unixUser: unixUser, paths: []) }
         guard isEnforced(.paths) else {

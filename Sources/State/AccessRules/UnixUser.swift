@@ -1,16 +1,16 @@
-/// Whom a user's name stands for on the nodes: by numbers, since names may differ from node to node.
+/// The Unix identity that a user is mapped to, as numeric IDs because names may differ between nodes.
 package struct UnixUser: Sendable, Codable, Hashable, CustomStringConvertible {
-    /// Most further groups of one account.
+    /// The most supplementary groups.
     package static let groupLimit = 64
 
-    /// Stands in a job that uses paths of its submitter's own nodes, and gives it none of any other node.
+    /// A placeholder for a job that may use paths only on its submitter's owned nodes.
     package static let forOwnNodes = UnixUser(uid: UInt32(Int32.max), gid: UInt32(Int32.max))
 
-    /// As the nodes number their users.
+    /// The numeric user ID.
     package let uid: UInt32
     /// Its primary group.
     package let gid: UInt32
-    /// Further groups, sorted.
+    /// The supplementary groups, sorted.
     package let groups: [UInt32]
 
     /// Sorts the groups.
@@ -23,7 +23,7 @@ package struct UnixUser: Sendable, Codable, Hashable, CustomStringConvertible {
     /// Whether it is root, or in root's group.
     package var isRoot: Bool { numbers.contains(0) }
 
-    /// To the kernel the greatest number means "leave it as it is", which is root; runc takes 31 bits.
+    /// runc accepts 31 bits, and the kernel reads the largest ID as "unchanged", which would leave the job root.
     var isValid: Bool { groups.count <= Self.groupLimit && numbers.allSatisfy { $0 <= Int32.max } }
 
     private var numbers: [UInt32] { [uid, gid] + groups }

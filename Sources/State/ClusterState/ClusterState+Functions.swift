@@ -7,7 +7,7 @@ extension ClusterState {
         jobTable.function(named: name, of: owner)
     }
 
-    /// What the trigger of a function has made calls for.
+    /// The objects for which a function's trigger has already created calls.
     package func handledObjects(of function: JobID) -> HandledObjects { jobTable.handled[function] ?? HandledObjects() }
 
     /// The calls that failed and were neither replaced nor discarded, oldest first.

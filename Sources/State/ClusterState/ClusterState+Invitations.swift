@@ -35,7 +35,7 @@ extension ClusterState {
 
     /// Why the user who made an invitation may not grant it now; nil when they may.
     ///
-    /// The leader asks before it proposes, so that stored logs keep their effect.
+    /// The leader checks this before it proposes. A check in `apply` would change the effect of stored logs.
     package func refusal(ofMakerOf invitation: Invitation) -> Refusal? {
         let needed: UserRole = if case .ownedNodes = invitation.grant { .submit } else { .admin }
         if users.permissionLimit(of: invitation.by).allowRequests(of: needed.permissions) { return nil }
@@ -46,9 +46,9 @@ extension ClusterState {
         )
     }
 
-    /// Whether a user of this name has left a trace or has an open invitation.
+    /// Whether the state mentions a user of this name, or has an open invitation for one.
     ///
-    /// Users with certificates are in no list.
+    /// The state has no list of users with certificates, so this searches jobs, secrets and the audit log.
     package func knows(user: UserID, at time: Timestamp) -> Bool {
         let isInvited = invitations.all.contains { invitation in
             guard case .user(user, _) = invitation.grant else { return false }

@@ -15,7 +15,7 @@ extension ClusterState {
     /// What running jobs have used since their last usage records.
     package func openUsage(at time: Timestamp) -> [UsageRecord] { jobTable.openUsage(at: time, in: context) }
 
-    /// The same state with these records in the place of its own: a large one is stored in parts.
+    /// A copy of the state with other job records, used to store a large state in parts.
     package func replacingJobs(by jobs: [JobRecord]) -> ClusterState {
         var state = self
         state.jobTable.replaceJobs(by: jobs)
@@ -43,7 +43,7 @@ extension ClusterState {
     /// Jobs that only wait, by rising submission time.
     package var waitingJobs: JobSequence { jobs(in: .waiting) }
 
-    /// Those of them that have an objective.
+    /// The waiting jobs that have an objective.
     package var waitingDeadlineJobs: [JobRecord] { Array(jobs(in: .waitingDeadline)) }
 
     /// How many jobs only wait.
@@ -54,7 +54,7 @@ extension ClusterState {
         jobTable.jobs(in: group, after: sortKey)
     }
 
-    /// Shows the jobs of a group in the order of their submission, without the cost of copying their records.
+    /// Visits the jobs of a group in order of submission, without copying their records.
     package func visit(
         _ group: JobGroup,
         beyond sortKey: JobSortKey? = nil,
@@ -68,7 +68,7 @@ extension ClusterState {
     /// How many jobs are in a state.
     package func jobCount(in state: JobState) -> Int { jobTable.jobCount(in: state) }
 
-    /// The jobs that were stored or removed between two states, sorted; takes time for those, not for all.
+    /// The jobs that changed between two states, sorted; the cost depends only on the number of changes.
     package func changedJobs(since older: ClusterState) -> [JobID] { jobTable.changedJobs(since: older.jobTable) }
 
     /// The live job that keeps a user from giving a new job this name.
@@ -90,7 +90,7 @@ extension ClusterState {
     /// The job or task with a number; nil when the state does not have it.
     package func job(numbered number: JobNumber) -> JobRecord? { jobTable.job(numbered: number) }
 
-    /// How many more ended jobs the state has than it is to keep.
+    /// The number of ended jobs above the retention limit.
     package var surplusJobCount: Int { jobTable.surplusJobCount }
 
     /// How many jobs have not ended.
@@ -105,12 +105,12 @@ extension ClusterState {
     /// Every address that a job has or has asked for, and that nobody else may have.
     package var usedAddresses: Set<IPv4Address> { jobTable.usedAddresses }
 
-    /// What of a node a job may use now; nil for one that is bound to no account.
+    /// The Unix user and host paths that a job may use now; nil for a job without a Unix user.
     package func securityContext(of job: JobRecord) -> SecurityContext? {
         job.account.map { access.securityContext(of: job.submitter, boundTo: $0) }
     }
 
-    /// Says so when no node allows the capabilities of a job.
+    /// An error message if no node allows the Linux capabilities that a job adds.
     package func refusal(ofCapabilitiesOf job: JobSpecification) -> String? {
         let wanted = job.container.furtherCapabilities
         guard !wanted.isEmpty, nodes.allSatisfy({ job.container.capability(refusedBy: $0.labels) != nil }) else {
@@ -120,9 +120,9 @@ extension ClusterState {
             + "or ask an administrator to extend `limits.capabilities` of an agent."
     }
 
-    /// The longest grace that a job or one of its children names; nil when none names any.
+    /// The longest stop grace period of a job and its children; nil if none sets one.
     package func ownGrace(of job: JobRecord) -> Duration? {
-        // Tasks and turns are as their parent.
+        // Array tasks and scheduled runs inherit the grace period of their parent.
         let steps = job.role.hasDistinctChildren ? Array(jobs(in: .children(of: job.id))) : []
         return ([job] + steps).compactMap(\.specification.container.stopGrace).max()
     }
@@ -135,8 +135,9 @@ extension ClusterState {
         jobTable.job(submittedBy: user, withKey: key)
     }
 
-    /// Finds a job by the name of one that has not ended, by its identity, by the name of the newest ended one, by its
-    /// number, or by an identity's unambiguous beginning, in this order.
+    /// Finds the job that a user means by a name, ID or number.
+    ///
+    /// The order is: the name of a live job, an ID, the name of the newest ended job, a number, and a unique ID prefix.
     package func resolve(_ reference: String, for viewer: Viewer = .agent) throws(Refusal) -> JobRecord {
         try jobTable.resolve(reference, for: visibility(for: viewer))
     }
@@ -144,12 +145,12 @@ extension ClusterState {
     /// Jobs with a container on a node, or about to have one, by rising submission time: what a drain waits for.
     package func jobsLeft(on node: NodeID) -> [JobRecord] { jobTable.jobsLeft(on: node) }
 
-    /// The nodes that alone have the checkpoint with which a queued job waits; empty when one of them is there, or it
-    /// waits with none.
+    /// The unavailable nodes that hold the checkpoint which a queued job needs.
+    ///
+    /// It is empty if any holder is available, or if the job needs no checkpoint.
     package func absentHolders(for job: JobRecord) -> [NodeID] { jobTable.absentHolders(for: job, in: context) }
 
-    /// Why a job that has an address of its own cannot begin on a node that offers this; nil when it can, and for all
-    /// other jobs.
+    /// Why a job with its own IP address cannot start in a node's network; nil if it can, or has no address.
     package func addressObstacle(to record: JobRecord, on network: NodeNetwork?) -> String? {
         jobTable.addressObstacle(to: record, on: network)
     }

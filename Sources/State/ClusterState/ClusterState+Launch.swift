@@ -8,7 +8,7 @@ extension ClusterState {
         return (0..<member.specification.memberCount).compactMap { job(gang.child($0)) }
     }
 
-    /// Says so when no node offers the network or the devices that a job needs.
+    /// An error message if no node offers the network or the devices that a job needs.
     package func refusal(ofNetworkOf job: JobSpecification) -> String? {
         if job.memberCount > 1, job.network != nil, network.settings == nil, nodes.allSatisfy({ $0.network == nil }) {
             return "A job on several nodes needs the cluster network, which an administrator switches on with "

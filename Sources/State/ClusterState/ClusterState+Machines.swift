@@ -1,8 +1,9 @@
 package import JobModel
 
-// What the power of a machine means for its node.
+// Applies autoscaling commands, and keeps each node in step with the power state of its machine: a stopping machine is
+// drained, and a destroyed one leaves the cluster and loses its certificate.
 extension ClusterState {
-    /// The same state with these nodes in the place of those of their names, to ask what jobs would do with them.
+    /// A copy of the state with these nodes added or replaced, to simulate placement on planned machines.
     package func supposing(_ supposed: [(node: NodeRegistration, settings: ClassSettings)]) -> ClusterState {
         var copy = self
         let names = Set(supposed.map(\.node.node))
@@ -12,13 +13,13 @@ extension ClusterState {
         return copy
     }
 
-    /// Whether a node is a machine that nobody expects an answer of.
+    /// Whether a node is an autoscaled machine that is off, booting or stopping.
     package func isExpectedOffline(_ node: NodeID) -> Bool {
         machines[node].map { $0.power != .on && $0.power != .draining } ?? false
     }
 
     mutating func accept(_ command: MachineCommand) throws(Refusal) -> Acceptance {
-        // A refusal may come after the first change.
+        // Works on a copy, because a refusal may follow the first change.
         var next = self
         let acceptance = try next.execute(command)
         self = next
@@ -110,7 +111,7 @@ extension ClusterState {
                     try trustRecords.apply(.revoke(revocation), keys: &keys, neededKeys: { [] }, audit: &auditLog)
                 )
             } catch {
-                // A full list must not keep all machines on.
+                // A full revocation list must not prevent machines from stopping.
                 auditLog.add(machine: name, "The certificate of \(name) is not revoked. \(error)", at: time)
             }
             return
@@ -119,7 +120,7 @@ extension ClusterState {
         switch new?.power {
         case .draining, .stopping:
             acceptance.append(try accept(.drain(node: name, restartsJobs: false, by: author, time: time)))
-        // What somebody else has cordoned stays so.
+        // Only a power change uncordons the node, so an administrator's cordon otherwise stays.
         case .on where old != nil, nil where old?.power != .on:
             acceptance.append(try accept(.undrain(node: name, by: author, time: time)))
         default: break

@@ -1,6 +1,6 @@
 package import JobModel
 
-// What the cluster's network means for nodes and jobs.
+// Applies commands of the cluster network, and derives the addresses of nodes and jobs.
 
 extension ClusterState {
     /// The nodes that have an address in the network, by name.
@@ -26,7 +26,7 @@ extension ClusterState {
         }
     }
 
-    /// What a node's interfaces and routes follow from; nil while it has no part in the network.
+    /// The input for a node's interfaces and routes; nil while the node has no address in the network.
     package func networkPlan(of node: NodeID) -> NetworkPlan? {
         var plan = NetworkPlan(
             of: node,
@@ -57,7 +57,7 @@ extension ClusterState {
         return acceptance
     }
 
-    /// With what the node offers, if it begins a job and has no bridge that was made by hand.
+    /// Adds the node's network to a command that starts a job, unless the node has a manually configured bridge.
     func addressed(_ command: JobCommand) -> JobCommand {
         // Every site would route an address with a prefix of 32 bits to whoever names it.
         guard case .begin(let job, let node, let time, let named) = command,
@@ -85,10 +85,10 @@ extension ClusterState {
 }
 
 extension JobRecord {
-    /// Its address, if that is one of the cluster's network.
+    /// The job's IP address, if it is in the cluster network.
     package var routedAddress: IPv4Address? { address?.isRouted == true ? address?.address : nil }
 
-    /// Where packets for that address go: from the hand-over of a move on, to its destination.
+    /// The node to which the job's address is routed; after a migration's hand-over, the destination.
     package var placedAddress: PlacedAddress? {
         guard let routedAddress, let node else { return nil }
         var placed = PlacedAddress(address: routedAddress, node: node, job: id, name: networkName)

@@ -1,6 +1,6 @@
 package import JobModel
 
-// Rules, guests and names of the cluster's network.
+// Firewall rules, VPN clients and DNS names of the cluster network.
 extension ClusterState {
     /// The names below `godwit` as files of hosts(5): one for isolated containers, and one for everybody else.
     ///
@@ -36,7 +36,7 @@ extension ClusterState {
                 hidden = []
             }
             hidden += try namesByRules(of: job, in: plan, domain: domain)
-            // A reverse lookup gives the first name of an address, which must tell nothing.
+            // A reverse lookup returns the first name of an address, so that name must not reveal the job.
             let neutral = "\(address)".replacing(".", with: "-") + ".godwit"
             if !hidden.isEmpty { isolated += lines([neutral] + hidden, address, isRouted: isRouted) }
         }

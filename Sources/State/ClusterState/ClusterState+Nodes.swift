@@ -1,6 +1,6 @@
 package import JobModel
 
-// Which nodes there are. A command about a node changes its record first, then the jobs that depend on it.
+// Node membership. A command changes the node's record first, and then the jobs that depend on the node.
 extension ClusterState {
     /// Every node that is known, also those lost and left, by name.
     package var nodes: [NodeRecord] { nodeTable.all }
@@ -14,21 +14,21 @@ extension ClusterState {
     /// Whether it is a single node for which autoscaling starts no others.
     package var isStandalone: Bool { isSingleNode && machines.classes.isEmpty }
 
-    /// Whether a single node that now has this name is known under another, by its record or by its jobs.
+    /// Whether a single node's record or jobs still have an older name than this one.
     package func needsRename(to node: NodeID) -> Bool {
         isSingleNode && nodeTable[node] == nil && (!nodes.isEmpty || jobs.contains { $0.namesNode(otherThan: node) })
     }
 
-    /// What the jobs of a node hold of its GPUs.
+    /// The GPUs and GPU shares that are allocated to a node's jobs.
     package func gpuClaims(on node: NodeID) -> [GPUClaim] { jobTable.gpuClaims(on: node) }
 
     /// The record of a node.
     package func node(_ node: NodeID) -> NodeRecord? { nodeTable[node] }
 
-    /// The node that has a number in the Raft group; nil when none that is still of the cluster has it.
+    /// The node with a Raft member ID; nil if there is none, or it has left.
     package func node(withMember member: UInt64) -> NodeRecord? { nodeTable.node(withMember: member) }
 
-    /// A number for a new member of the Raft group that no node ever had.
+    /// A Raft member ID that no node has ever had.
     package var nextMember: UInt64 { nodeTable.lastMember &+ 1 }
 
     mutating func accept(_ command: NodeCommand) throws(Refusal) -> Acceptance {

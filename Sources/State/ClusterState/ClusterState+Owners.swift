@@ -1,8 +1,9 @@
 package import JobModel
 
-// Who may have owned nodes, and what those may do.
+// Owned nodes are machines that a user brings into the cluster. They are not trusted, so these rules limit who may have
+// them and what they may report.
 extension ClusterState {
-    /// Whose jobs the nodes of a user take.
+    /// The user and the account whose jobs run on a user's owned nodes.
     package func owner(_ user: UserID) -> NodeOwner { access.owner(user) ?? NodeOwner(user: user) }
 
     /// Why a user may have no owned nodes now; nil when they may.
@@ -28,7 +29,7 @@ extension ClusterState {
         return Refusal(.conflict, "User \(user) was revoked, and node \(node) with them. It needs a new invitation.")
     }
 
-    /// The registration with the account that the owner's rule names; that of a member stays as it is.
+    /// Checks the registration of an owned node and adds its owner's account; other registrations are unchanged.
     func admitted(_ registration: NodeRegistration) throws(Refusal) -> NodeRegistration {
         guard let user = registration.owner?.user else { return registration }
         guard registration.isProperlyOwned else {
@@ -52,7 +53,7 @@ extension ClusterState {
         return admitted
     }
 
-    /// Refuses what a member without a vote may say of its jobs, and an owned node may not.
+    /// Refuses the reports that a learner may send about its jobs, but an owned node may not.
     func require(_ command: Command, ofOwned node: NodeRecord) throws(Refusal) {
         let id: JobID
         switch command {
@@ -68,7 +69,7 @@ extension Command {
     /// How far ahead of the leader's clock that of an owned node may be.
     private static let clockTolerance = Duration.seconds(300)
 
-    /// Why an owned node may never say this, whichever jobs it has; nil when it may.
+    /// Why an owned node may never send this command, regardless of its jobs; nil if it may.
     package func refusal(fromOwned node: NodeID, at site: SiteID, now: Timestamp) -> Refusal? {
         // Later times would make the state forget and settle other users' work early.
         if let time, time > now + Self.clockTolerance {

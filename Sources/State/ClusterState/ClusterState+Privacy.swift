@@ -53,7 +53,7 @@ extension ClusterState {
 
     /// Whether an isolated job gets an address.
     ///
-    /// One would keep a portable job from its user's owned nodes, which are no part of the network.
+    /// An address would keep a portable job off its user's owned nodes, which are outside the cluster network.
     package func givesAddress(to job: JobSpecification, of user: UserID) -> Bool {
         network.settings != nil && !(job.isPortable && access.owner(user) != nil)
     }

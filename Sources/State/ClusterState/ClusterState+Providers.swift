@@ -1,8 +1,8 @@
 package import JobModel
 
-// Who helps to bring a machine about.
+// The agents that take part in starting a machine: they call its provider, issue its certificate and let it join.
 extension ClusterState {
-    /// The agents that administrators chose for a class, as far as they are there and have its provider.
+    /// The active agents that a machine class names and that have its provider.
     package func agents(for settings: ClassSettings) -> [NodeID] {
         settings.via.filter { name in
             guard let record = node(name), record.owner == nil || record.owner?.user == settings.owner else {
@@ -12,16 +12,16 @@ extension ClusterState {
         }
     }
 
-    /// The agents that can sign for a new machine, those of its site first; machines themselves are not asked.
+    /// The agents that can issue a new machine's certificate, those of its site first.
     package func issuers(for settings: ClassSettings) -> [NodeID] { issuers(near: settings.site) }
 
-    /// The agents that have an issuer, those of a site first.
+    /// The permanent nodes that have an intermediate CA, those of the given site first.
     package func issuers(near site: SiteID) -> [NodeID] {
         let all = members.filter { $0.state == .active && $0.isIssuer && $0.machineRank == nil }
         return (all.filter { $0.site == site } + all.filter { $0.site != site }).map(\.node)
     }
 
-    /// Where a new machine joins: at up to five nodes of its site that stay, gateways first.
+    /// The addresses at which a new machine joins; by default up to five permanent nodes of its site.
     package func seeds(for settings: ClassSettings) -> [String] {
         settings.join.isEmpty ? seeds(at: settings.site) : settings.join
     }

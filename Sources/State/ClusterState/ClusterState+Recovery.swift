@@ -1,13 +1,13 @@
 package import JobModel
 
-/// That the cluster began again from the log of one node, after a majority of its voters was lost for good.
+/// Records that the cluster was restarted from one node's log after a permanent loss of quorum.
 package struct Recovery: Sendable, Codable, Equatable {
-    /// Names the history from here on; never 0.
+    /// Identifies the history since this recovery; never 0.
     package var lineage: UInt64
-    /// Whose log it was.
+    /// The node whose log was used.
     package var node: NodeID
     package var time: Timestamp
-    /// The numbers of the other nodes that were there, sorted; they never speak again.
+    /// The Raft member IDs of the other live nodes, sorted; they are never accepted again.
     package internal(set) var formerMembers: [UInt64] = []
 
     /// Takes the values as they are.
@@ -19,19 +19,18 @@ package struct Recovery: Sendable, Codable, Equatable {
 }
 
 extension ClusterState {
-    /// Names the history that this state belongs to: 0 from the founding on, another number from each recovery on.
+    /// Identifies the history of this state: 0 for a new cluster, and a new number after each recovery.
     ///
-    /// Members of two histories must not hear each other: each side has acknowledged what the other does not know.
+    /// Members of different histories must not communicate, because each has acknowledged writes that the other lacks.
     package var lineage: UInt64 { recovery?.lineage ?? 0 }
 
-    /// Nodes of before the recovery that have not been declared lost since, by name: their right to run containers may
-    /// go on.
+    /// The nodes from before the recovery whose leases may still be valid, sorted by name.
     ///
-    /// While there is one, nobody may start a container: what the log of the one node says about where jobs are may be
-    /// out of date.
+    /// No container may start until all of them are declared lost, because the recovered log may not know where jobs
+    /// run.
     package var unsettledNodes: [NodeID] { nodes.filter(isUnsettled).map(\.node) }
 
-    /// Whether the right of a node of before the recovery may go on.
+    /// Whether a node from before the recovery may still hold a lease.
     package var isSettling: Bool { recovery != nil && nodeTable.all.contains(where: isUnsettled) }
 
     func isUnsettled(_ record: NodeRecord) -> Bool {
@@ -40,16 +39,15 @@ extension ClusterState {
         return record.owner == nil || record.since <= recovery.time
     }
 
-    /// Begins a new history in which only one node is there, with a new number.
+    /// Starts a new history whose only Raft member is the recovering node, under a new member ID.
     ///
-    /// No command, since nobody else is to apply it: it is done to the state that the new history begins with. The
-    /// other nodes stay as they are, until the leader has waited for as long as for any node that does not answer, and
-    /// declares them lost.
+    /// This is not a command, because it changes only the first snapshot of the new history. The other nodes keep their
+    /// records until the leader declares them lost after the usual timeout.
     package mutating func begin(_ recovery: Recovery, member: UInt64) {
         var recovery = recovery
         recovery.formerMembers = nodes.filter { $0.node != recovery.node && $0.state.isLive }.map(\.member).sorted()
         self.recovery = recovery
-        // Their uses and revocations may be among the writes that are lost.
+        // The lost writes may include uses and revocations of invitations and keys.
         invitations = InvitationTable()
         users.removeKeys { _ in true }
         // Forgotten jobs have left files with their numbers in the names, such as slurm-N.out.

@@ -1,12 +1,12 @@
 package import JobModel
 
-/// Seals what only voters may read; it concerns keys, nodes and jobs, and only a leader proposes it.
+/// Encrypts ("seals") secrets so that only voters can read them; only the leader proposes these commands.
 package enum SealingCommand: SubsystemCommand {
-    /// Says which key secrets are sealed with for a node, should it vote.
+    /// Publishes the public key with which secrets are encrypted for a node while it is a voter.
     case publishSealingKey(node: NodeID, member: UInt64, publicKey: String)
     /// Adds the next checkpoint key.
     case addSealedKey(number: UInt64, shares: [KeyShare], gossipKey: UInt16, time: Timestamp)
-    /// Says anew who can open a checkpoint key.
+    /// Replaces the set of voters that can decrypt a checkpoint key.
     case shareKey(number: UInt64, shares: [KeyShare])
     /// Replaces the values of a job's environment, plain or sealed.
     case sealEnvironment(job: JobID, environment: SealedEnvironment)
@@ -27,7 +27,7 @@ package enum SealingCommand: SubsystemCommand {
     package var time: Timestamp? { if case .addSealedKey(_, _, _, let time) = self { time } else { nil } }
 }
 
-/// The nodes' public sealing keys, and who has to erase what from its files.
+/// The nodes' public encryption keys, and which nodes must erase old secrets from their logs and snapshots.
 ///
 /// Erasures are numbered, so that an agent can note on its disk how far it has come.
 struct SealingRecords: Sendable, Codable, Equatable {
@@ -35,13 +35,13 @@ struct SealingRecords: Sendable, Codable, Equatable {
         var node: NodeID
         var member: UInt64
         var publicKey: String
-        /// When this node last lost a share.
+        /// The number of the erasure at which this node last lost a key share.
         var erasure = 0
     }
 
     var recipients: [Recipient] = []
     var lastErasure = 0
-    /// When a secret was last sealed that every agent had.
+    /// The number of the last erasure that concerns every agent, because a plaintext secret was encrypted.
     var erasureForAll = 0
 
     mutating func eraseEverywhere() {
@@ -58,7 +58,7 @@ struct SealingRecords: Sendable, Codable, Equatable {
 }
 
 extension ClusterState {
-    /// Whether new secrets are sealed for the voters; it stays so.
+    /// Whether new secrets are encrypted for the voters; once true, it stays true.
     package var sealsSecrets: Bool { keys.areSealed }
 
     /// Whether the private parts of new jobs are encrypted too.
@@ -67,21 +67,21 @@ extension ClusterState {
     /// The checkpoint key with a number; nil when there is none any more.
     package func checkpointKey(_ number: UInt64) -> CheckpointKey? { keys.all.first { $0.number == number } }
 
-    /// The public sealing key of a member of the Raft group; nil until it has told it.
+    /// The public encryption key of a Raft member; nil until the member has published it.
     package func sealingKey(of member: UInt64) -> String? {
         sealing.recipients.first { $0.member == member }?.publicKey
     }
 
-    /// The members that have told their key.
+    /// The members that have published their key.
     package var membersWithSealingKey: Set<UInt64> { Set(sealing.recipients.map(\.member)) }
 
-    /// The nodes that a key is sealed for, by name.
+    /// The nodes that can decrypt a key, sorted by name.
     package func openers(of key: CheckpointKey) -> [NodeID] {
         let recipients = key.recipients
         return sealing.recipients.filter { recipients.contains($0.publicKey) }.map(\.node).sorted()
     }
 
-    /// Rises whenever a node's older log and snapshots hold a secret that the state keeps from it; 0: never so far.
+    /// A counter that rises whenever a node's old log and snapshots hold a secret that it may no longer have.
     package func erasure(on node: NodeID) -> Int {
         max(sealing.erasureForAll, sealing.recipients.first { $0.node == node }?.erasure ?? 0)
     }
@@ -95,7 +95,7 @@ extension ClusterState {
             guard nodeTable.all.isEmpty || self.node(withMember: member)?.node == node else {
                 throw Refusal(.conflict, "Member \(member) is not node \(node); a node may report only its own key.")
             }
-            // Those of nodes that are forgotten go on this occasion.
+            // Also drops the keys of nodes that no longer have a record.
             sealing.recipients.removeAll { [nodeTable] in $0.node == node || nodeTable[$0.node] == nil }
             sealing.recipients.append(.init(node: node, member: member, publicKey: publicKey))
         case .addSealedKey(let number, let shares, let gossipKey, let time):

@@ -1,11 +1,11 @@
 import JobModel
 
-// What accounts, queues and labels mean for jobs and nodes.
+// Applies commands for accounts, queues, reservations and labels, and updates the affected nodes.
 extension ClusterState {
-    /// What the jobs of each account hold, and have held.
+    /// The current and past resource usage of each account.
     package var usage: UsageLedger { jobTable.usage }
 
-    /// Refuses what cannot be done to a job, as the command would.
+    /// Checks a job control operation without applying it.
     package func check(_ control: JobControl, for record: JobRecord) throws(Refusal) {
         try jobTable.check(control, for: record, shares: shares, in: context)
     }
@@ -15,7 +15,7 @@ extension ClusterState {
         case .removeQueue(let name, _, _): try requireUnused("queue", name) { $0.specification.scheduling.queue == name }
         case .removeAccountShare(let name, _, _):
             try requireUnused("account", name) { $0.shareAccount == name && $0.submitter.rawValue != name.rawValue }
-        // The jobs of an earlier one of that name would get into it, whatever their account.
+        // Jobs that name an earlier reservation of this name could use the new one, whatever their account.
         case .reserve(let new, _, let time) where shares.reservation(new.name).map({ $0.end > time }) != true:
             try requireUnused("reservation", new.name) { $0.specification.scheduling.reservation == new.name }
         default: break

@@ -1,15 +1,15 @@
 package import JobModel
 
-// What the settings of sites mean for nodes.
+// The partition timeouts and lease intervals that follow from the settings of sites.
 
 extension ClusterState {
     /// The sites of the nodes that have not left.
     package var knownSites: Set<SiteID> { Set(nodes.lazy.filter { $0.state != .left }.map(\.site)) }
 
-    /// How long a node lets its containers go on without a leader; zero is `cluster.partitionTimeout`.
+    /// How long a node keeps its containers running without a leader; zero means `cluster.partitionTimeout`.
     ///
-    /// Only the member that the state knows as live at that site has the site's time: leaders ask no other before they
-    /// lower it.
+    /// Only a live, registered member gets its site's timeout, because the leader waits for no other member's
+    /// confirmation before it lowers the timeout.
     package func timeout(keptBy node: NodeID, member: UInt64, at site: SiteID) -> Duration {
         guard let record = self.node(node), record.state.isLive, record.member == member, record.site == site else {
             return .zero
@@ -17,18 +17,18 @@ extension ClusterState {
         return sites[site].partitionTimeout.shorter
     }
 
-    /// Whether a node may announce a pause between its requests for the right to run.
+    /// Whether a node may renew its lease less often.
     ///
-    /// Not with jobs, which would end so much sooner in a partition; nor at another site than the leader's, whose cut
-    /// would be noticed later; nor before version 9, whose leaders would take it for silent.
+    /// A node with jobs may not, because they would stop sooner in a partition. Neither may a node outside the leader's
+    /// site, because a partition would be noticed later. Older leaders would consider the node silent.
     package func mayPause(_ node: NodeID, under leader: NodeID) -> Bool {
         guard has(.quiescence), let record = self.node(node), record.state == .active else { return false }
         return record.site == self.node(leader)?.site && count(of: .on(node)) == 0
     }
 
-    /// How long a leader must suppose that a node's containers go on; zero is `cluster.partitionTimeout`.
+    /// How long the leader must assume that a silent node's containers run; zero means `cluster.partitionTimeout`.
     package func timeout(supposedOf record: NodeRecord) -> Duration {
-        // A recovered log may not know what was settled last, nor every node.
+        // A recovered log may lack the latest timeout, and even some nodes.
         isUnsettled(record) ? sites.longestPartitionTimeout : sites[record.site].partitionTimeout.settled
     }
 

@@ -8,16 +8,16 @@ extension ClusterState {
     /// The present keyring; nil before the first.
     package var keyring: StoredKeyring? { trustRecords.keyring }
 
-    /// Authorities that are trusted beside the one that the cluster began with, oldest first.
+    /// The CAs that are trusted in addition to the cluster's root CA, oldest first.
     package var authorities: [TrustedAuthority] { trustRecords.authorities }
 
     /// What is revoked, oldest first.
     package var revocations: [Revocation] { trustRecords.revocations.all }
 
-    /// The entries of the audit that are kept, oldest first.
+    /// The retained audit entries, oldest first.
     package var audit: [AuditEntry] { audit(after: 0) }
 
-    /// Those behind a sequence number.
+    /// The audit entries after a sequence number.
     package func audit(after sequence: UInt64) -> [AuditEntry] { auditLog.entries(after: sequence) }
 
     /// The number of the newest audit entry.
@@ -47,13 +47,13 @@ extension ClusterState {
     /// Every checkpoint key, by number.
     package var checkpointKeys: [CheckpointKey] { keys.all }
 
-    /// The number of the checkpoint key that is to be made; nil when the newest one will do.
+    /// The number of the next checkpoint key; nil if no new key is needed.
     package func nextCheckpointKey(gossipKey: UInt16) -> UInt64? { keys.nextNumber(gossipKey: gossipKey) }
 
-    /// Keys that no checkpoint needs, and none that is under way can need.
+    /// The keys that no stored or ongoing checkpoint needs.
     package func surplusCheckpointKeys(at time: Timestamp) -> [UInt64] {
         var needed = jobTable.neededKeys().union(secrets.all.map(\.key))
-        // It opens the checkpoints that the recovered state does not know.
+        // This key decrypts the checkpoints that the recovered state does not know.
         if let recovery, let key = keys.all.last(where: { $0.time < recovery.time }) { needed.insert(key.number) }
         return keys.surplus(needed: needed, at: time)
     }

@@ -155,7 +155,7 @@ extension ClusterState {
         }
     }
 
-    /// Returns whether that is a change.
+    /// Disables or enables a user, and returns whether that changed anything.
     private mutating func set(_ name: UserID, isDisabled: Bool, by user: UserID) throws(Refusal) -> Bool {
         guard isLabel(name.rawValue) else { throw Refusal(.invalid, "A user's name has 1 to 63 of a-z, 0-9 and -.") }
         guard name != user || !isDisabled else {
@@ -244,7 +244,7 @@ extension ClusterState {
         return record
     }
 
-    /// Whether anything would come with a name: jobs, secrets, an account, a Unix user, paths or host names.
+    /// Whether a new user of this name would inherit jobs, secrets, an account, a Unix user, paths or host names.
     private func isTaken(_ name: UserID, at time: Timestamp) -> Bool {
         if volumes.all.contains(where: { $0.id.owner == name }) { return true }
         if has(.reservedGranteeNames), hasData(for: name) { return true }
@@ -263,7 +263,7 @@ extension ClusterState {
                     + "an administrator to check `godwit access login show`."
             )
         }
-        // Above all that were given out, since files of a user whose mapping was removed may still have that ID.
+        // Takes an ID above all assigned ones, because files of a removed user may still have that user's ID.
         let given = access.accounts.values.map(\.uid) + users.records.values.compactMap(\.assignedUID)
         let uid = given.filter(range.contains).max().map { $0 + 1 } ?? range.lowerBound
         guard range.contains(uid) else {

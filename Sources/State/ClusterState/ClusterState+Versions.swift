@@ -1,6 +1,6 @@
 import JobModel
 
-// What a cluster may do while its nodes run different programs.
+// Version checks for rolling upgrades, during which nodes run different releases.
 extension ClusterState {
     /// Whether the state's version includes a feature; the rules of the state ask this.
     package func has(_ feature: StateFeature) -> Bool { feature.exists(in: version) }
@@ -17,18 +17,18 @@ extension ClusterState {
 
     /// Why a command must not enter the log; nil when every live node reads it and applies it as this program does.
     ///
-    /// Whoever proposes it asks: the leader may be the older one, which cannot read it. The version never falls, so a
-    /// state that lags behind the log errs only towards objecting.
+    /// The proposing agent checks this, because the leader may be too old to read the command. The version never falls,
+    /// so a lagging replica can only refuse too much.
     package func objection(to command: Command) -> Refusal? { objection(toVersion: command.content.safeVersion) }
 
-    /// Who must be upgraded before something of this version is done; nil when nobody.
+    /// A refusal that names the nodes to upgrade before a version can be used; nil if there are none.
     package func objection(toVersion needed: Int) -> Refusal? {
         setsOwnVersion || needed <= version ? nil : upgradeNeeded(to: needed)
     }
 
     /// Whether the version rises with the first command that needs it, as a single node has nobody to wait for.
     ///
-    /// Earlier releases did so only without any record, and their logs must give the same state.
+    /// Earlier releases did so only without any node record, and their logs must give the same state.
     var setsOwnVersion: Bool { nodes.isEmpty || isSingleNode && version >= StateVersion.initial }
 
     /// The version that a node of this release registers with.
@@ -53,7 +53,7 @@ extension ClusterState {
         )
     }
 
-    /// The least that all live nodes know, unless it was more before.
+    /// Raises the version to the lowest one among the live nodes.
     mutating func raiseVersion() {
         let spoken = members.lazy.filter(\.state.isLive).map(\.speaks).min() ?? version
         version = max(version, spoken)

@@ -29,19 +29,20 @@ key.shares = key.shares.map { _ in [] }
 
     /// Whether an owned node gets the record of a job.
     ///
-    /// Where users reach it, it gets all jobs of its owner, since it keeps the files that they uploaded there. A
-    /// machine gets only what concerns it. `isKnown` says that the node has the record, which it then keeps.
+    /// A node that users connect to gets all jobs of its owner, because it stores the files that they uploaded there.
+    /// An autoscaled machine gets only its own jobs. `isKnown` means that the node already has the record, and so keeps
+    /// it.
     package func shows(_ job: JobRecord, toOwned node: NodeID, isKnown: Bool) -> Bool {
         guard let user = node.owner else { return false }
         let isNamed = job.isHeld(by: node) || job.catalog.contains { ($0.holders + $0.wantedCopies).contains(node) }
-        // It has to end a job of an account that it no longer serves.
+        // The node must be able to stop a job of an account that it no longer serves.
         if isNamed, self.node(node)?.owner != nil, job.state.mayHaveContainer { return true }
         guard job.submitter == user || job.shareAccount == owner(user).account else { return false }
         return isNamed || isKnown || job.submitter == user && machines[node] == nil
             || siblings(of: job).contains { $0.isHeld(by: node) }
     }
 
-    /// Changes a view as the leader says, and returns the jobs that changed.
+    /// Applies the leader's changes to a view, and returns the jobs that changed.
     package mutating func follow(_ changes: ViewChanges) -> [JobID] {
         let before = self
         if let rest = changes.rest {
@@ -53,7 +54,7 @@ key.shares = key.shares.map { _ in [] }
         return changes.isWhole ? changedJobs(since: before) : (changes.jobs.map(\.id) + changes.removed).sorted()
     }
 
-    /// Without what most commands change, and of which a view has nothing.
+    /// The state without jobs, audit log and replay cache, which change often and are not part of `view(for:)`.
     fileprivate var withoutWork: ClusterState {
         var state = self
         state.jobTable = JobTable(limits: limits)
@@ -65,9 +66,9 @@ key.shares = key.shares.map { _ in [] }
 
 /// What an owned node has to change in its view of the state.
 package struct ViewChanges: Sendable, Codable {
-    /// Whether jobs that are not named here go.
+    /// Whether this replaces all jobs of the view.
     var isWhole = false
-    /// All but the jobs; nil when that is as before.
+    /// The view without its jobs; nil if that is unchanged.
     var rest: ClusterState?
     var jobs: [JobRecord] = []
     var removed: [JobID] = []
@@ -76,7 +77,7 @@ package struct ViewChanges: Sendable, Codable {
     package var isEmpty: Bool { rest == nil && jobs.isEmpty && removed.isEmpty }
 }
 
-/// Finds what has changed for one owned node, at the cost of what has changed in the state.
+/// Computes the updates of one owned node's view, in time proportional to the changes of the state.
 package struct ViewFeed: Sendable {
     private let node: NodeID
     private let owner: UserID

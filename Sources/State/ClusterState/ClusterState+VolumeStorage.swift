@@ -38,7 +38,7 @@ extension ClusterState {
             )
         }
         let ids = Set(moved.map(\.id))
-        // It would go on writing the old folder.
+        // A running job would keep writing to the old folder.
         for job in jobs(mounting: ids) where job.role.isRunnable && job.state.mayHaveContainer || job.lease != nil {
             throw Refusal(
                 .conflict,

@@ -1,6 +1,6 @@
 package import JobModel
 
-// What volumes mean for jobs and nodes.
+// Applies volume commands, and binds jobs to the nodes and sites of their volumes.
 extension ClusterState {
     /// Binds a job to the nodes that have its volumes, and to the sites that their content is restricted to.
     package func admitVolumes(of job: JobSpecification, for user: UserID) throws(Refusal) -> JobSpecification {
@@ -129,7 +129,7 @@ extension ClusterState {
             if sites != job.specification.allowedSites {
                 jobTable.confine(job, to: sites, at: time, in: context, into: &acceptance)
             }
-            // One that has never started passes it on when it does.
+            // A job that has never started restricts its volumes only when it starts.
             guard id == first || job.node != nil || job.lease != nil else { continue }
             for written in job.writtenVolumes {
                 guard let volume = volumes[written], volume.sites != sites else { continue }

@@ -1,45 +1,44 @@
 import JobModel
 
-/// The state machine that all agents of a cluster agree on: jobs, their history in numbers, their checkpoints, nodes,
-/// and who is trusted.
+/// The replicated state machine of a cluster: jobs, checkpoints, nodes, users and trust.
 ///
-/// It changes only by `apply(_:)`, which reads no clock and draws no number: the same commands give the same state
-/// everywhere. A command that is refused changes nothing.
+/// It changes only through `apply(_:)`, which uses neither a clock nor randomness, so the same commands give the same
+/// state on every node. A refused command changes nothing.
 package struct ClusterState: Sendable, Equatable {
     /// The newest version of commands and stored state that this program knows; `init(from:)` refuses newer ones.
     package static let newestVersion = StateVersion.newest
-    /// The version that every node of a cluster knows: before it, a cluster had one node.
+    /// The first version that supported more than one node.
     package static let oldestVersion = StateVersion.oldest
     /// Versions of the stored form that `init(from:)` reads.
     static let readVersions = 1...newestVersion
 
     /// The version of commands and stored state that every node knows, so that a cluster is upgraded node by node.
     ///
-    /// The least that the live nodes know; it never falls. See `Command.requiredVersion`.
+    /// It is the lowest version among the live nodes, and never falls. See `StateFeature`.
     package internal(set) var version = oldestVersion
-    /// The version whose files every agent reads.
+    /// The newest version that an agent may use; a single node need not wait for others.
     package var usableStateVersion: Int { setsOwnVersion ? Self.newestVersion : version }
     var replayCache = ReplayCache()
     var jobTable = JobTable()
     var nodeTable = NodeTable()
-    /// What holds for sites and between them.
+    /// The settings of sites and of the links between them.
     package internal(set) var sites = SiteTable()
-    /// Who has which addresses in the cluster's network.
+    /// The address assignments of the cluster network.
     package internal(set) var network = NetworkTable()
-    /// Its rules and guests.
+    /// Firewall rules and VPN clients.
     package internal(set) var networkPolicy = NetworkPolicy()
     var trustRecords = TrustRecords()
-    /// What administrators allow.
+    /// Security settings and allowlists.
     package internal(set) var access = AccessPolicy()
     /// Accounts, queues and reservations.
     package internal(set) var shares = ShareTable()
-    /// Machines that come and go, and their classes.
+    /// Autoscaled machines and their classes.
     package internal(set) var machines = MachineTable()
     var keys = CheckpointKeys()
     var sealing = SealingRecords()
-    /// What users have stored for their jobs.
+    /// Users' encrypted secrets.
     package internal(set) var secrets = SecretTable()
-    /// Who may get a first certificate.
+    /// Invitations, with which new nodes and users get their first certificate.
     package internal(set) var invitations = InvitationTable()
     /// Login providers, their users, and the keys of tokens and sessions.
     package internal(set) var users = UserTable()
@@ -48,19 +47,19 @@ package struct ClusterState: Sendable, Equatable {
     /// Users' volumes, and their storage.
     package internal(set) var volumes = VolumeTable()
     var auditLog = AuditLog()
-    /// The last time that the cluster began again from one log; nil when it never did.
+    /// The last recovery from a lost quorum; nil if there was none.
     package internal(set) var recovery: Recovery?
 
     /// Knows no job.
     package init() {}
 
-    /// Changes the state, or refuses to.
+    /// Applies a command and all of its consequences, or refuses it and changes nothing.
     package mutating func apply(_ command: Command) -> Outcome {
         let before = version
         let required = command.requiredVersion
         // From here on no older agent can join.
         if setsOwnVersion, required >= StateVersion.firstRaisedByCommands { version = max(version, required) }
-        // Logs hold such commands from leaders that did not ask for an objection first.
+        // Older logs contain such commands, from leaders that did not check the version before they proposed.
         guard required <= version else { return .refused(upgradeNeeded(to: required)) }
         do throws(Refusal) {
             let lastEntry = auditLog.last
@@ -127,7 +126,7 @@ package struct ClusterState: Sendable, Equatable {
 
     private mutating func accept(_ command: JobCommand) throws(Refusal) -> Acceptance {
         var acceptance = try jobTable.apply(command, in: context)
-        // What else is over is forgotten together with the jobs.
+        // Other expired records are pruned together with the jobs.
         if case .prune(let time) = command {
             replayCache.prune(at: time)
             shares.prune(at: time)
@@ -159,7 +158,7 @@ extension ClusterState: Codable {
         // From version 10.
         case users, lastJobNumber, datasets, volumes
         case runNumbers, handledObjects, invitations
-        // Only after a recovery; a program that does not know it is not heard by the others then.
+        // Present only after a recovery; the other nodes then reject an agent that is too old to know it.
         case recovery
         // Once a job was archived.
         case lastArchived
@@ -214,7 +213,7 @@ extension ClusterState: Codable {
 
     package func encode(to encoder: any Encoder) throws {
         var container = encoder.container(keyedBy: CodingKeys.self)
-        // What came with a later version than that of the cluster cannot have been used yet.
+        // Features newer than the cluster's version are still unused, so older agents can read the snapshot.
         try container.encode(version, forKey: .formatVersion)
         try container.encode(limits, forKey: .limits)
         try container.encode(lastDecision, forKey: .lastDecision)

@@ -1,11 +1,11 @@
 package import JobModel
 
-/// Something that changes the cluster's state: one case for each capability.
+/// An entry of the replicated log, with one case for each subsystem.
 ///
-/// Times and identities are inside, so that every replay does the same. A command is made durable before anything that
-/// follows from it is done. Indirect, since each is handed on many times and the largest holds a whole job.
+/// A command contains all times and IDs that it needs, so every replay has the same result. It is durable before
+/// anything acts on it. The enum is indirect because commands are copied often, and the largest holds a whole job.
 package indirect enum Command: Sendable, Equatable {
-    /// One of the others, with whose it is.
+    /// Another command, with the user or node that it comes from.
     case attributed(AttributedCommand)
     case job(JobCommand)
     case flow(FlowCommand)
@@ -31,7 +31,7 @@ package indirect enum Command: Sendable, Equatable {
     case dataset(DatasetCommand)
     case volume(VolumeCommand)
 
-    /// What the capability's own rules are given.
+    /// The subsystem's own command.
     package var content: any SubsystemCommand {
         switch self {
         case .attributed(let command): command
@@ -61,7 +61,7 @@ package indirect enum Command: Sendable, Equatable {
         }
     }
 
-    /// How a command is read, by its stored name; two capabilities with the same name trap here.
+    /// The decoder for each stored name; this traps if two subsystems use the same name.
     private static let readers = Dictionary(
         uniqueKeysWithValues: [
             reading(Self.attributed), reading(Self.site),
@@ -79,11 +79,11 @@ package indirect enum Command: Sendable, Equatable {
     /// The version of the state below which this is refused when it is applied.
     package var requiredVersion: Int { content.requiredVersion }
 
-    /// When it was made; nil for what has no time of its own.
+    /// When the command was created; nil if it has no timestamp.
     package var time: Timestamp? { content.time }
 }
 
-// The stored form is that of the content alone, so a command can move to another capability and keep its bytes.
+// Only the content is stored, so a command can move to another subsystem and keep its bytes.
 extension Command: Codable {
     private typealias Reader = @Sendable (any Decoder) throws -> Command
 
@@ -121,9 +121,9 @@ extension Command: Codable {
 
 /// A command that only a newer program knows.
 ///
-/// A member that skipped it would hold another state than the others from then on, so who reads one from the log stops.
+/// An agent stops when it reads one from the log, because skipping it would make its state diverge.
 package struct UnknownCommand: Error, Sendable, Equatable, CustomStringConvertible {
-    /// As it is stored.
+    /// The command's stored name.
     package var name: String
 
     package var description: String {

@@ -13,7 +13,7 @@ extension ClusterState {
     /// How far the clock of a node may have been ahead of the one that made a recovery.
     private static let clockMargin = Duration.seconds(60)
 
-    /// Judges a checkpoint on a node's disk.
+    /// Decides whether a node keeps a checkpoint that is on its disk.
     ///
     /// `wasKnown` says whether this state has ever had the job; purged jobs leave no record, so the node remembers it.
     package func verdict(
@@ -26,7 +26,7 @@ extension ClusterState {
         guard let job = job(id) else { return wasKnown ? .deleted : .unknown }
         let entry = job.checkpoint(generation)
         if entry?.holders.contains(node) == true { return .wanted }
-        // A recovered state gives the numbers of the checkpoints that it has missed out again.
+        // A recovered state reuses the generation numbers of the checkpoints that it has missed.
         let mayBeMissed = recovery.map { taken < $0.time + Self.clockMargin } ?? false
         if let entry, entry.taken == taken || !mayBeMissed {
             if entry.wantedCopies.contains(node) { return .wanted }

@@ -43,7 +43,7 @@ package struct Dataset: Sendable, Codable, Equatable {
         self.sites = sites.flatMap { $0.isEmpty ? nil : Set($0).sorted() }
     }
 
-    /// The version that its name alone means.
+    /// The version that a reference without a number resolves to.
     package var newestUsable: DatasetVersion? { versions.last(where: \.isUsable) }
 
     /// The version with a number.
@@ -77,7 +77,7 @@ package struct DatasetGrant: Sendable, Codable, Equatable {
 
     package var grantee: Grantee
     package var access: DatasetAccess
-    /// Nil holds until it is revoked.
+    /// The expiry; nil means until the grant is revoked.
     package var until: Timestamp?
 
     package init(_ access: DatasetAccess, to grantee: Grantee, until: Timestamp? = nil) {
@@ -86,6 +86,6 @@ package struct DatasetGrant: Sendable, Codable, Equatable {
         self.until = until
     }
 
-    /// Whether its time is over.
+    /// Whether the grant has expired.
     package func isExpired(at time: Timestamp) -> Bool { until.map { $0 <= time } ?? false }
 }

@@ -17,7 +17,7 @@ package indirect enum DatasetCommand: SubsystemCommand {
     case expireDatasetGrants(time: Timestamp)
     /// The leader replaces the wanted holders of a version, and drops some holders.
     case placeDataset(DatasetVersionID, wanted: [NodeID], dropped: [NodeID])
-    /// A wanted holder has all of a version, or a node has not.
+    /// A node reports that it has received a complete version, or that it no longer has it.
     case holdDataset(DatasetVersionID, node: NodeID, isHeld: Bool)
     /// A node names the image that it runs a job with, for the job's provenance.
     case reportImage(job: JobID, digest: String)
@@ -55,7 +55,7 @@ package indirect enum DatasetCommand: SubsystemCommand {
     }
 }
 
-/// A version that a node has completely.
+/// A new version, which one node already stores completely.
 package struct NewDatasetVersion: Sendable, Codable, Equatable {
     package var content: DatasetContent
     package var holder: NodeID

@@ -3,9 +3,9 @@ package import StateCore
 
 /// What a node writes beside the files of a version, so that the version can be adopted if the state forgets it.
 package struct DatasetNote: Sendable, Codable, Equatable {
-    /// Without versions and grants.
+    /// The data set, without its versions and grants.
     package var dataset: Dataset
-    /// Without holders and readers.
+    /// The version, without its holders and readers.
     package var version: DatasetVersion
     /// The manifests of its inputs in their order, because a restored state gives version numbers out again.
     var inputManifests: [String] = []
@@ -38,7 +38,7 @@ extension Dataset {
         versions.contains { $0.created == note.version.created && $0.content == note.version.content }
     }
 
-    /// With the grants that its readers had at its removal, which still open the logs of their jobs.
+    /// The data set as if it were not removed; its grants still give readers access to their jobs' logs.
     package var beforeRemoval: Dataset {
         var dataset = self
         dataset.removed = nil

@@ -4,7 +4,7 @@ package import StateCore
 /// An audit entry about a data set, without its author and time.
 package struct DatasetEvent: Sendable {
     package let reason: Reason
-    /// For people.
+    /// The message of the audit entry.
     package let sentence: String
 
     package init(_ code: Reason.Code, _ dataset: DatasetID, _ sentence: String) {
@@ -13,7 +13,7 @@ package struct DatasetEvent: Sendable {
     }
 }
 
-// What owners decide. The caller has checked who asks.
+// The operations of a data set's owner. The caller has checked the user's permission.
 extension DatasetTable {
     /// Adds a grant, or replaces the one to the same grantee.
     package mutating func grant(

@@ -1,9 +1,9 @@
 package import ClusterModel
 
-/// That a user is still to be told of withdrawals by mail.
+/// A pending mail that tells a user about withdrawn data.
 package struct WithdrawalMail: Sendable, Codable, Hashable {
     package var user: UserID
-    /// Of the latest of them.
+    /// The time of the latest withdrawal.
     package var time: Timestamp
 }
 

@@ -97,7 +97,8 @@ package struct DatasetTable: Sendable, Codable, Equatable {
             version.job = base.job
             version.inputs = base.inputs
             restrictions += base.restrictions
-            // They link the files before they purge a withdrawn base. After a release they may be at any site.
+            // The base's holders link its files before they purge it after a withdrawal. The holders of a released base
+            // may be at any site, so they are reused only if the sites are the same.
             if SiteRestriction.intersection(of: restrictions.map(\.sites)) == base.sites {
                 version.wantedHolders = base.holders.filter { $0 != new.holder }
             }

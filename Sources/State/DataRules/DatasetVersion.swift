@@ -47,7 +47,7 @@ package struct DatasetVersion: Sendable, Codable, Equatable {
     package internal(set) var job: JobID?
     /// The versions that it is directly derived from, sorted.
     package internal(set) var inputs: [DatasetVersionID] = []
-    /// Those of its own data set and of its inputs, unless they were released.
+    /// The site restrictions of its data set and of its inputs, unless they were released.
     package internal(set) var restrictions: [SiteRestriction] = []
     /// The nodes that keep its manifest and, if it is stored, its files; sorted.
     ///

@@ -1,69 +1,68 @@
 package import ClusterModel
 import StateCore
 
-/// What administrators have set for a class: machines that are alike, and the rules by which they come and go.
+/// The settings of a machine class (node pool): identical machines, and the rules for scaling them.
 package struct ClassSettings: Sendable, Codable, Equatable {
     /// A DNS label; its machines are `NAME-1`, `NAME-2`, and so on, unless it has ``nodes``.
     package let name: String
     /// The user whose owned nodes its machines are; nil when they are members of the cluster.
     package var owner: UserID?
-    /// As the agents of ``via`` call it.
+    /// The provider's name in the configuration of the agents in ``via``.
     package var provider = ""
     /// The agents that may call the provider, sorted.
     package var via: [NodeID] = []
-    /// For the provider; sorted by key.
+    /// Options for the provider, sorted by key.
     package var options: [Label] = []
-    /// Where its machines stand.
     package var site: SiteID
-    /// That its machines get; sorted by key.
+    /// The labels of its machines, sorted by key.
     package var labels: [Label] = []
-    /// Of one machine, for jobs.
+    /// The allocatable vCPUs of one machine.
     package var vcpus = VCPUCount.zero
-    /// Of one machine, for jobs.
+    /// The allocatable memory of one machine.
     package var memory = ByteCount.zero
-    /// Of one machine.
+    /// The number of GPUs of one machine.
     package var gpus = 0
-    /// What they are, for jobs that ask.
+    /// The model and memory of those GPUs.
     package var gpuKind = GPUKind()
-    /// So many are on, whatever that costs.
+    /// The number of machines that are always on, regardless of the budget.
     package var minimum = 0
-    /// No more are paid for at any moment.
+    /// The most machines that are paid for at any moment.
     package var maximum = 0
-    /// So many more than the jobs need are kept on.
+    /// The number of machines that are kept on beyond the jobs' demand.
     package var spare = 0
-    /// The same in vCPUs.
+    /// The vCPUs that are kept available beyond the jobs' demand.
     package var spareVCPUs = VCPUCount.zero
-    /// A machine goes after so long without a job; nil: after as long as it takes to come back, a minute at least.
+    /// The idle time before a scale-down; nil means the machine's start time, and at least a minute.
     package var idle: Duration?
-    /// From the order until a machine takes jobs; holds until one has been timed.
+    /// The estimated time from a start until the machine takes jobs, used until one has been measured.
     package var boot = Duration.seconds(120)
-    /// Whether machines keep their disks when they go.
+    /// Whether machines are suspended with their disks instead of being destroyed.
     package var suspends = false
-    /// A machine that has not joined after so long has failed; nil: three times `boot`, ten minutes at least.
+    /// The timeout for a machine to join; nil means three times `boot`, and at least ten minutes.
     package var bootLimit: Duration?
-    /// An order to stop that is not carried out after so long is given again.
+    /// The time after which a request to stop a machine is repeated.
     package var shutdownLimit = Duration.seconds(300)
-    /// No machine is started for so long after a failure; twice as long after each further one.
+    /// The backoff after a failed start, which doubles with each further failure.
     package var pause = Duration.seconds(30)
-    /// Of one machine for an hour.
+    /// The hourly price of one machine.
     package var price = 0.0
-    /// A word that stands behind amounts; nothing is converted.
+    /// The currency that is shown after amounts; nothing is converted.
     package var currency = ""
-    /// For all its machines in a day of UTC.
+    /// The budget for all machines of the class in one UTC day.
     package var dayBudget: Double?
-    /// The same for a month.
+    /// The budget for one month.
     package var monthBudget: Double?
     /// Machines that have an agent and a certificate of their own, in the order in which they are used.
     package var nodes: [NodeID] = []
     /// Where new machines join, as `HOST:PORT`; empty: at agents of their site.
     package var join: [String] = []
-    /// Of the certificates that its machines get.
+    /// The lifetime of the machines' certificates.
     package var certificateLife = Duration.seconds(30 * 86400)
     /// Makes its machines pilots: allocations of a batch system, which end after so long; version 10.
     package var timeLimit: Duration?
-    /// Jobs leave a pilot so long before its end; nil: a quarter of the time limit, five minutes at most.
+    /// How long before its end a pilot is drained; nil means a quarter of the time limit, at most five minutes.
     package var drainTime: Duration?
-    /// Whether the leader starts and stops nothing of its own accord.
+    /// Whether automatic scaling is paused.
     package internal(set) var isPaused = false
 
     /// Has no machine yet.
@@ -85,7 +84,7 @@ package struct ClassSettings: Sendable, Codable, Equatable {
         amount.text(decimals: 2) + (currency.isEmpty ? "" : " \(currency)")
     }
 
-    /// Which of its machines a node is, from 0, whatever the maximum is; nil for other nodes.
+    /// The index of a node in this class, from 0 and regardless of the maximum; nil for other nodes.
     package func number(of node: NodeID) -> Int? {
         guard nodes.isEmpty else { return nodes.firstIndex(of: node) }
         guard node.rawValue.hasPrefix(name + "-"), let number = Int(node.rawValue.dropFirst(name.count + 1)),

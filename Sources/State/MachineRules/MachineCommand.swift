@@ -1,7 +1,7 @@
 package import ClusterModel
 import StateCore
 
-/// Says which classes there are, and what becomes of their machines.
+/// Changes machine classes and the power states of their machines.
 package enum MachineCommand: SubsystemCommand {
     /// `cluster` and `draw`, 16 random hexadecimal digits, count for the first class only.
     case setClass(ClassSettings, cluster: ClusterID, draw: String, by: UserID, time: Timestamp)
@@ -11,11 +11,11 @@ package enum MachineCommand: SubsystemCommand {
     case decideMachines(MachineDecision)
     /// A new machine gets its certificate for this key and no other.
     case enrol(NodeID, token: String, key: String, time: Timestamp)
-    /// A machine says that its provider takes it back.
+    /// A machine reports that its provider is reclaiming it, as with a spot instance.
     case reclaim(NodeID, time: Timestamp)
-    /// An admitted deadline is promised no longer, such as when no machine can keep it.
+    /// Withdraws the guarantee of an admitted deadline, for example when no machine can meet it.
     case withdrawPromise(job: JobID, sentence: String, end: Timestamp?, time: Timestamp)
-    /// Judges a deadline that could not be at its submission; with an `end` it is admitted, and waits for a machine.
+    /// Decides on a deadline that was left open at submission; with an `end` it is admitted, and waits for a machine.
     case admitDeadline(job: JobID, sentence: String, end: Timestamp?, time: Timestamp)
 
     /// The names in the stored form.
@@ -39,7 +39,7 @@ package enum MachineCommand: SubsystemCommand {
     }
 }
 
-/// What administrators do by hand.
+/// A manual scaling operation.
 package enum ScaleVerb: String, Sendable, Codable {
     /// Machines are started, and stay until they are stopped or resumed.
     case start
@@ -47,21 +47,21 @@ package enum ScaleVerb: String, Sendable, Codable {
     case stop
     /// The leader starts and stops no machine of a class.
     case pause
-    /// Ends all of these, and the pause after a failure.
+    /// Returns to automatic scaling, and ends the backoff after a failure.
     case resume
 }
 
-/// What one look of the leader came to; it counts whole or not at all.
+/// The result of one reconcile pass of the autoscaler, which is applied atomically.
 package struct MachineDecision: Sendable, Codable, Equatable {
-    /// Of the table that was looked at.
+    /// The revision of the table that the pass read.
     package var revision: UInt64
-    /// They replace the records of their names.
+    /// The changed machine records.
     package var machines: [MachineRecord] = []
-    /// By class.
+    /// The changed histories, by class name.
     package var histories: [String: ClassHistory] = [:]
-    /// Of machines that go.
+    /// Where the job output of stopping machines was copied to.
     package var keepers: [OutputKeeper] = []
-    /// For the audit.
+    /// Messages for the audit log.
     package var sentences: [String] = []
     /// One for each sentence; leaders up to 0.4.0 send none.
     package var reasons: [Reason]?

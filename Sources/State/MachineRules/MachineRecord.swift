@@ -3,7 +3,7 @@ package import ClusterModel
 /// The power state of a machine.
 package enum PowerState: String, Sendable, Codable {
     case off, suspended
-    /// It was asked for and has not joined.
+    /// The machine was requested from its provider, and has not joined yet.
     case booting
     case on
     /// It is on and takes no more jobs.
@@ -15,28 +15,28 @@ package enum PowerState: String, Sendable, Codable {
     package var isPaid: Bool { self != .off && self != .suspended }
 }
 
-/// What the cluster knows of one machine; it is stored before anybody is asked for the machine.
+/// The state of one autoscaled machine, which is stored before its provider is called.
 package struct MachineRecord: Sendable, Codable, Equatable {
-    /// What somebody has done to a machine, which the leader does not undo.
+    /// A manual start or stop, which the autoscaler does not undo.
     package enum ManualOverride: String, Sendable, Codable { case started, stopped }
 
-    /// That of its node.
+    /// The name of the machine's node.
     package let name: NodeID
-    /// Of its class.
+    /// The name of the machine's class.
     package let className: String
     package var power = PowerState.off
-    /// When it was last told to start or to stop, or had done so; draining does not count.
+    /// When the power state last changed, not counting a drain.
     package var since: Timestamp
     /// While it boots, whether it was suspended; while it stops, whether it will be.
     package var suspends = false
-    /// Tells it from earlier and later machines of its name; empty while it is off.
+    /// Distinguishes this machine from earlier and later ones of the same name; empty while it is off.
     package var token = ""
-    /// The public key for which it was given its certificate, in PEM; nil before that, and with one of its own.
+    /// The PEM public key of its issued certificate; nil before enrolment, or if it has its own certificate.
     package internal(set) var key: String?
     package var manualOverride: ManualOverride?
     /// Since when it is draining.
     package var drained: Timestamp?
-    /// When it was heard that its provider takes it back.
+    /// When the provider's notice to reclaim the machine arrived.
     package internal(set) var reclaimed: Timestamp?
     /// The last decision about it, as a sentence.
     package var reason = ""
@@ -46,7 +46,7 @@ package struct MachineRecord: Sendable, Codable, Equatable {
         case manualOverride = "hand"
     }
 
-    /// Of a machine that is off.
+    /// Creates the record of a machine that is off.
     package init(_ name: NodeID, of className: String, at time: Timestamp) {
         self.name = name
         self.className = className
@@ -54,13 +54,13 @@ package struct MachineRecord: Sendable, Codable, Equatable {
     }
 }
 
-/// What leaders have learnt about a class, and spent on it; moments and lengths are seconds.
+/// The measurements, failures and spending of a machine class; all times are in seconds.
 package struct ClassHistory: Sendable, Codable, Equatable {
     /// What is spent in one period.
     package struct Spending: Sendable, Codable, Equatable {
         /// In the currency of its class.
         package var amount: Double
-        /// Of the period.
+        /// The end of the period.
         package var end: Double
         /// Whether administrators were told that the budget nears its end.
         package var hasWarned: Bool
@@ -72,21 +72,21 @@ package struct ClassHistory: Sendable, Codable, Equatable {
         }
     }
 
-    /// Until a new machine takes jobs; nil before one was timed.
+    /// The measured time until a new machine takes jobs; nil before the first.
     package var boot: Double?
-    /// The same for one that was suspended.
+    /// The measured time until a suspended machine takes jobs.
     package var wake: Double?
-    /// What the last machine really had for jobs.
+    /// The allocatable vCPUs that the last machine reported.
     package var vcpus: VCPUCount?
-    /// What the last machine really had for jobs.
+    /// The allocatable memory that the last machine reported.
     package var memory: ByteCount?
-    /// What the last machine really had.
+    /// The number of GPUs that the last machine reported.
     package var gpus: Int?
-    /// Of the day, then of the month.
+    /// The spending of the current day, and then of the current month.
     package var spendings: [Spending] = []
-    /// The moment up to which they count.
+    /// The time up to which spending has been counted.
     package var chargedUntil: Double?
-    /// No machine is started before.
+    /// The end of the backoff after a failure.
     package var pausedUntil = 0.0
     /// The beginning of the last round of failures.
     package var lastFailure = 0.0
@@ -100,12 +100,12 @@ package struct ClassHistory: Sendable, Codable, Equatable {
     package init() {}
 }
 
-/// Says where the output is that jobs have written on a machine before it went.
+/// Records which node has the job output of a machine that was stopped.
 package struct OutputKeeper: Sendable, Codable, Equatable {
     package var machine: NodeID
     /// The node that has a copy; the machine itself when none has.
     package var keeper: NodeID
-    /// Of jobs that came to the machine before this moment.
+    /// The record covers the jobs that came to the machine before this time.
     package var until: Timestamp
 
     package init(machine: NodeID, keeper: NodeID, until: Timestamp) {

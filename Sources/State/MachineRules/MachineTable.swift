@@ -1,20 +1,20 @@
 package import ClusterModel
 package import StateCore
 
-/// The classes of machines that come and go, and those machines.
+/// The machine classes and the autoscaled machines of a cluster.
 package struct MachineTable: Sendable, Codable, Equatable {
     /// Machines that all classes together may have: a cluster has 1,024 nodes at most.
     package static let machineLimit = 1000
     /// The most classes.
     package static let classLimit = 64
-    /// Who the audit says has made the leader's decisions about machines.
+    /// The author of autoscaling decisions in the audit log.
     package static let author = "scaling"
     /// The label by which a node is known as a machine of a class.
     package static let classLabel = "godwit-class"
 
-    /// The mark of this cluster at its providers, drawn once; empty before the first class.
+    /// The random tag of this cluster's machines at their providers; empty before the first class.
     package private(set) var owner = ""
-    /// As its certificates name it.
+    /// The cluster's name in certificates.
     package private(set) var cluster = ClusterID(rawValue: "")
     /// Rises with each change.
     package private(set) var revision: UInt64 = 0
@@ -66,7 +66,7 @@ package struct MachineTable: Sendable, Codable, Equatable {
         return names + (before.all[old...] + all[new...]).map(\.name)
     }
 
-    /// The class to which a node belongs; nil for a node that stays.
+    /// The class of a node; nil for a permanent node.
     package func settings(of node: NodeID) -> ClassSettings? { self[node].flatMap { settings($0.className) } }
 
     /// The names of all machines that a class may have or still has.
@@ -77,13 +77,13 @@ package struct MachineTable: Sendable, Codable, Equatable {
         return (0..<count).map(settings.machine)
     }
 
-    /// When a machine is given jobs, among all machines: the cheapest vCPUs first.
+    /// The placement order of a machine among all machines, with the cheapest vCPUs first.
     package func rank(of node: NodeID, in settings: ClassSettings) -> Int {
         func key(_ one: ClassSettings) -> (Double, String) { (one.price / one.vcpus.rawValue, one.name) }
         return classes.count { key($0) < key(settings) } * Self.machineLimit + (settings.number(of: node) ?? 0)
     }
 
-    /// The node that has what a job wrote on a machine to which it came at some moment; nil while only that has it.
+    /// The node with a copy of the output of a job that came to a machine at this time; nil if none was made.
     package func keeper(of machine: NodeID, since moment: Timestamp) -> NodeID? {
         keepers.first { $0.machine == machine && moment < $0.until }?.keeper
     }
@@ -115,7 +115,8 @@ package struct MachineTable: Sendable, Codable, Equatable {
         if let old {
             let isSame = old.provider == new.provider && old.site == new.site && old.nodes.isEmpty == new.nodes.isEmpty
             try release(old) { !isSame || new.number(of: $0) == nil }
-            // Such a wish would take the room of others, and start a machine when the maximum is raised one day.
+            // A manual start above the maximum would count against other machines, and take effect when the maximum is
+            // raised later.
             for place in all.indices where new.nodes.isEmpty && all[place].manualOverride == .started {
                 if new.number(of: all[place].name) ?? -1 >= new.maximum { all[place].manualOverride = nil }
             }
@@ -127,7 +128,7 @@ package struct MachineTable: Sendable, Codable, Equatable {
             history.vcpus = nil
             history.memory = nil
             history.gpus = nil
-            // What is set now may be the remedy.
+            // The new settings may fix the last failure, so the backoff ends.
             history.pausedUntil = 0
             if (old.dayBudget, old.monthBudget) != (new.dayBudget, new.monthBudget) {
                 for index in history.spendings.indices { history.spendings[index].hasWarned = false }
@@ -195,7 +196,7 @@ package struct MachineTable: Sendable, Codable, Equatable {
         revision += 1
     }
 
-    /// Forgets machines; one that nobody else would ever stop must be gone.
+    /// Deletes machine records, and refuses if that would leave a machine that nobody stops.
     private mutating func release(_ settings: ClassSettings, where isSelected: (NodeID) -> Bool) throws(Refusal) {
         let selected = all.filter { $0.className == settings.name && isSelected($0.name) }
         let isOwn = !settings.nodes.isEmpty
@@ -218,7 +219,7 @@ package struct MachineTable: Sendable, Codable, Equatable {
 
     // MARK: By hand
 
-    /// Takes note of what an administrator wants, for the leader to carry out; gives a sentence for the audit.
+    /// Records a manual operation for the leader to carry out, and returns the message for the audit log.
     package mutating func scale(
         _ verb: ScaleVerb,
         _ name: String,
@@ -271,7 +272,7 @@ package struct MachineTable: Sendable, Codable, Equatable {
                     + "for 1 up to that, or raise its maximum with `godwit scale set \(settings.name) --maximum`."
             )
         }
-        // What is suspended is there sooner.
+        // Suspended machines start faster.
         let asleep = free.filter { self[$0]?.power == .suspended }
         let off = free.filter { self[$0]?.power != .suspended }
         return Array((asleep + off).prefix(count))
@@ -288,7 +289,7 @@ package struct MachineTable: Sendable, Codable, Equatable {
         put(record)
     }
 
-    /// The record of a place, also of one that has none yet.
+    /// The record of a machine, or a default one if it has never run.
     package func record(_ name: NodeID, of settings: ClassSettings, at time: Timestamp) -> MachineRecord {
         if let record = self[name] { return record }
         var record = MachineRecord(name, of: settings.name, at: time)
@@ -298,12 +299,12 @@ package struct MachineTable: Sendable, Codable, Equatable {
 
     // MARK: By the leader, and by machines
 
-    /// Takes in a decision that was made about this very table.
+    /// Applies a decision of the autoscaler, unless the table has changed since it was read.
     package mutating func take(_ decision: MachineDecision) throws(Refusal) {
         guard decision.revision == revision else { throw Refusal(.stale, "The machines have changed meanwhile.") }
         for var record in decision.machines {
             if record.power == .off { record.token = "" }
-            // One look may see a machine go and ask for the next of its name.
+            // One pass may both destroy a machine and request the next one of that name.
             if record.token != self[record.name]?.token { record.key = nil }
             if record.power != .draining {
                 record.drained = nil
@@ -314,7 +315,7 @@ package struct MachineTable: Sendable, Codable, Equatable {
         histories.merge(decision.histories) { $1 }
         for new in decision.keepers {
             let own = keepers.indices.filter { keepers[$0].machine == new.machine }
-            // Keepers change with the leader only; the oldest of eight is long past what jobs are remembered for.
+            // The keeper changes only with the leader, so the oldest of eight is far older than any retained job.
             if let surplus = own.last.flatMap({ keepers[$0].keeper == new.keeper ? $0 : own.count >= 8 ? own[0] : nil })
             {
                 keepers.remove(at: surplus)

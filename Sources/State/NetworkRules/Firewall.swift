@@ -2,9 +2,9 @@ package import ClusterModel
 
 /// One node's packet filter, in the language of nft(8).
 ///
-/// A packet passes when its sender may talk to its receiver, or when it looks like an answer and its receiver may talk
-/// to its sender. Nothing is remembered of a connection: its two directions pass different gateways, and gateways and
-/// containers change while it lasts.
+/// The filter is stateless: a packet passes if its sender may connect to its receiver, or if it looks like a reply and
+/// its receiver may connect to its sender. Connection tracking would not work, because the two directions pass
+/// different gateways, and gateways and containers change during a connection.
 package struct Firewall: Sendable, Equatable {
     /// What the filter must know of the machine.
     package struct Machine: Sendable, Equatable {
@@ -15,7 +15,8 @@ package struct Firewall: Sendable, Equatable {
 
         /// `interfaces` lead into the cluster's network, and may end with `*`.
         ///
-        /// `unforwarded` has `ipv4` and `ipv6` if the machine was no router for them; it is one for the cluster only.
+        /// `unforwarded` lists `ipv4` and `ipv6` if forwarding was off for them; the node then forwards only for the
+        /// cluster.
         package init(interfaces: [String], sitePort: Int, tunnelPort: Int, unforwarded: [String]) {
             self.interfaces = interfaces
             self.sitePort = sitePort
@@ -24,7 +25,7 @@ package struct Firewall: Sendable, Equatable {
         }
     }
 
-    /// Where a site's machines are, also when nobody has named its LANs: RFC 1918, 6598, 3927, 4193 and 4291.
+    /// The private ranges of RFC 1918, 6598, 3927, 4193 and 4291, which cover a site's LANs even if none is configured.
     static let privateNetworks = [
         "10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "169.254.0.0/16", "fc00::/7", "fe80::/10",
     ].compactMap { IPPrefix($0) }
@@ -72,7 +73,9 @@ package struct Firewall: Sendable, Equatable {
         ]
     }
 
-    /// Nodes learn of a move one after the other, so only a worker's packet turns round within a site, at a gateway.
+    /// Prevents routing loops while nodes learn of a migration at different times.
+    ///
+    /// Only a gateway may send a packet back into its site, and only a packet from a worker.
     private var hairpinRules: [String] {
         let hairpin = "iifname \"\(NetworkMember.link)\" oifname \"\(NetworkMember.link)\""
         guard plan.own.isGateway else { return ["\(hairpin) counter drop"] }
@@ -99,18 +102,18 @@ package struct Firewall: Sendable, Equatable {
         }
     }
 
-    /// Which packets are judged, and who cannot have sent them.
+    /// The base chains, which select the packets to filter and drop spoofed source addresses.
     private var hooks: [String] {
         func ours(_ side: String, _ rest: String) -> [String] { machine.interfaces.map { "\(side) \"\($0)\" \(rest)" } }
         let sitePort = "udp dport \(machine.sitePort)"
         let link = "icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert, mld2-listener-report } accept"
         let probes = "ip6 saddr fe80::/64 ip6 daddr fe80::/64 icmpv6 type { echo-request, echo-reply } accept"
-        // What a relay passes on; and frames within a bridge, which come here when br_netfilter is loaded.
+        // Accepts relayed tunnel packets, and bridged frames, which pass this hook when br_netfilter is loaded.
         let others = [
             "udp sport \(machine.tunnelPort) ct state untracked accept",
             #"meta iifkind "bridge" meta oifkind "bridge" accept"#,
         ]
-        // Those programs find forwarding switched on, and filter the packets of their bridges themselves.
+        // Other container engines rely on forwarding being on, and filter their own bridges.
         let neighbours = Self.bridgesOfOtherEngines.flatMap {
             [
                 "iifname \"\($0)\" accept", "oifname \"\($0)\" ct state established,related accept",
@@ -153,9 +156,9 @@ package struct Firewall: Sendable, Equatable {
             chain(
                 "inner",
                 both { "iifname \"\(RoutedNetwork.bridge)\" \($0) saddr != @here_\($0) counter drop" },
-                // IPV6_FREEBIND takes no capability; another hardware address would.
+                // IPV6_FREEBIND lets any process spoof its address, but spoofing the MAC address needs a capability.
                 ["iifname \"\(RoutedNetwork.bridge)\" ether saddr . ip6 saddr != @senders counter drop"],
-                // Under its node's address, a container could write any packet into the site.
+                // Masquerading would otherwise let a container inject any packet into the site's VXLAN.
                 both { "\(sitePort) \($0) daddr != @cluster_\($0) drop" },
                 ["goto judge"]
             ),
@@ -175,7 +178,7 @@ package struct Firewall: Sendable, Equatable {
             return rules.contains(where: \.denies)
                 ? given + defaults(isAnswer: isAnswer) : defaults(isAnswer: isAnswer) + given
         }
-        // For plain hosts that ignore ICMP; the kernel only ever lowers it.
+        // Clamps the TCP MSS for hosts that ignore ICMP; the kernel only ever lowers it.
         let clamp = "tcp flags & syn == syn tcp option maxseg size set"
         let errors = "destination-unreachable, time-exceeded, parameter-problem"
         return [
@@ -220,7 +223,7 @@ package struct Firewall: Sendable, Equatable {
         }
     }
 
-    /// What is allowed without a rule: an isolated container may begin only with those of its own account.
+    /// The default policy, under which an isolated container may connect only to containers of its own account.
     private func defaults(isAnswer: Bool) -> [String] {
         let accounts = Dictionary(grouping: plan.containers.filter(\.isIsolated), by: \.account).values
             .filter { $0.count > 1 }.sorted { $0[0].address < $1[0].address }
@@ -252,7 +255,7 @@ package struct Firewall: Sendable, Equatable {
 
     private func lines(of rule: FirewallRule, isAnswer: Bool) -> [String] {
         let ports = rule.to == .names ? Self.namePorts.flatMap { [.udp($0), .tcp($0)] } + [.ping] : rule.ports
-        // Who may not begin may still answer, but not at a port that is denied by its number.
+        // A party that may not connect may still reply, except on a port that is explicitly denied.
         let verdict = !rule.denies ? "accept" : ports.isEmpty ? "return" : "drop"
         return ["ip", "ip6"].flatMap { family -> [String] in
             guard let from = addresses(of: rule.from, family), let to = addresses(of: rule.to, family) else {
@@ -271,7 +274,7 @@ package struct Firewall: Sendable, Equatable {
         case (.tcp(let range), false): "tcp dport \(range.text)"
         case (.udp(let range), false): "udp dport \(range.text)"
         case (.tcp(let range), true): "tcp sport \(range.text) tcp flags & (syn | ack) != syn"
-        // To the ports that systems give to clients; resolvers draw theirs from more (RFC 5452).
+        // Replies go to ephemeral ports; DNS resolvers use a wider range (RFC 5452).
         case (.udp(let range), true): "udp sport \(range.text) udp dport >= \(namePorts.contains(range) ? 1024 : 32768)"
         case (.ping, _): "\(family == "ip" ? "icmp" : "icmpv6") type echo-\(isAnswer ? "reply" : "request")"
         }
@@ -290,7 +293,7 @@ package struct Firewall: Sendable, Equatable {
         case .job(let name, let owner):
             prefixes = addresses(of: plan.containers.filter { $0.name == name && $0.owner == owner })
         case .account(let account): prefixes = addresses(of: plan.containers.filter { $0.account == account })
-        // Else IPv6 would be a way around what is denied.
+        // Covers the matching IPv6 network too, which would otherwise bypass the rule.
         case .network(let prefix):
             prefixes = prefix.address.ipv4.map { settings.both(IPv4Prefix($0, length: prefix.length)) } ?? [prefix]
         }

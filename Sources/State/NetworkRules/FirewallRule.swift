@@ -1,18 +1,18 @@
 package import ClusterModel
 
-/// Who may, or may not, begin to talk to whom.
+/// Allows or denies new connections from one party to another.
 package struct FirewallRule: Sendable, Codable, Equatable {
     /// One end of a rule.
     package enum Party: Sendable, Equatable, CodedAsText {
         /// The subnets of all sites; a job without an address of its own has that of its node there.
         case containers
         case guests
-        /// The server that knows the cluster's names.
+        /// The cluster's DNS server.
         case names
-        /// Its subnet and its LANs.
+        /// A site's subnet and LANs.
         case site(SiteID)
         case guest(String)
-        /// While it has an address of its own; with its owner, since anybody may take a name that is free.
+        /// A job with its own IP address; the owner is included because anybody may reuse a free name.
         case job(String, of: UserID)
         /// The containers of an account's jobs; version 10.
         case account(AccountID)
@@ -44,7 +44,7 @@ package struct FirewallRule: Sendable, Codable, Equatable {
         }
     }
 
-    /// What is talked to.
+    /// A destination protocol and port range.
     package enum Port: Sendable, Equatable, CodedAsText {
         case tcp(ClosedRange<UInt16>)
         case udp(ClosedRange<UInt16>)
@@ -74,13 +74,13 @@ package struct FirewallRule: Sendable, Codable, Equatable {
         }
     }
 
-    /// Given when it is added, and never again.
+    /// Assigned when the rule is added, and never reused.
     package internal(set) var number = 0
     package let from: Party
     package let to: Party
     /// Empty means all.
     package let ports: [Port]
-    /// Whether it forbids.
+    /// Whether the rule denies instead of allowing.
     package let denies: Bool
 
     /// Takes the values as they are; they are checked when the rule is added.
@@ -93,7 +93,7 @@ package struct FirewallRule: Sendable, Codable, Equatable {
 
     var namesAccount: Bool { [from, to].contains { if case .account = $0 { true } else { false } } }
 
-    /// All but its number, for people.
+    /// The rule as text, without its number.
     package var sentence: String {
         "\(from) may \(denies ? "not " : "")talk to \(to)" + ports.map { ", \($0)" }.joined()
     }

@@ -1,19 +1,20 @@
 package import ClusterModel
 
-/// Which gateway of a site holds the addresses that move, as one of them sees it.
+/// Elects the gateway that holds a site's floating IP addresses, much as VRRP does.
 ///
-/// Two holders do no harm, since every gateway delivers. So it needs no majority, and one lets go only when another
-/// holds.
+/// Each gateway sends heartbeats, and the best-ranked live one takes the addresses. Two holders at once do no harm,
+/// because every gateway can deliver packets. So the election needs no quorum, and a holder releases the addresses only
+/// after a better gateway holds them.
 package struct GatewayElection: Sendable {
-    /// Between two beats.
+    /// The heartbeat interval.
     package static let period = Duration.milliseconds(40)
-    /// A gateway that was not heard for so long is dead.
+    /// The time without a heartbeat after which a gateway counts as dead.
     package static let silence = Duration.milliseconds(170)
 
     /// What gateways tell each other.
     package struct Heartbeat: Sendable, Equatable {
         package var sender: IPv4Address
-        /// The higher one takes over.
+        /// The gateway with the higher rank takes over.
         package var rank: UInt8
         /// Whether the sender has the addresses.
         package var holds: Bool
@@ -25,7 +26,7 @@ package struct GatewayElection: Sendable {
             self.holds = holds
         }
 
-        /// Among equals the holder stays: a gateway that comes back moves nothing.
+        /// With equal ranks the current holder wins, so a returning gateway causes no failover.
         fileprivate func wins(over other: Heartbeat) -> Bool {
             (rank, holds ? 1 : 0, other.sender) > (other.rank, other.holds ? 1 : 0, sender)
         }
@@ -38,7 +39,7 @@ package struct GatewayElection: Sendable {
         case release
     }
 
-    /// What this gateway says.
+    /// This gateway's current heartbeat.
     package private(set) var own: Heartbeat
     private var heard: [IPv4Address: (heartbeat: Heartbeat, at: ContinuousClock.Instant)] = [:]
     private let began: ContinuousClock.Instant
@@ -59,14 +60,14 @@ package struct GatewayElection: Sendable {
     /// Takes in the beat of another gateway.
     package mutating func receive(_ heartbeat: Heartbeat, now: ContinuousClock.Instant) {
         heard[heartbeat.sender] = (heartbeat, now)
-        // Whoever is left must have the last word.
+        // After a conflict, the remaining holder must announce the addresses last.
         if heartbeat.holds { repeats = 3 }
     }
 
-    /// To be called before each beat, after all that has come was received.
+    /// Advances the election; call it before each heartbeat, after receiving all pending ones.
     package mutating func tick(rank: UInt8, now: ContinuousClock.Instant) -> Effect? {
         own.rank = rank
-        // While this one stood still it could not listen.
+        // Time in which this process was stalled does not count as the others' silence.
         let stall = max(.zero, now - (ticked ?? now) - Self.period * 2)
         heard = heard.mapValues { ($0.heartbeat, min(now, $0.at + stall)) }
         ticked = now

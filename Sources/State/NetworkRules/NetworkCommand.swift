@@ -1,9 +1,9 @@
 package import ClusterModel
 import StateCore
 
-/// Changes who has which addresses in the cluster's network.
+/// Changes the address assignments of the cluster network.
 package enum NetworkCommand: SubsystemCommand {
-    /// Switches it on, or with nil off.
+    /// Enables the network, or disables it with nil.
     case setNetwork(NetworkSettings?, by: UserID, time: Timestamp)
     /// Gives a site other addresses.
     case setSiteNetwork(SiteNetworkChange, by: UserID, time: Timestamp)

@@ -4,25 +4,25 @@ package import ClusterModel
 package struct NetworkMember: Sendable, Hashable {
     package var node: NodeID
     package var site: SiteID
-    /// In the subnet of its site.
+    /// The node's overlay address, in the subnet of its site.
     package var address: IPv4Address
-    /// Where the nodes of its site reach it.
+    /// The physical address at which the nodes of its site reach it.
     package var underlay: IPAddress
     /// See ``NetworkReport/publicAddresses``.
     package var publicAddresses: [IPAddress] = []
-    /// Whether it carries its site's packets: by its role, or as one of the first two nodes of a site without such.
+    /// Whether it routes for its site: it has the gateway role, or is among the first two nodes of a site without one.
     package var isGateway = false
-    /// Whether others are to take over what it carries.
+    /// Whether other gateways should take over its traffic.
     package var isDraining = false
     /// False once it is declared lost.
     package var isLive = true
 
     /// The VXLAN between the nodes of a site.
     package static let link = "godwit-site"
-    /// On that link; it follows from the address, so nobody asks for it.
+    /// The node's MAC address on the VXLAN, derived from its IP address so that no ARP is needed.
     package var hardwareAddress: [UInt8] { [0x02, 0x68] + address.bytes }
 
-    /// A live worker.
+    /// Creates a member that is live and not a gateway.
     package init(node: NodeID, site: SiteID, address: IPv4Address, underlay: IPAddress) {
         self.node = node
         self.site = site
@@ -31,25 +31,22 @@ package struct NetworkMember: Sendable, Hashable {
     }
 }
 
-/// Where the address of a container is.
+/// A container's IP address, and the node to which it is routed.
 package struct PlacedAddress: Sendable, Hashable {
     package var address: IPv4Address
     package var node: NodeID
     package var job: JobID
-    /// The job's.
+    /// The job's name in DNS and in firewall rules.
     package var name: String
-    /// The job's.
     package var owner: UserID?
-    /// The job's.
     package var account: AccountID?
     /// Whether it reaches only its account's containers and the internet, unless a rule allows more.
     package var isIsolated = false
     /// Whether nobody may open a TCP connection to it, whatever the rules say.
     package var refusesConnections = false
-    /// Whether the container is still on its way there.
+    /// Whether the container is still migrating to that node.
     package var isArriving = false
 
-    /// Of a container that is there.
     package init(address: IPv4Address, node: NodeID, job: JobID, name: String) {
         self.address = address
         self.node = node
@@ -58,18 +55,18 @@ package struct PlacedAddress: Sendable, Hashable {
     }
 }
 
-/// All that one node's interfaces and routes follow from.
+/// The input from which one node's interfaces and routes are computed.
 package struct NetworkPlan: Sendable, Equatable {
     package var settings: NetworkSettings
     /// By name.
     package var sites: [SiteNetwork]
-    /// Of all sites, by name.
+    /// The nodes of all sites, sorted by name.
     package var members: [NetworkMember]
     /// This node.
     package var own: NetworkMember
-    /// Of all sites, by address.
+    /// The containers of all sites, sorted by address.
     package var containers: [PlacedAddress]
-    /// Of all gateways, by name.
+    /// The VPN clients of all gateways, sorted by name.
     package var guests: [VPNClient] = []
 
     /// Nil while the network is off, or the node has no address in it.
@@ -88,7 +85,7 @@ package struct NetworkPlan: Sendable, Equatable {
     /// The nodes of a site.
     package func members(of site: SiteID) -> [NetworkMember] { members.filter { $0.site == site } }
 
-    /// Those of them that carry its packets.
+    /// The gateways of a site.
     package func gateways(of site: SiteID) -> [NetworkMember] { members(of: site).filter(\.isGateway) }
 
     /// What is reached through a site's gateways: its subnet, LANs and guests, and containers that have moved there.
@@ -100,7 +97,7 @@ package struct NetworkPlan: Sendable, Equatable {
             + guests.filter { nodes.contains($0.entrance.node) }.flatMap { settings.both($0.address) }
     }
 
-    /// The ranges, and the subnets outside them: all that containers, nodes and guests have.
+    /// All networks in which containers, nodes and VPN clients have addresses.
     package var containerNetworks: [IPPrefix] {
         let outside = sites.map(\.subnet).filter { !settings.range.contains($0.address) }
         return ([settings.range] + outside).map { IPPrefix($0) } + [settings.range6]

@@ -7,9 +7,9 @@ package enum NetworkPolicyCommand: SubsystemCommand {
     case removeSiteRule(number: Int, by: UserID, time: Timestamp)
     case addGuest(name: String, key: [UInt8], gateway: NodeID, until: Timestamp?, by: UserID, time: Timestamp)
     case removeGuest(name: String, by: UserID, time: Timestamp)
-    /// Removes the guests whose date is over.
+    /// Removes the VPN clients that have expired.
     case expireGuests(time: Timestamp)
-    /// What a gateway says about itself.
+    /// A gateway reports its VPN endpoint.
     case reportEntrance(VPNEndpoint)
 
     /// The names in the stored form.
@@ -31,13 +31,13 @@ package enum NetworkPolicyCommand: SubsystemCommand {
     }
 }
 
-/// Where guests dial a gateway.
+/// The WireGuard endpoint at which VPN clients connect to a gateway.
 package struct VPNEndpoint: Sendable, Codable, Equatable {
     package let node: NodeID
-    /// WireGuard's public key; it stands in the guests' files, so no schedule replaces it.
+    /// The WireGuard public key, which is not rotated because the clients' configuration files contain it.
     package let key: [UInt8]
     package let address: IPAddress
-    /// Of UDP.
+    /// The UDP port.
     package let port: UInt16
 
     /// Takes the values as they are.
@@ -48,7 +48,7 @@ package struct VPNEndpoint: Sendable, Codable, Equatable {
         self.port = port
     }
 
-    /// Whether the address can be one of the internet.
+    /// Whether the address is outside the private ranges.
     package var isPublic: Bool { !Firewall.privateNetworks.contains { $0.contains(address) } }
 }
 
@@ -59,31 +59,30 @@ package struct VPNClient: Sendable, Codable, Equatable {
     /// WireGuard's public key.
     package let key: [UInt8]
     package let address: IPv4Address
-    /// As its configuration has it.
+    /// The endpoint in the client's configuration file.
     package let entrance: VPNEndpoint
     /// Nil means until it is removed.
     package let until: Timestamp?
 
-    /// Whether its date is over.
+    /// Whether the client has expired.
     package func hasEnded(at time: Timestamp) -> Bool { until.map { $0 <= time } ?? false }
 }
 
-/// Who is let into the cluster's network, and who may talk to whom there.
+/// The firewall rules and VPN clients of the cluster network.
 package struct NetworkPolicy: Sendable, Codable, Equatable {
-    /// A packet may have to pass all rules.
+    /// The size limits, which are low because a packet may be tested against every rule.
     package static let limits = (rules: 256, ports: 16, guests: 1024)
 
-    /// The newest first; the first that fits decides.
+    /// The rules, newest first; the first match decides.
     package private(set) var rules: [FirewallRule] = []
     /// By name.
     package private(set) var guests: [VPNClient] = []
     /// By node.
     package private(set) var entrances: [VPNEndpoint] = []
     private var lastRule = 0
-    /// Addresses go round, so that the next guest does not inherit what others allow the address of the last.
+    /// Addresses are assigned round-robin, so that a new client does not inherit the access of a removed one.
     private var lastGuest: UInt32 = 0
 
-    /// No rule and no guest.
     package init() {}
 
     /// Nil until the gateway has reported.
@@ -99,7 +98,7 @@ package struct NetworkPolicy: Sendable, Codable, Equatable {
         switch command {
         case .addSiteRule(var rule, let user, let time):
             try check(rule, in: network)
-            // Said again, it becomes the newest.
+            // A rule that is added again becomes the newest.
             let others = rules.filter { $0.sentence != rule.sentence }
             guard others.count < Self.limits.rules else {
                 throw Refusal(
@@ -153,13 +152,13 @@ package struct NetworkPolicy: Sendable, Codable, Equatable {
         }
     }
 
-    /// The network is switched off, and its addresses go with it.
+    /// Removes all VPN clients and endpoints when the network is disabled.
     package mutating func removeGuests() {
         for guest in guests { remove(guest.name) }
         entrances = []
     }
 
-    /// With its rules, which a later guest of that name must not inherit.
+    /// Removes a VPN client and its rules, which a later client of that name must not inherit.
     private mutating func remove(_ name: String) {
         guests.removeAll { $0.name == name }
         rules.removeAll { [$0.from, $0.to].contains(.guest(name)) }

@@ -1,15 +1,15 @@
 package import ClusterModel
 
-/// What holds for the whole of the cluster's network.
+/// The settings of the cluster network.
 package struct NetworkSettings: Sendable, Codable, Equatable {
     /// The port at ``gateway`` to which the DNS queries of isolated containers are redirected.
     package static let privateNamePort: UInt16 = 7453
 
-    /// Cut into blocks: the first is the cluster's own, and each site gets one of the others.
+    /// The IPv4 range, divided into blocks: the first for the cluster itself, and one for each site.
     package var range = IPv4Prefix(IPv4Address(rawValue: 0x0AD0_0000), length: 12)
-    /// An address of IPv6 is these 96 bits and that of IPv4.
+    /// The 96-bit prefix that forms an IPv6 address together with an IPv4 address.
     package var range6: IPPrefix
-    /// Of every container and tunnel; the default fits WireGuard over IPv6 on a line of 1500.
+    /// The MTU of containers and tunnels; the default fits WireGuard over IPv6 on a link with an MTU of 1500.
     package var mtu = 1420
 
     /// The defaults.
@@ -18,13 +18,13 @@ package struct NetworkSettings: Sendable, Codable, Equatable {
         range6 = prefix
     }
 
-    /// The containers' way out, on every node.
+    /// The default gateway of containers, which is the same on every node.
     package var gateway: IPv4Address { IPv4Address(rawValue: range.address.rawValue + 1) }
 
-    /// Where guests have their addresses: the upper half of the first block.
+    /// The addresses of VPN clients: the upper half of the first block.
     package var guests: IPv4Prefix { IPv4Prefix(block(0).last, length: blockLength + 1).network }
 
-    /// The IPv6 address of whoever has this one.
+    /// The IPv6 address that corresponds to an IPv4 address.
     package func ipv6(_ address: IPv4Address) -> IPAddress { range6.embedding(address) }
 
     /// A network in IPv4 and in IPv6.
@@ -35,7 +35,7 @@ package struct NetworkSettings: Sendable, Codable, Equatable {
     /// One address in IPv4 and in IPv6.
     package func both(_ address: IPv4Address) -> [IPPrefix] { both(IPv4Prefix(address, length: 32)) }
 
-    /// What a container with this address is given.
+    /// The network configuration of a container with this address.
     package func network(ofContainer address: IPv4Prefix) -> ContainerNetwork {
         var network = ContainerNetwork(address: address, gateway: gateway)
         network.routed = RoutedNetwork(mtu: mtu, range6: range6)
@@ -54,17 +54,17 @@ package struct NetworkSettings: Sendable, Codable, Equatable {
 /// The addresses of one site.
 package struct SiteNetwork: Sendable, Codable, Equatable {
     package var site: SiteID
-    /// Three quarters for the containers that begin here, the last for its nodes.
+    /// The site's subnet: three quarters for containers that start here, and the last quarter for nodes.
     package var subnet: IPv4Prefix
     /// The networks of its other machines.
     package var lans: [IPPrefix] = []
-    /// Where those machines send what is for the cluster; one gateway at a time holds them.
+    /// The floating addresses through which those machines reach the cluster; one gateway holds them at a time.
     package var gatewayAddresses: [IPAddress] = []
 
-    /// Where its workers send what is for other sites; it moves with `gatewayAddresses`.
+    /// The floating address through which workers reach other sites; it moves with `gatewayAddresses`.
     package var router: IPv4Address { IPv4Address(rawValue: subnet.last.rawValue - 1) }
 
-    /// What containers get.
+    /// The addresses for containers.
     package var containerRange: IPv4Range {
         let first = subnet.address.rawValue
         return IPv4Range(IPv4Address(rawValue: first + 1), IPv4Address(rawValue: first + 3 * quarter - 1))
@@ -79,9 +79,9 @@ package struct SiteNetwork: Sendable, Codable, Equatable {
     }
 }
 
-/// What a node says about its part in the network.
+/// A node's report on its part of the cluster network.
 package struct NetworkReport: Sendable, Codable, Equatable {
-    /// Lines of `problems`, and characters of each.
+    /// The most entries of `problems`, and the most characters of each.
     package static let limits = (count: 8, length: 500)
     static let addressLimit = 32
 
@@ -93,10 +93,10 @@ package struct NetworkReport: Sendable, Codable, Equatable {
     package private(set) var publicAddresses: [IPAddress]?
     /// Whether containers can join.
     package var isReady = false
-    /// For `godwit status`, wherever that is asked.
+    /// The node's network problems, replicated so that `godwit status` shows them on any agent.
     package var problems: [String] = []
 
-    /// Of a node that has made nothing yet.
+    /// Creates the report of a node that is not ready yet.
     package init(node: NodeID, site: SiteID, underlay: IPAddress) {
         self.node = node
         self.site = site
@@ -116,6 +116,6 @@ package struct NetworkReport: Sendable, Codable, Equatable {
 package struct NetworkAttachment: Sendable, Codable, Equatable {
     /// Its number within its site.
     package var index: Int
-    /// What it said last.
+    /// The node's latest report.
     package var report: NetworkReport
 }

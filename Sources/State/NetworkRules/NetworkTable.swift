@@ -1,16 +1,15 @@
 package import ClusterModel
 package import StateCore
 
-/// Who has which addresses in the cluster's network.
+/// The address assignments of the cluster network.
 package struct NetworkTable: Sendable, Codable, Equatable {
-    /// Nil while it is off.
+    /// Nil while the network is disabled.
     package private(set) var settings: NetworkSettings?
     /// By name.
     package private(set) var sites: [SiteNetwork] = []
     /// By the names of their nodes.
     package private(set) var attachments: [NetworkAttachment] = []
 
-    /// Switched off.
     package init() {}
 
     /// Nil until a node of the site has reported.
@@ -134,7 +133,7 @@ package struct NetworkTable: Sendable, Codable, Equatable {
         attachments.insert(NetworkAttachment(index: index, report: report), at: place)
     }
 
-    /// What is known of a site, with this subnet, else the one that it has, else the lowest free block.
+    /// A site's record with the given subnet, or else with its current one or the lowest free block.
     private func record(of name: SiteID, subnet: IPv4Prefix?) throws(Refusal) -> SiteNetwork {
         let settings = try requireOn()
         let free = (1..<settings.blockCount).lazy.map(settings.block).filter { block in
@@ -160,7 +159,7 @@ package struct NetworkTable: Sendable, Codable, Equatable {
         sites.insert(site, at: sites.firstSortedIndex { $0.site >= site.site })
     }
 
-    /// The settings, or a refusal that says how to get some.
+    /// The settings; throws if the network is disabled.
     package func requireOn() throws(Refusal) -> NetworkSettings {
         guard let settings else { throw Refusal(.conflict, "The network is off. Run `godwit network enable` first.") }
         return settings
@@ -196,7 +195,7 @@ package struct NetworkTable: Sendable, Codable, Equatable {
     }
 }
 
-/// A network and whose it is, for people.
+/// A network, with a description of its owner for messages.
 package typealias NetworkClaim = (prefix: IPPrefix, owner: String)
 
 extension NetworkSettings {

@@ -1,15 +1,15 @@
 package import ClusterModel
 import StateCore
 
-/// Says that a node comes or goes, and whether it may be given work.
+/// Changes the cluster's nodes, and whether they are schedulable.
 package enum NodeCommand: SubsystemCommand {
-    /// Says who a node is and what it has; repeating it changes nothing.
+    /// Registers a node and its resources; it is idempotent.
     case registerNode(NodeRegistration)
     /// Gives the jobs and checkpoints of a single node to its new name, under which it registers next; version 10.
     case renameNode(to: NodeID, time: Timestamp)
-    /// A node goes for good.
+    /// Removes a node permanently.
     case nodeLeft(NodeDeparture)
-    /// A node has not answered for so long that nothing of the cluster can run there any more.
+    /// Declares a node lost after its lease has expired, so that none of its containers can still run.
     case nodeLost(node: NodeID, reason: String, time: Timestamp)
     /// Gives a node no new jobs.
     case cordon(node: NodeID, by: UserID, time: Timestamp)
@@ -39,7 +39,7 @@ package enum NodeCommand: SubsystemCommand {
     }
 
     package var safeVersion: Int {
-        // Version 6 would drop the length of a page, and place memory where it cannot go on.
+        // Version 6 would drop the page size, and place a checkpoint on a node that cannot restore it.
         if case .registerNode(let registration) = self, registration.platform?.largePageBytes != nil {
             return max(StateFeature.pageSizes.version, requiredVersion)
         }
@@ -57,14 +57,14 @@ package enum NodeCommand: SubsystemCommand {
     }
 }
 
-/// What a node says about itself when it joins, when it is ready, and whenever something of it changes.
+/// A node's description of itself, sent when it joins, becomes ready or changes.
 package struct NodeRegistration: Sendable, Codable, Equatable {
     package var node: NodeID
-    /// Never 0; see `ClusterState.nextMember`.
+    /// The node's Raft member ID, never 0; see `ClusterState.nextMember`.
     package var member: UInt64
     package var site: SiteID
     package var role: NodeRole
-    /// Nil for a member of the cluster; version 10.
+    /// Set only for a node that a user owns; version 10.
     package var owner: NodeOwner?
     /// `host:port`, at most 300 characters.
     package var address: String
@@ -74,21 +74,21 @@ package struct NodeRegistration: Sendable, Codable, Equatable {
     package var memory: ByteCount
     /// GPU devices that jobs may use; at most 4096.
     package var deviceCount: Int
-    /// What each of them is; version 9.
+    /// The model and memory of each GPU; version 9.
     package var gpus: [GPUKind]?
-    /// The same with their identity and health; version 10.
+    /// The GPUs with their IDs and health; version 10.
     package var gpuDevices: [GPUDevice]?
     /// Whether it takes jobs that do not ask for it by node or role.
     package var takesJobs: Bool
-    /// What it offers to containers with an address of their own; version 5.
+    /// The network for containers with their own IP address; version 5.
     package var network: NodeNetwork?
-    /// What processes that run there may depend on; version 6.
+    /// The CPU features and kernel that checkpoints depend on; version 6.
     package var platform: NodePlatform?
     /// At most 64, each key once.
     package var labels: [Label]
     /// The version of the program, for people.
     package var version: String
-    /// `StateVersion.newest` of the node's program.
+    /// The newest state version that the node's agent knows.
     package var speaks: Int
     /// Whether it is caught up and can take jobs; one that was ready stays so.
     package var isReady: Bool
@@ -131,7 +131,7 @@ package struct NodeRegistration: Sendable, Codable, Equatable {
         self.time = time
     }
 
-    /// Without what a cluster of this version does not know yet; the node says the rest once the version has risen.
+    /// The registration without the fields that this version lacks; the node registers again after an upgrade.
     package func reduced(to version: Int) -> NodeRegistration {
         var reduced = self
         if !StateFeature.gpuDevices.exists(in: version) { reduced.gpuDevices = nil }
@@ -145,12 +145,12 @@ package struct NodeRegistration: Sendable, Codable, Equatable {
     }
 }
 
-/// A node that goes for good.
+/// The permanent removal of a node.
 package struct NodeDeparture: Sendable, Codable, Equatable {
     package var node: NodeID
     /// The administrator who removes it; nil when it leaves by itself.
     package var by: UserID?
-    /// Whether it may take the only checkpoints of jobs with it.
+    /// Whether the node may leave although it has the only copy of some data.
     package var abandonsCheckpoints: Bool
     package var time: Timestamp
 

@@ -1,19 +1,19 @@
 internal import ClusterModel
 
-/// The bounds of fencing; all agents of a cluster must use the same.
+/// The timeouts of fencing, which must be the same on all agents.
 ///
-/// A node's authority ends `partitionTimeout` after it *sent* the last request that a leader answered; the leader
-/// counts from when it *received* that request, which was later. So no delay of any message can let a node outlive its
-/// authority: what remains are clocks, and the time that a container takes to be gone.
+/// A node's lease ends `partitionTimeout` after it *sent* the last request that a leader answered. The leader counts
+/// from when it *received* that request, which is later. So no message delay can make a lease outlast the leader's
+/// wait; only clock drift and the time to stop a container need a margin.
 package struct FencingConfiguration: Sendable, Equatable {
-    /// For so long after the last answered request a node may run containers (`cluster.partitionTimeout`).
+    /// The length of a lease (`cluster.partitionTimeout`).
     package var partitionTimeout: Duration
-    /// A container is frozen or gone at most so long after its node's authority ended.
+    /// The longest time from the end of a lease until the node's containers are frozen or gone.
     package var stopTime: Duration
     /// No node's clock gains or loses more than this, in parts per million of the time that passes.
     package var clockDriftPPM: Int64
 
-    /// Takes the values as they are; the defaults are 30 s, 5 s and 1,000 ppm, twice what time daemons slew a clock by.
+    /// The default drift is twice the rate at which time daemons slew a clock.
     package init(
         partitionTimeout: Duration = .seconds(30),
         stopTime: Duration = .seconds(5),
@@ -40,15 +40,15 @@ package struct FencingConfiguration: Sendable, Equatable {
         return .nanoseconds(timeout + whole + part) + stopTime * 2
     }
 
-    /// How often a node asks for its right to run.
+    /// The interval at which a node renews its lease.
     package var period: Duration { min(.seconds(1), partitionTimeout / 10) }
 
-    /// By how much longer that is at `interval`; zero where it would take more than a sixth of the right to run.
+    /// How much longer `interval` is than ``period``; zero if it exceeds a sixth of the lease.
     package func pause(askingEvery interval: Duration) -> Duration {
         interval * 6 <= partitionTimeout ? interval - period : .zero
     }
 
-    /// These times for a site whose jobs go on for so long; no site has less than the cluster.
+    /// The configuration for a site's own timeout, which is never shorter than the cluster's.
     package func raised(to timeout: Duration) -> FencingConfiguration {
         var raised = self
         raised.partitionTimeout = max(partitionTimeout, timeout)
@@ -67,22 +67,21 @@ package struct FencingConfiguration: Sendable, Equatable {
     }
 }
 
-/// Until when a node may start and run containers, as the node itself knows it.
+/// A node's own view of its lease: the time until which it may start and run containers.
 ///
 /// The node asks the leader at short intervals (the report of each second will do) and remembers when it sent the
 /// request. A leader answers with the last index of its log, and only after it has made sure that it leads, as for a
 /// linearizable read, and after ``NodeLiveness/heard(from:keeping:at:)``. From then on, and until ``deadline``, nobody
 /// declares the node lost.
 ///
-/// The index is there because the node may have been declared lost before: it counts an answer only when it has applied
-/// the entries up to that index, so it has seen what was decided about it while it was away, and does not start a
-/// container that is another's now. An answer that arrives before the deadline counts at once: the node cannot have
-/// been declared lost by then. So a node whose log stands still, as on a full disk, keeps its lease.
+/// The index matters because the node may already have been declared lost. A reply counts only once the node has
+/// applied the log up to that index, so it cannot start a job that has moved to another node. A reply that arrives
+/// before the deadline counts at once, because the node cannot have been declared lost by then. A node whose log is
+/// stalled, as on a full disk, therefore keeps its lease.
 ///
-/// What the agent must do at `deadline` must also happen when the agent is stopped, hangs or crashes: whoever
-/// supervises a container holds the deadline too. The instants are those of `ContinuousClock`, which is one clock for
-/// all processes of a machine and goes on while the machine sleeps. Nothing of this is written to a disk: an agent that
-/// starts has no authority before its first answer.
+/// Containers must stop at `deadline` even if the agent hangs or crashes, so each container's supervisor has the
+/// deadline too. `ContinuousClock` is shared by all processes of a machine and advances during sleep. The lease is not
+/// stored: a restarted agent has none until its first reply.
 package struct NodeLease: Sendable, Equatable {
     /// A moment of the node's own clock.
     package typealias Instant = ContinuousClock.Instant
@@ -97,7 +96,7 @@ package struct NodeLease: Sendable, Equatable {
     private static let pendingLimit = 64
 
     private let partitionTimeout: Duration
-    /// That of the node's site, and since when it is no shorter than now.
+    /// The partition timeout of the node's site.
     private var siteTimeout: Duration
     private var raisedAt: Instant?
     /// When the newest request that counts was sent.
@@ -114,10 +113,10 @@ package struct NodeLease: Sendable, Equatable {
         siteTimeout = configuration.partitionTimeout
     }
 
-    /// Keeps to the time of the node's site, read from a state no older than what ``applied(through:)`` is told next.
+    /// Adopts the site's partition timeout, which must come from a state at least as new as the next applied index.
     ///
-    /// A shorter one cuts what was granted. A longer one holds for requests from now on, since only their leader is
-    /// sure to know it.
+    /// A shorter timeout cuts the current lease. A longer one applies only to later requests, because only the leader
+    /// that answers those is sure to know it.
     package mutating func keep(to timeout: Duration, at now: Instant) {
         let timeout = max(timeout, partitionTimeout)
         defer { siteTimeout = timeout }
@@ -129,7 +128,7 @@ package struct NodeLease: Sendable, Equatable {
         }
     }
 
-    /// Whether what supervisors were promised is within the site's time; until it is, that time is not confirmed.
+    /// Whether a lease that supervisors hold fits the site's timeout; the node confirms the timeout only then.
     package func allows(_ lease: Instant, at now: Instant) -> Bool { lease <= now + siteTimeout }
 
     /// Whether containers may run, be started or be restored now.

@@ -1,16 +1,16 @@
 package import ClusterModel
 
-/// Which nodes may be declared lost, as a leader knows it; the twin of ``NodeLease``.
+/// The leader's side of ``NodeLease``, which tracks when each node may be declared lost.
 ///
-/// One value belongs to one reign: a leader that was elected again begins a new one, since it does not know what others
-/// answered meanwhile. Compare ``term`` with the present one before each use.
+/// A value is valid for one term. A re-elected leader starts a new one, because other leaders may have granted leases
+/// in between. Compare ``term`` with the current term before each use.
 package struct NodeLiveness: Sendable, Equatable {
     /// A moment of the leader's own clock.
     package typealias Instant = ContinuousClock.Instant
 
     /// The reign that this value belongs to.
     package let term: Term
-    /// That of the whole cluster; a site may have a longer time.
+    /// The cluster's timeouts; a site may have a longer partition timeout.
     package let configuration: FencingConfiguration
     private let leadingSince: Instant
     private var contacts: [NodeID: Instant] = [:]
@@ -56,12 +56,12 @@ package struct NodeLiveness: Sendable, Equatable {
     /// Since when a node has not been heard from.
     package func lastContact(with node: NodeID) -> Instant { contacts[node] ?? leadingSince }
 
-    /// For how long a node has not been heard from, beside a pause that it announced; its loss does not go by this.
+    /// How long a node has been silent beyond a pause that it announced; this does not decide its loss.
     package func silence(of node: NodeID, at now: Instant) -> Duration {
         max(.zero, lastContact(with: node).duration(to: now) - (pauses[node] ?? .zero))
     }
 
-    /// From when on the node may be declared lost, unless it is heard from before.
+    /// The earliest time at which a silent node may be declared lost.
     ///
     /// By then its authority is over and its containers are frozen, whatever it is doing and whatever happened to any
     /// message.

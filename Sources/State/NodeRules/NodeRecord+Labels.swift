@@ -1,6 +1,6 @@
 package import ClusterModel
 
-// What an agent says of itself by labels, which older agents pass on without knowing them.
+// Properties that an agent reports as labels, which older agents store without having to know them.
 extension NodeRecord {
     /// Of an agent that signs certificates.
     package static let issuerLabel = Label(key: "godwit-issuer", value: "yes")
@@ -24,22 +24,22 @@ extension NodeRecord {
         .init(key: "godwit-provider-\(provider)", value: "yes")
     }
 
-    /// Of an agent that has to run at this moment, or soon after, to renew its certificate.
+    /// The label with the time at which an agent must be running to renew its certificate.
     package static func label(renewal: Timestamp) -> Label {
         .init(key: renewalKey, value: renewal.secondsText)
     }
 
-    /// Of an agent whose jobs may be promised so much of its disk.
+    /// The label with the disk space that jobs may request.
     package static func label(disk: ByteCount) -> Label {
         .init(key: diskKey, value: disk.documentText)
     }
 
-    /// Of an agent that runs at most so many containers at once.
+    /// The label with the most containers that an agent runs at once.
     package static func label(containerLimit: Int) -> Label {
         .init(key: containersKey, value: "\(containerLimit)")
     }
 
-    /// Of a pilot, whose allocation ends at this moment.
+    /// The label with the end of a pilot's allocation.
     package static func label(allocationEnd: Timestamp) -> Label {
         .init(key: allocationKey, value: String(allocationEnd.rawValue))
     }
@@ -58,10 +58,10 @@ extension NodeRecord {
     /// How many containers it runs at once; the default of `limits.containers` when it did not say.
     package var containerLimit: Int { label(Self.containersKey).flatMap { Int($0) } ?? 1000 }
 
-    /// What of its disk jobs may be promised; nil when it did not say.
+    /// The allocatable disk space; nil if the node has not reported it.
     package var disk: ByteCount? { label(Self.diskKey).flatMap { try? ByteCount(text: $0) } }
 
-    /// What its agent has said that it lacks.
+    /// The features that the node reports as missing.
     package var missingFeatures: [NodeFeature] { NodeFeature.missing(by: labels) }
 
     /// Whether it has said that it signs certificates.

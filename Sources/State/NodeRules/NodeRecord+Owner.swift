@@ -1,6 +1,6 @@
 package import ClusterModel
 
-// What it means for a node to have an owner.
+// The restrictions of nodes that a user owns.
 extension NodeRecord {
     fileprivate static let uplinkPrefix = "via "
 
@@ -11,7 +11,7 @@ extension NodeRecord {
 }
 
 extension NodeRegistration {
-    /// The same as an owned node may say it: without an address, and without the services that need trust.
+    /// The registration as an owned node may send it: without an address, and without the services that need trust.
     package func owned(by owner: NodeOwner, through uplink: NodeID) -> NodeRegistration {
         var owned = self
         owned.owner = owner

@@ -1,20 +1,20 @@
 package import ClusterModel
 package import StateCore
 
-/// Everything the cluster knows about one node: who it is, what it has, and whether it may be given work.
+/// A node's identity, resources and scheduling status.
 package struct NodeRecord: Sendable, Codable, Equatable {
-    /// Where a node is in its life.
+    /// The lifecycle state of a node.
     package enum State: String, Sendable, Codable, CaseIterable {
         /// Admitted to the cluster; has not said yet that it is ready.
         case joining
         /// Ready; the only state in which containers may be begun there.
         case active
-        /// Has not answered for so long that no container of the cluster runs there any more; may come back.
+        /// Its lease has expired, so none of its containers runs; it may come back.
         case lost
         /// Gone for good; the name is free.
         case left
 
-        /// Whether the node counts as there.
+        /// Whether the node is neither lost nor removed.
         package var isLive: Bool { self == .joining || self == .active }
     }
 
@@ -23,7 +23,7 @@ package struct NodeRecord: Sendable, Codable, Equatable {
     package internal(set) var member: UInt64
     package internal(set) var site: SiteID
     package internal(set) var role: NodeRole
-    /// Nil for a member of the cluster; version 10.
+    /// Set only for a node that a user owns; version 10.
     package internal(set) var owner: NodeOwner?
     /// Where other agents reach it, as `host:port`; of an owned node see ``uplink``.
     package internal(set) var address: String
@@ -33,20 +33,20 @@ package struct NodeRecord: Sendable, Codable, Equatable {
     package internal(set) var memory: ByteCount
     /// GPU devices that jobs may use.
     package internal(set) var deviceCount: Int
-    /// What each of them is; nil without any, and before version 9.
+    /// The model and memory of each GPU; nil without GPUs, and before version 9.
     package internal(set) var gpus: [GPUKind]?
-    /// The same with their identity and health; before version 10 nil, and the node chooses among them itself.
+    /// The GPUs with their IDs and health; nil before version 10, when the node itself chose among them.
     package internal(set) var gpuDevices: [GPUDevice]?
-    /// What follows for it from the settings of administrators, so that a record alone tells which jobs fit.
+    /// Labels and queues from the administrators' settings, copied here so that placement needs only this record.
     var givenLabels: [Label]?
     var queues: [QueueID]?
-    /// When it is given jobs among the machines that come and go, the least first; nil for a node that stays.
+    /// The placement order among autoscaled machines, lowest first; nil for a permanent node.
     package internal(set) var machineRank: Int?
     /// Whether it takes jobs that do not ask for it by node or role (`limits.schedulesJobs`).
     package internal(set) var takesJobs: Bool
-    /// What it offers to containers with an address of their own; nil means nothing, as from agents before version 5.
+    /// The network for containers with their own IP address; nil if there is none, and before version 5.
     package internal(set) var network: NodeNetwork?
-    /// What processes that ran there may depend on; nil when it did not say, as agents before version 6.
+    /// The CPU features and kernel that checkpoints depend on; nil before version 6.
     package internal(set) var platform: NodePlatform?
     /// Sorted by key.
     package internal(set) var labels: [Label]
@@ -115,7 +115,7 @@ package struct NodeRecord: Sendable, Codable, Equatable {
     /// Whether new jobs may be assigned here.
     package var acceptsAssignments: Bool { state == .active && !isCordoned && !isDraining }
 
-    /// Those of its agent, and those of `godwit node label`.
+    /// The labels from the agent and from `godwit node label`.
     package var allLabels: [Label] { givenLabels.map { $0 + labels } ?? labels }
 
     /// Whether it has the labels of a queue.

@@ -3,7 +3,7 @@ package import StateCore
 
 /// The nodes by name.
 package struct NodeTable: Sendable, Equatable {
-    /// By name, so that who wants them all, which is often, gets them as they are.
+    /// All nodes, kept sorted by name because readers often need the whole list.
     package private(set) var all: [NodeRecord] = []
     /// The greatest member number that a node ever had.
     package private(set) var lastMember: UInt64
@@ -38,7 +38,7 @@ package struct NodeTable: Sendable, Equatable {
     /// Where a node's record is or would be.
     private func place(of node: NodeID) -> Int { all.firstSortedIndex { $0.node >= node } }
 
-    /// Whether a node is to become empty.
+    /// Whether a node is being drained.
     package func isDraining(_ node: NodeID?) -> Bool { node.flatMap { self[$0]?.isDraining } ?? false }
 }
 
@@ -46,12 +46,12 @@ extension NodeTable {
     /// Nodes that the state holds at most; those that left do not count.
     package static let limit = 1024
 
-    /// The node that has a number in the Raft group; nil when none that is still of the cluster has it.
+    /// The node with a Raft member ID; nil if there is none, or it has left.
     package func node(withMember member: UInt64) -> NodeRecord? {
         all.first { $0.member == member && $0.state != .left }
     }
 
-    /// Takes in what a node says about itself to a cluster of some `version`; says whether that is news.
+    /// Applies a registration in a cluster of the given state version, and returns whether the record changed.
     package mutating func register(
         _ registration: NodeRegistration,
         version: Int,
@@ -161,7 +161,7 @@ extension NodeTable {
         }
     }
 
-    /// Lets a node go for good; whoever calls has made sure that nothing of the cluster is on it.
+    /// Removes a node permanently; the caller has checked that no jobs or data depend on it.
     package mutating func leave(_ departure: NodeDeparture, audit: inout AuditLog) {
         let node = departure.node
         self[node]?.state = .left
@@ -232,12 +232,12 @@ $0.isDraining = drains
         return isChanged ?? false
     }
 
-    /// Says whose jobs an owned node takes; says whether that is news.
+    /// Sets whose jobs an owned node takes, and returns whether that changed the record.
     package mutating func bind(_ node: NodeID, to owner: NodeOwner) -> Bool {
         (try? change(node) { $0.owner = owner }) ?? false
     }
 
-    /// Gives a node another number in the Raft group, for a history that begins anew.
+    /// Gives a node a new Raft member ID during a recovery.
     package mutating func renumber(_ node: NodeID, as member: UInt64) {
         self[node]?.member = member
         lastMember = max(lastMember, member)

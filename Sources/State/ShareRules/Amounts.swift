@@ -1,6 +1,6 @@
 package import JobModel
 
-/// So much of each resource; as usage, so much for one second.
+/// A quantity of each resource; as usage, in resource-seconds.
 package struct Amounts: Sendable, Codable, Hashable, AdditiveArithmetic {
     /// 1.5 is one vCPU and half of another.
     package var vcpus: Double
@@ -11,7 +11,7 @@ package struct Amounts: Sendable, Codable, Hashable, AdditiveArithmetic {
     /// Each job counts 1.
     package var jobs: Double
 
-    /// Nothing.
+    /// No resources.
     package static let zero = Amounts()
 
     package init(vcpus: Double = 0, memory: Double = 0, gpus: Double = 0, jobs: Double = 0) {
@@ -28,7 +28,7 @@ package struct Amounts: Sendable, Codable, Hashable, AdditiveArithmetic {
         self.init(vcpus: resources.cpus.rawValue, memory: memory, gpus: gpus, jobs: 1)
     }
 
-    /// What so many members with these amounts hold together; they count as one job.
+    /// The total for a gang with this many members, which counts as one job.
     package func ofMembers(_ count: Int) -> Amounts {
         var total = self * Double(count)
         total.jobs = jobs
@@ -55,13 +55,13 @@ package struct Amounts: Sendable, Codable, Hashable, AdditiveArithmetic {
         )
     }
 
-    /// The largest part that this is of any resource there is .
+    /// The dominant share: the largest fraction of any resource's capacity.
     package func dominantShare(of capacity: Amounts) -> Double {
         func part(_ amount: Double, _ whole: Double) -> Double { whole > 0 ? amount / whole : 0 }
         return max(0, part(vcpus, capacity.vcpus), part(memory, capacity.memory), part(gpus, capacity.gpus))
     }
 
-    /// Whether there is as much of each resource.
+    /// Whether the capacity covers each resource.
     package func fits(into capacity: Amounts) -> Bool {
         vcpus <= capacity.vcpus + 1e-6 && memory <= capacity.memory && gpus <= capacity.gpus
     }

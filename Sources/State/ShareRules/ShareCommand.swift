@@ -1,7 +1,7 @@
 package import JobModel
 import StateCore
 
-/// What administrators set of accounts, queues, reservations and labels; a record replaces the one of its name.
+/// Changes accounts, queues, reservations and node labels; a record replaces the one of the same name.
 package enum ShareCommand: SubsystemCommand {
     case setAccountShare(ShareAccount, by: UserID, time: Timestamp)
     case removeAccountShare(AccountID, by: UserID, time: Timestamp)

@@ -1,6 +1,6 @@
 package import JobModel
 
-/// Users who share a part of the cluster.
+/// A group of users with a common fair share and quota, like an account in Slurm.
 package struct ShareAccount: Sendable, Codable, Equatable {
     /// The account whose settings hold for each user who is in none.
     package static let standard = AccountID(rawValue: "default")
@@ -11,7 +11,7 @@ package struct ShareAccount: Sendable, Codable, Equatable {
     package var quota: Quota
     /// Who may use it; sorted.
     package var members: [UserID]
-    /// The most that they may give their jobs.
+    /// The highest priority that members may give their jobs.
     package var highestPriority = 0
     /// Whether its members see the work that is charged to it, although `privacy` is enforced; nil is no.
     package var sharesWork: Bool?
@@ -19,7 +19,7 @@ package struct ShareAccount: Sendable, Codable, Equatable {
     package var isGroup: Bool?
     /// Who has been removed from it, sorted; version 11.
     ///
-    /// This tells their work from that of administrators, who need no membership.
+    /// It distinguishes their work from that of administrators, who need no membership.
     package var formerMembers: [UserID]?
 
     package init(name: AccountID, weight: Double = 1, quota: Quota = Quota(), members: [UserID] = []) {
@@ -40,13 +40,13 @@ package struct ShareAccount: Sendable, Codable, Equatable {
     }
 }
 
-/// The most that the jobs of an account have at once; nil is no limit.
+/// The limits on what the jobs of an account hold at once; nil means unlimited.
 package struct Quota: Sendable, Codable, Equatable {
     package var vcpus: VCPUCount?
     package var memory: ByteCount?
     /// Devices of any kind; fractions from version 10.
     package var gpus: Double?
-    /// Those that wait do not count.
+    /// The number of jobs, not counting queued ones.
     package var jobs: Int?
     /// The time limit of each job.
     package var timeLimit: Duration?
@@ -80,12 +80,12 @@ package struct Quota: Sendable, Codable, Equatable {
     }
 }
 
-/// Jobs that wait for the same nodes.
+/// A named queue for a set of nodes, like a partition in Slurm.
 package struct JobQueue: Sendable, Codable, Equatable {
     package var name: QueueID
-    /// What its nodes all have, sorted by key.
+    /// The labels that select the queue's nodes, sorted by key.
     package var labels: [Label]
-    /// Added to that of each job.
+    /// Added to the priority of each job.
     package var priority: Int
     package var timeLimit: Duration?
     /// Who may use it, sorted; empty means all.
@@ -94,7 +94,7 @@ package struct JobQueue: Sendable, Codable, Equatable {
     package var formerAccounts: [AccountID]?
     /// Whether it gets the jobs that name none.
     package var isDefault = false
-    /// Whether it takes jobs and starts none.
+    /// Whether the queue accepts jobs but starts none.
     package var isStopped = false
 
     private enum CodingKeys: String, CodingKey {
@@ -115,14 +115,14 @@ package struct JobQueue: Sendable, Codable, Equatable {
     package func isServed(by found: [Label]) -> Bool { labels.allSatisfy(found.contains) }
 }
 
-/// Room that is kept free for the jobs that name it, or for maintenance.
+/// Capacity that is kept free for the jobs that name it, or for maintenance.
 package struct Reservation: Sendable, Codable, Equatable {
     package var name: ReservationID
     package var start: Timestamp
     package var end: Timestamp
     /// Sorted.
     package var nodes: [NodeID]
-    /// What it takes of each node; nil is all.
+    /// The resources reserved on each node; nil reserves whole nodes.
     package var each: Amounts?
     /// Whose jobs may name it, sorted; none for maintenance.
     package var accounts: [AccountID]

@@ -1,11 +1,11 @@
 package import JobModel
 package import StateCore
 
-// Which terms a job gets, and which it is refused.
+// Resolves a job's scheduling options, and checks them against its account, queue and reservation.
 extension ShareTable {
-    /// A job with the account, queue and time limit that it gets where it names none.
+    /// Checks a job's scheduling options, and fills in the default account, queue and time limit.
     ///
-    /// `before` are the terms of a job that is being updated: what was granted then is not judged again.
+    /// For an update, `before` has the previous options, which are not checked again.
     package func admit(
         _ specification: JobSpecification,
         of user: UserID,
@@ -26,7 +26,7 @@ extension ShareTable {
                     + "administrator run `godwit account set \(rules.name) --highest-priority \(options.priority)`."
             )
         }
-        // Where the highest is below 0, a job that names none is lowered and not refused.
+        // If the account's highest priority is negative, the default priority is lowered instead of refused.
         if !isAdministrator, isNewAccount { options.priority = min(options.priority, rules.highestPriority) }
         let isNewQueue = isNewAccount || before?.queue != options.queue
         if isNewQueue {
@@ -73,7 +73,7 @@ extension ShareTable {
             guard usable.isEmpty, account(own) != nil else { return usable.first }
             return try choose(own, for: user, isAdministrator: false)
         }
-        // A member has no account of their own to evade the quotas with.
+        // A member of an account gets no personal account, which would evade the quota.
         if usable.contains(wanted) || (wanted == own && usable.isEmpty && account(own) == nil) { return wanted }
         guard account(wanted) != nil else { throw .unknown("account", wanted, among: accounts.map(\.name)) }
         try require(wanted != ShareAccount.standard, "No job can be charged to 'default'. Leave `account` out.")

@@ -7,7 +7,7 @@ package struct ShareTable: Sendable, Codable, Equatable {
     package private(set) var accounts: [ShareAccount] = []
     /// By name.
     package private(set) var queues: [JobQueue] = []
-    /// By name; those that are over stay until they are pruned.
+    /// Sorted by name; ended reservations stay until they are pruned.
     package private(set) var reservations: [Reservation] = []
     /// By the node's name; they outlast its record.
     private var labels: [String: [Label]] = [:]
@@ -31,7 +31,7 @@ package struct ShareTable: Sendable, Codable, Equatable {
         return table
     }
 
-    /// What holds for an account, set or not.
+    /// The effective settings of an account: its own, or else those of `default`.
     package func rules(of name: AccountID) -> ShareAccount {
         var rules = account(name) ?? account(ShareAccount.standard) ?? ShareAccount(name: name)
         rules.name = name
@@ -44,15 +44,15 @@ package struct ShareTable: Sendable, Codable, Equatable {
     /// The reservation of a name.
     package func reservation(_ name: ReservationID) -> Reservation? { reservations.first { $0.name == name } }
 
-    /// What administrators call a node by, sorted by key.
+    /// The labels that administrators gave a node, sorted by key.
     package func labels(of node: NodeID) -> [Label] { labels[node.rawValue] ?? [] }
 
-    /// That of a job together with its queue's.
+    /// The sum of a job's priority and its queue's.
     package func priority(of specification: JobSpecification) -> Int {
         specification.scheduling.priority + (specification.scheduling.queue.flatMap(queue)?.priority ?? 0)
     }
 
-    /// Refuses a reservation for which a node has no room beside the others.
+    /// Refuses a reservation that exceeds a node's capacity together with the overlapping ones.
     package func requireCapacity(for new: Reservation, on node: NodeID, of capacity: Amounts) throws(Refusal) {
         try require(
             (new.each ?? capacity).fits(into: capacity),
@@ -62,7 +62,7 @@ package struct ShareTable: Sendable, Codable, Equatable {
             $0.name != new.name && $0.start < new.end && new.start < $0.end && $0.nodes.contains(node)
         }
         for other in others {
-            // The most is reserved when one begins.
+            // The reserved total peaks when a reservation starts.
             let moment = max(other.start, new.start)
             let together = others.filter { $0.start <= moment && moment < $0.end } + [new]
             if together.reduce(Amounts.zero, { $0 + ($1.each ?? capacity) }).fits(into: capacity) { continue }
@@ -217,7 +217,7 @@ private func requireLabel(_ name: some Identifier) throws(Refusal) {
 }
 
 extension Refusal {
-    /// That there is no `account`, `queue` or `reservation` of a name.
+    /// The refusal for an unknown `account`, `queue` or `reservation`.
     package static func unknown<Name: Identifier>(_ noun: String, _ name: Name, among known: [Name]) -> Refusal {
         let name = String(name.rawValue.prefix(70))
         let hint = closestText(to: name, among: known.map(\.rawValue)).map { " Did you mean '\($0)'?" } ?? ""

@@ -1,8 +1,9 @@
 package import JobModel
 
-/// What each account holds, and has held; the past counts half after each half-life.
+/// The resources that each account holds, and its past usage with exponential decay, for fair share.
 ///
-/// It is written only when a holding changes, and can be read for any later moment.
+/// An entry changes only when the account's allocation does. In between, usage has a closed form, so every replica
+/// computes the same value for any later time.
 package struct UsageLedger: Sendable, Codable, Equatable {
     private struct Entry: Sendable, Codable, Equatable {
         var held = Amounts.zero
@@ -19,24 +20,24 @@ package struct UsageLedger: Sendable, Codable, Equatable {
     /// Nothing was used.
     package init(halfLife: Duration = .seconds(7 * 86400)) { self.halfLife = halfLife }
 
-    /// Those that have used anything, by name.
+    /// The accounts that have any usage, sorted by name.
     package var accounts: [AccountID] { entries.keys.sorted().map(AccountID.init) }
 
-    /// What an account's jobs with containers have asked for.
+    /// The resources that an account's running jobs have requested.
     package func held(by account: AccountID) -> Amounts { entries[account.rawValue]?.held ?? .zero }
 
-    /// What an account has held times the seconds for which it did, decayed.
+    /// An account's decayed usage in resource-seconds.
     package func used(by account: AccountID, at time: Timestamp) -> Amounts {
         entries[account.rawValue].map { advanced($0, to: time).used } ?? .zero
     }
 
-    /// Takes note that an account holds more from a moment on, or less.
+    /// Records a change of an account's allocation, which may be negative.
     package mutating func add(_ change: Amounts, to account: AccountID, at time: Timestamp) {
         var entry = advanced(entries[account.rawValue] ?? Entry(time: time), to: time)
-        // An agent that was away reports late.
+        // A report may arrive late, so the time since the change is counted too.
         entry.used += change * decay(over: entry.time.seconds - time.seconds).seconds
         entry.held += change
-        // Rounding must leave nothing that counts for ever.
+        // A rounding remainder would otherwise accrue usage for ever.
         if entry.held.jobs < 0.5 { entry.held = .zero }
         let units = Double(GPURequest.unitsPerDevice)
         entry.held.gpus = (entry.held.gpus * units).rounded() / units + 0
@@ -60,9 +61,9 @@ package struct UsageLedger: Sendable, Codable, Equatable {
         return Entry(held: entry.held, used: entry.used * factor + entry.held * seconds, time: time)
     }
 
-    /// What is left after so many seconds, and how many of them count at their end.
+    /// The decay factor over an interval, and the decayed length of that interval.
     ///
-    /// A series and not the C library, whose last bit differs between machines that must agree.
+    /// It uses a Taylor series, because the C library's `exp` may differ in the last bit between replicas.
     private func decay(over seconds: Double) -> (factor: Double, seconds: Double) {
         let halvings = min(seconds / halfLife.inSeconds, 200)
         let rest = (halvings.rounded(.down) - halvings) * Self.logOfTwo

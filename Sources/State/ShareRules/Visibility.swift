@@ -1,6 +1,6 @@
 package import JobModel
 
-/// Who asks for something.
+/// The caller whose view of the cluster is filtered.
 package struct Viewer: Sendable, Equatable {
     /// Nil for an agent, and for a caller without a certificate.
     package var user: UserID?

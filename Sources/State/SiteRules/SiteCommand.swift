@@ -1,17 +1,17 @@
 package import ClusterModel
 import StateCore
 
-/// Changes what holds for sites and between them.
+/// Changes the settings of sites and of the links between them.
 package enum SiteCommand: SubsystemCommand {
-    /// What an administrator sets.
+    /// An administrator changes a site's settings.
     case setSite(SiteChange)
-    /// All who must know a site's new `partitionTimeout` do.
+    /// All affected nodes have confirmed a site's new `partitionTimeout`.
     case settlePartitionTimeout(site: SiteID, revision: UInt64)
-    /// Fits Raft's time limits to a round trip that the leader has measured; zero is the built-in ones.
+    /// Adapts Raft's election timeout to a measured round trip; zero restores the default.
     case setElectionTimeout(timeout: Duration, roundTrip: Duration, time: Timestamp)
     /// All voters know the new election timeout.
     case settleElectionTimeout(revision: UInt64)
-    /// The leader has heard no node of a site since then; nil when it hears one again.
+    /// Marks a site as partitioned since a time, or as reachable again with nil.
     case setCutOff(site: SiteID, since: Timestamp?, time: Timestamp)
 
     /// The names in the stored form.

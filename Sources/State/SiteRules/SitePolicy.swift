@@ -1,13 +1,13 @@
 package import ClusterModel
 import StateCore
 
-/// What an administrator says about a site for placement and data residency; version 10.
+/// A site's settings for placement and data residency; version 10.
 ///
 /// In a change nil keeps a value, and in a record it is the default.
 package struct SitePolicy: Sendable, Codable, Equatable {
     /// Placement prefers higher ones; -100 to 100.
     package var preference: Int?
-    /// Of a vCPU for an hour, in the same currency at all sites.
+    /// The price of a vCPU hour, in the same currency at all sites.
     package var price: Double?
     /// Servers with these addresses are inside the site, so they may get the output of restricted jobs.
     package var storageNetworks: [IPv4Prefix]?

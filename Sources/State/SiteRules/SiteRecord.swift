@@ -1,33 +1,33 @@
 package import ClusterModel
 import StateCore
 
-/// What the cluster knows of a site beside its nodes.
+/// The settings and reachability of a site.
 package struct SiteRecord: Sendable, Codable, Equatable {
     package let site: SiteID
     /// How long its jobs go on without a leader, where that is longer than `cluster.partitionTimeout`.
     package internal(set) var partitionTimeout = TwoPhaseTimeout()
-    /// When a leader last heard one of its nodes; nil while it does.
+    /// The last contact with a partitioned site; nil while the site is reachable.
     package internal(set) var cutOffSince: Timestamp?
     /// Nil while nothing is set.
     package internal(set) var policy: SitePolicy?
-    /// The recent ones, oldest first; version 10.
+    /// Recent outages, oldest first; version 10.
     var outages: [SiteOutage]?
 }
 
-/// A time that one side keeps and the other relies on, so that it changes in two steps: wanted, then settled.
+/// A timeout that one side obeys and the other relies on, so it changes in two phases: wanted, then settled.
 package struct TwoPhaseTimeout: Sendable, Codable, Equatable {
-    /// What was set last.
+    /// The value that was set last.
     package private(set) var wanted = Duration.zero
-    /// What all who must know it have confirmed.
+    /// The value that all affected nodes have confirmed.
     package private(set) var settled = Duration.zero
     /// The ``SiteTable/revision`` that brought `wanted`.
     package private(set) var revision: UInt64 = 0
 
     /// Whether no change is under way.
     package var isSettled: Bool { wanted == settled }
-    /// Falls with the first step and rises with the second.
+    /// The lower of the two values.
     package var shorter: Duration { min(wanted, settled) }
-    /// Rises with the first step and falls with the second.
+    /// The higher of the two values.
     package var longer: Duration { max(wanted, settled) }
 
     mutating func want(_ time: Duration, revision: UInt64) {
@@ -41,7 +41,7 @@ self.revision = revision
     }
 }
 
-/// How much may flow between two sites, each way.
+/// The bandwidth limit between two sites, in each direction.
 package struct LinkLimit: Sendable, Codable, Equatable {
     /// The one whose name comes first.
     package let first: SiteID

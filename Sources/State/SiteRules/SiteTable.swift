@@ -1,20 +1,20 @@
 package import ClusterModel
 package import StateCore
 
-/// What holds for sites and between them.
+/// The settings of sites and of the links between them.
 package struct SiteTable: Sendable, Codable, Equatable {
-    /// No site's jobs go on for longer without a leader.
+    /// The longest partition timeout that a site may have.
     package static let partitionTimeoutLimit = Duration.seconds(86_400)
-    /// No voter waits longer for a leader.
+    /// The longest election timeout.
     package static let electionTimeoutLimit = Duration.seconds(5)
 
-    /// Sites of which something was set or noted, by name.
+    /// The sites that differ from the defaults, sorted by name.
     package private(set) var records: [SiteRecord] = []
     /// By the names of their sites.
     package private(set) var links: [LinkLimit] = []
     /// How long voters wait for a leader, where that is longer than the built-in time.
     package private(set) var electionTimeout = TwoPhaseTimeout()
-    /// Rises whenever a time is set; nodes tell the leader which one they keep to.
+    /// Rises whenever a timeout is set; each node tells the leader which revision it follows.
     package private(set) var revision: UInt64 = 0
 
     /// When a further site first joined from version 8 on; the jobs since then prefer a copy at another site.
@@ -43,7 +43,7 @@ package struct SiteTable: Sendable, Codable, Equatable {
         max(least, self[site].partitionTimeout.shorter)
     }
 
-    /// The longest time that any site has or is about to get.
+    /// The longest wanted or settled partition timeout of any site.
     package var longestPartitionTimeout: Duration { records.map(\.partitionTimeout.longer).max() ?? .zero }
 
     /// The limit of a link in Mbit/s; nil when it has none.

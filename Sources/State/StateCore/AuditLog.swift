@@ -1,6 +1,6 @@
 package import ClusterModel
 
-/// Something that a user, or the cluster itself, did to the cluster.
+/// One entry of the audit log.
 package struct AuditEntry: Sendable, Codable, Equatable {
     /// Rises by one with each entry, from 1.
     package var sequence: UInt64
@@ -9,20 +9,21 @@ package struct AuditEntry: Sendable, Codable, Equatable {
     package var by: String
     /// One sentence; never a secret.
     package var what: String
-    /// How a user's act came in; nil for what the cluster did by itself, and for entries before version 8.
+    /// Where a user's request came from; nil for the cluster's own actions, and for entries before version 8.
     package var origin: RequestOrigin?
-    /// What a user's act was about.
+    /// The object of a user's request.
     package var subject: AuditSubject?
     /// What happened, for programs; nil in entries from before state version 10.
     @Rare package var reason: Reason?
 
-    /// What searches know it by.
+    /// The code by which searches find the entry.
     package var kind: Reason.Code { reason?.code ?? (subject == nil ? .clusterChanged : .request) }
 }
 
 /// The newest audit entries.
 ///
-/// Three kinds are kept apart, so that neither a node nor a flood of jobs can push out what administrators did.
+/// Events of the cluster, administrators' requests and requests about jobs have separate limits, so that neither a node
+/// nor a flood of jobs can evict what administrators did.
 package struct AuditLog: Sendable, Codable, Equatable {
     /// Entries of each kind that are kept; the oldest go first.
     package static let limit = 10_000
@@ -48,7 +49,7 @@ package struct AuditLog: Sendable, Codable, Equatable {
         }
     }
 
-    /// Adds a sentence under the next number.
+    /// Appends an event of the cluster or of a node.
     package mutating func add(_ what: String, reason: Reason? = nil, by: String, at time: Timestamp) {
         last += 1
         let reason = reason ?? Reason(.clusterChanged)
@@ -57,7 +58,7 @@ package struct AuditLog: Sendable, Codable, Equatable {
         if surplus > 0 { entries.removeFirst(surplus) }
     }
 
-    /// Adds what a user did under the next number.
+    /// Appends a user's request.
     package mutating func add(_ what: String, reason: Reason? = nil, of request: UserRequest, on subject: AuditSubject?) {
         last += 1
         let entry = AuditEntry(sequence: last, time: request.time, by: request.user.rawValue, what: what, reason: reason)
@@ -71,7 +72,7 @@ package struct AuditLog: Sendable, Codable, Equatable {
         jobActs = (jobActs.take() ?? Pages()).adding(entry)
     }
 
-    /// Adds what an agent says of its callers; these cannot push out what administrators did either.
+    /// Appends the refused and reading requests that an agent reports; they cannot evict administrators' entries.
     package mutating func add(_ notes: [RequestNote], from node: NodeID) throws(Refusal) {
         guard notes.count <= RequestNote.batchLimit, notes.allSatisfy(\.isWithinLimits) else {
             throw Refusal(.invalid, "The notes of requests are too many or too long.")
@@ -105,7 +106,7 @@ package struct AuditLog: Sendable, Codable, Equatable {
         }
     }
 
-    /// Marks the entries behind a number as what came of an act.
+    /// Attributes the entries after a sequence number to a user's request.
     package mutating func attribute(after sequence: UInt64, to request: UserRequest, on subject: AuditSubject?) {
         let added = Array(entries[entries.firstSortedIndex { $0.sequence > sequence }...])
         entries.removeLast(added.count)
@@ -117,13 +118,13 @@ package struct AuditLog: Sendable, Codable, Equatable {
         entry.origin = request.origin
         entry.subject = subject
         switch subject {
-        // What the right submit can cause.
+        // Any user with the submit role can cause these.
         case .job, .address: jobActs = (jobActs.take() ?? Pages()).adding(entry)
         case .node, nil: clusterActs = (clusterActs.take() ?? Pages()).adding(entry)
         }
     }
 
-    /// Entries in pages: the state is a value that readers hold, so each submission would else copy all of them.
+    /// Entries in small pages, so that an append copies only one page while readers hold a copy of the state.
     private struct Pages: Sendable, Codable, Equatable {
         private static let length = 100
         var pages: [[AuditEntry]] = [[]]

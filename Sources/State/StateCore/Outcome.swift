@@ -1,6 +1,6 @@
 package import ClusterModel
 
-/// What became of a command.
+/// The result of applying a command.
 package enum Outcome: Sendable, Equatable {
     case accepted(Acceptance)
     /// The state is as before.
@@ -18,13 +18,13 @@ package struct Acceptance: Sendable, Equatable {
     package var decisions: [NumberedDecision] = []
     /// Jobs whose records changed, sorted.
     package var changed: [JobID] = []
-    /// Jobs that are forgotten: their history and folders can go.
+    /// Jobs that were purged; their history and folders can be deleted.
     package var pruned: [JobID] = []
     /// Jobs that left the state and are to be kept by each agent.
     package var archived: [ArchivedRecord] = []
     /// What jobs have used, for the agents to keep.
     package var usage: [UsageRecord] = []
-    /// Of the jobs with data sets that have ended, for the agents to keep.
+    /// The provenance of ended jobs that used data sets, for the agents to store.
     package var provenance: [ProvenanceRecord] = []
     /// The job that a submission made, or found when it was a repetition.
     package var submitted: JobID?
@@ -53,9 +53,9 @@ package struct Acceptance: Sendable, Equatable {
 
 /// A record on its way from the state to an agent's archive.
 package struct ArchivedRecord: Sendable, Equatable {
-    /// From 1, without gaps, and the same on every agent: so each knows which it lacks.
+    /// Counts from 1 without gaps on every agent, so that each can find the records that it lacks.
     package var number: UInt64
-    /// Of a type that only its own rules know.
+    /// The job's record, whose type is declared in a higher module.
     package var record: any Sendable
 
     /// Takes the values as they are.
@@ -72,7 +72,7 @@ package struct Refusal: Error, Sendable, Equatable, CustomStringConvertible {
     /// What kind of refusal, for programs.
     package enum Code: String, Sendable, Equatable {
         case notFound, conflict, invalid, exhausted
-        /// It speaks of an incarnation or generation that is past; nothing needs to be done.
+        /// The command refers to an outdated incarnation or generation; nothing needs to be done.
         case stale
     }
 

@@ -12,11 +12,11 @@ package struct ProvenanceRecord: Sendable, Codable, Equatable {
     package var account: AccountID
     /// Where it ran last.
     package var node: NodeID?
-    /// As the job file names it.
+    /// The image, as the job file names it.
     package var image = ""
     /// The digests of the images that its containers had; empty for a root folder.
     package var imageDigests: [String] = []
-    /// With its arguments, and without the values of the environment.
+    /// The command with its arguments; environment variables are not recorded.
     package var command: [String] = []
     package var inputs: [DatasetVersionID] = []
     package var outputs: [DatasetVersionID] = []

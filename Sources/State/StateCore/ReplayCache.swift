@@ -1,10 +1,10 @@
 package import ClusterModel
 
-/// The signatures that have had their effect, for as long as a leader would take them.
+/// The signatures of applied requests, kept while a leader would still accept them, to prevent replays.
 ///
 /// Part of the replicated state, so that the next leader knows them too.
 package struct ReplayCache: Sendable, Codable, Equatable {
-    /// Stamps of one user that are kept; what that user signed before all of them is refused.
+    /// The most stamps kept per user; once it is reached, a request older than all of them is refused.
     package static let limit = 4096
 
     /// By user, then by time.
@@ -13,13 +13,13 @@ package struct ReplayCache: Sendable, Codable, Equatable {
     /// Knows none.
     package init() {}
 
-    /// Whether an act's signature has had its effect.
+    /// Whether a signed request was already applied.
     package func contains(_ request: UserRequest) -> Bool {
         guard let stamp = request.stamp, let known = stamps[request.user.rawValue] else { return false }
         return known[known.firstSortedIndex { $0.time >= stamp.time }...].contains(stamp)
     }
 
-    /// Refuses an act that may have had its effect and been forgotten.
+    /// Refuses a request that is so old that its stamp may have been evicted.
     package func requireRecent(_ request: UserRequest) throws(Refusal) {
         guard let stamp = request.stamp, let known = stamps[request.user.rawValue], known.count >= Self.limit,
             stamp.time <= known[0].time
@@ -31,7 +31,7 @@ package struct ReplayCache: Sendable, Codable, Equatable {
         )
     }
 
-    /// Takes note of an act's signature.
+    /// Records the signature of an applied request.
     package mutating func spend(_ request: UserRequest) {
         guard let stamp = request.stamp else { return }
         var known = stamps.removeValue(forKey: request.user.rawValue) ?? []

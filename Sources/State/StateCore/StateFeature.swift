@@ -20,7 +20,7 @@ package enum StateFeature: Sendable {
 
     /// A job waits and retries when something blocks its restore.
     case waitingRestores
-    /// A node registers the size of its huge pages.
+    /// A node registers its page size if that is not 4 KiB.
     case pageSizes
 
     /// Commands name the user or node that they come from.

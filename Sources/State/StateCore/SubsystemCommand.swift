@@ -6,23 +6,23 @@ package enum StateVersion {
     package static let newest = 11
     /// What a single node starts with, so that agents from 0.4.0 on can join it until it uses something newer.
     package static let initial = 9
-    /// What every node of a cluster knows: before it, a cluster had one node.
+    /// The first version that supported more than one node.
     package static let oldest = 2
     /// From this version on, a command raises the version of a single node to the one that it requires.
     package static let firstRaisedByCommands = 4
 }
 
-/// The commands of one capability: an enum whose cases are stored under their own names.
+/// The commands of one subsystem: an enum whose cases are stored under their own names.
 ///
 /// The names of cases and of their payloads' fields are part of the stored form; a new field must be optional.
 package protocol SubsystemCommand: Sendable, Codable, Equatable {
-    /// The names of the cases; no other capability has any of them.
+    /// The names of the cases, which are unique across all subsystems.
     associatedtype CodingKeys: CodingKey, CaseIterable
 
     /// The version of the state below which this is refused when it is applied.
     ///
-    /// A new case, or a new field that changes what is done, answers with its version. What a release has answered
-    /// must never change, or its logs would give another state.
+    /// A new case, or a new field that changes the effect, returns the version that introduced it. A released value
+    /// must never change, or stored logs would give another state.
     var requiredVersion: Int { get }
 
     /// The version from which every program reads all of this and applies it alike; at least ``requiredVersion``.
@@ -30,11 +30,11 @@ package protocol SubsystemCommand: Sendable, Codable, Equatable {
     /// It only keeps commands out of the log, so it can make up for a ``requiredVersion`` that is too low.
     var safeVersion: Int { get }
 
-    /// When it was made; nil for what has no time of its own.
+    /// When the command was created; nil if it has no timestamp.
     var time: Timestamp? { get }
 }
 
 extension SubsystemCommand {
-    /// The required version, unless a capability knows better.
+    /// Defaults to the required version.
     package var safeVersion: Int { requiredVersion }
 }

@@ -10,7 +10,7 @@ package struct UsageRecord: Sendable, Codable, Equatable {
     package var start: Timestamp
     /// Not before `start`.
     package var end: Timestamp
-    /// Of `amounts.cost`; may be empty.
+    /// The currency of `amounts.cost`; may be empty.
     package var currency = ""
     package var amounts = UsageAmounts()
 

@@ -1,12 +1,12 @@
 package import ClusterModel
 
-/// A user's request for a change, as the leader took it in.
+/// Who requested a change, when and from where, as the leader recorded it.
 package struct UserRequest: Sendable, Codable, Equatable {
     package var user: UserID
-    /// By the leader's clock.
+    /// The time on the leader's clock.
     package var time: Timestamp
     package var origin: RequestOrigin
-    /// Of the signature; nil when there is none, or no other agent has seen it.
+    /// Identifies the signature; nil if the request is unsigned, or no other agent has seen it.
     package var stamp: RequestStamp?
 
     package init(user: UserID, time: Timestamp, origin: RequestOrigin, stamp: RequestStamp? = nil) {
@@ -17,13 +17,13 @@ package struct UserRequest: Sendable, Codable, Equatable {
     }
 }
 
-/// From where an act came.
+/// The agent and address from which a request came.
 package struct RequestOrigin: Sendable, Codable, Equatable {
     /// The agent that the user asked.
     package var agent: NodeID
-    /// The user's IP address as that agent tells it; empty when it does not.
+    /// The user's IP address as that agent reports it; empty if unknown.
     package var address: String
-    /// Whether the leader saw the user's own connection or signature; else it has only the agent's word.
+    /// Whether the leader verified the user's connection or signature, instead of trusting the forwarding agent.
     package var isProved: Bool
 
     package init(agent: NodeID, address: String, isProved: Bool) {
@@ -33,23 +33,23 @@ package struct RequestOrigin: Sendable, Codable, Equatable {
     }
 }
 
-/// What an act is about, unless that is the whole cluster.
+/// The object of an audited request, unless that is the whole cluster.
 package enum AuditSubject: Sendable, Codable, Equatable {
-    /// With its name, since the audit outlives the job's record, and with the node that had it.
+    /// Includes the job's name and node, because the audit entry outlives the job's record.
     case job(id: JobID, name: String, node: NodeID?)
     case node(name: NodeID)
     /// An address that is reached from a node.
     case address(from: NodeID)
 }
 
-/// What tells one signature from all others of its user.
+/// The time and nonce that make a signature unique for its user.
 package struct RequestStamp: Sendable, Codable, Equatable {
-    /// How far a signature's time may be from the clock of who checks it; five minutes, as in Kerberos (RFC 4120).
+    /// The allowed clock skew between signer and verifier: five minutes, as in Kerberos (RFC 4120).
     package static let tolerance: Duration = .seconds(300)
 
-    /// By the user's clock.
+    /// The time on the user's clock.
     package var time: Timestamp
-    /// Drawn at random.
+    /// A random number.
     package var nonce: UInt64
 
     package init(time: Timestamp, nonce: UInt64) {

@@ -1,18 +1,18 @@
 package import JobModel
 import StateCore
 
-/// A key that checkpoints are sealed under.
+/// A key that encrypts checkpoints.
 package struct CheckpointKey: Sendable, Codable, Equatable {
     /// Rises by one with each key, from 1.
     package var number: UInt64
     /// 32 random bytes; none in the state once it has ``shares``.
     package var secret: SecretBytes
-    /// The key that gossip was sent with when this one was made: the keys change together.
+    /// The gossip key that was active when this key was created; both rotate together.
     package var gossipKey: UInt16
     package var time: Timestamp
-    /// The secret, sealed for each voter; nil while it stands in the state as it is.
+    /// The secret, encrypted for each voter; nil while the state has it in plaintext.
     package var shares: [KeyShare]?
-    /// Whether only keys are used that are derived from it for each job; nil is false, as before version 8.
+    /// Whether each job uses its own key that is derived from this one; nil means false, as before version 8.
     package var isPerJob: Bool?
 
     /// Takes the values as they are; `apply(_:)` checks them.
@@ -24,12 +24,11 @@ package struct CheckpointKey: Sendable, Codable, Equatable {
     }
 }
 
-/// The keys that checkpoints are sealed under: the newest seals, an older one stays while a checkpoint needs it.
+/// The checkpoint keys: the newest encrypts, and an older one stays while a checkpoint needs it.
 package struct CheckpointKeys: Sendable, Equatable {
     /// The bytes of a checkpoint key.
     package static let byteCount = 32
-    /// How long a key stays after it was followed by another, whether a checkpoint needs it or not: one may be under
-    /// way.
+    /// The minimum time for which a replaced key is kept, because a checkpoint in progress may use it.
     package static let retention: Duration = .seconds(86400)
 
     /// Every checkpoint key, by number.
@@ -38,14 +37,13 @@ package struct CheckpointKeys: Sendable, Equatable {
     /// Takes the keys as they were stored.
     package init(_ all: [CheckpointKey] = []) { self.all = all }
 
-    /// The number of the key that is to be made: the first one, or one that follows because gossip is sent with another
-    /// key than when the newest was made.
+    /// The number of the next key if there is none yet, or the gossip key was rotated; otherwise nil.
     package func nextNumber(gossipKey: UInt16) -> UInt64? {
         guard let newest = all.last else { return 1 }
         return newest.gossipKey == gossipKey ? nil : newest.number + 1
     }
 
-    /// Keys that no checkpoint needs, and none that is under way can need.
+    /// The keys that no stored or ongoing checkpoint needs.
     package func surplus(needed: Set<UInt64>, at time: Timestamp) -> [UInt64] {
         zip(all, all.dropFirst()).filter { key, next in
             !needed.contains(key.number) && next.time + Self.retention <= time

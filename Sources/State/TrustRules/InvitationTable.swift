@@ -29,7 +29,7 @@ package enum InvitationCommand: SubsystemCommand {
 
 /// Allows whoever holds a token to get the certificate of a new node, or of one user.
 package struct Invitation: Sendable, Codable, Equatable {
-    /// What the certificates say.
+    /// The identity that the issued certificates get.
     package enum Grant: Sendable, Codable, Equatable {
         /// Each machine chooses its own name.
         case nodes(site: SiteID, role: NodeRole)
@@ -41,7 +41,7 @@ package struct Invitation: Sendable, Codable, Equatable {
 
     /// One certificate that was granted.
     package struct Use: Sendable, Codable, Equatable {
-        /// Of the node or user.
+        /// The name of the node or user.
         package var name: String
         /// A hash of the public key that is certified.
         package var key: String
@@ -105,7 +105,7 @@ package struct Invitation: Sendable, Codable, Equatable {
 
 /// The invitations of a cluster, oldest first.
 package struct InvitationTable: Sendable, Codable, Equatable {
-    /// Invitations that are stored at once, and uses of one.
+    /// The most invitations that are stored, and the most uses of one.
     package static let limit = 1024
     /// The same for one user's invitations of owned nodes.
     package static let ownedLimit = 32

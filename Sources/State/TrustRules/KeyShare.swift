@@ -1,11 +1,11 @@
 package import JobModel
 package import StateCore
 
-/// The secret of a checkpoint key, sealed so that one node can open it.
+/// The secret of a checkpoint key, encrypted for one node.
 package struct KeyShare: Sendable, Codable, Equatable {
     /// The public half of that node's sealing key, in base64.
     package var recipient: String
-    /// In base64.
+    /// The ciphertext in base64.
     package var box: String
 
     /// Takes the values as they are.
@@ -24,7 +24,7 @@ extension CheckpointKeys {
     /// Whether the newest key is sealed for the voters; all later ones are, then.
     package var areSealed: Bool { all.last?.shares != nil }
 
-    /// Adds a key whose secret never stood in the log.
+    /// Adds a key whose secret never appears in the log in plaintext.
     package mutating func addSealed(
         _ number: UInt64,
         shares: [KeyShare],

@@ -1,7 +1,6 @@
-/// Bytes that nobody may see: they print, log and mirror as their count only.
+/// Secret bytes, of which descriptions, logs and reflection show only the count.
 ///
-/// Their stored form is hexadecimal text, so they stand in the log, in snapshots and in backups of both, which are as
-/// secret as they are.
+/// They are stored as hexadecimal text, so the Raft log, snapshots and backups must be kept secret too.
 package struct SecretBytes: Sendable, Codable, Equatable, CustomStringConvertible, CustomDebugStringConvertible,
     CustomReflectable
 {

@@ -1,14 +1,14 @@
 package import JobModel
 package import StateCore
 
-/// What a user has stored for jobs; only voters can open it.
+/// A user's secret for jobs, which only voters can decrypt.
 package struct StoredSecret: Sendable, Codable, Equatable {
     package var owner: UserID
-    /// One of its owner's.
+    /// Unique among the owner's secrets.
     package var name: String
     /// The number of the checkpoint key that its key is derived from.
     package var key: UInt64
-    /// In base64.
+    /// The ciphertext in base64.
     package var box: String
     /// When its owner set it.
     package var time: Timestamp
@@ -24,11 +24,10 @@ package struct StoredSecret: Sendable, Codable, Equatable {
 
 /// Changes the secrets of users.
 package enum SecretCommand: SubsystemCommand {
-    /// Stores one, in the place of that of the same owner and name.
+    /// Stores a secret, replacing the one with the same owner and name.
     case setSecret(StoredSecret)
-    /// Forgets one.
     case removeSecret(String, owner: UserID, by: UserID, time: Timestamp)
-    /// Puts one under a newer key, unless it was set anew since it was read.
+    /// Re-encrypts a secret with a newer key, unless it has changed since it was read.
     case resealSecret(StoredSecret)
 
     /// The names in the stored form.
@@ -49,7 +48,7 @@ package enum SecretCommand: SubsystemCommand {
 
 /// The secrets of all users.
 package struct SecretTable: Sendable, Codable, Equatable {
-    /// Every snapshot holds them: so many, and so many bytes in their sealed form, of one user and of all.
+    /// Limits on the count and encrypted size per user and per cluster, because every snapshot holds all secrets.
     private static let limits = (ofUser: (count: 500, bytes: 2 << 20), all: (count: 20_000, bytes: 32 << 20))
 
     /// By owner, then by name.
@@ -63,12 +62,12 @@ package struct SecretTable: Sendable, Codable, Equatable {
         position(name, owner).map { all[$0] }
     }
 
-    /// Says which of a job's secrets its owner lacks, with the remedy; nil when none.
+    /// An error message if a job uses a secret that its owner lacks.
     package func lack(of job: JobSpecification, owner: UserID) -> String? {
         job.files.secretNames.first { position($0, owner) == nil }.map { Self.lack(of: $0, owner: owner) }
     }
 
-    /// The same of one secret.
+    /// The error message for a missing secret.
     package static func lack(of name: String, owner: UserID) -> String {
         "\(owner) has no secret '\(name)'; store it with `godwit secret set \(name)`"
     }

@@ -6,17 +6,15 @@ package enum TrustCommand: SubsystemCommand {
     /// Gives the cluster its name, once.
     case nameCluster(ClusterID, time: Timestamp)
     case revoke(Revocation)
-    /// Replaces the keyring; refused unless the version follows the present one, so that of two rotations at once one
-    /// is told.
+    /// Replaces the keyring; its version must be the next one, so that one of two concurrent rotations is refused.
     case setKeyring(StoredKeyring)
-    /// Seals checkpoints under another key from now on; refused unless its number follows the newest one's. Version 4.
+    /// Adds the key that encrypts new checkpoints; its number must be the next one. Version 4.
     case addCheckpointKey(CheckpointKey)
     /// Destroys keys that no checkpoint needs. Version 4.
     case dropCheckpointKeys(numbers: [UInt64], time: Timestamp)
     case trust(TrustedAuthority)
     case distrust(fingerprint: String, by: UserID, time: Timestamp)
-    /// Tells the audit what was done outside of the state, in one sentence of at most 512 characters; `by` as in
-    /// `AuditEntry`. Version 3.
+    /// Records an event outside the state in the audit log, in at most 512 characters. Version 3.
     case auditEntry(by: String, what: String, time: Timestamp, reason: Reason? = nil)
 
     /// The names in the stored form.

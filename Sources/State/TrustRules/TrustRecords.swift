@@ -1,18 +1,18 @@
 package import JobModel
 package import StateCore
 
-/// Who is trusted, and the secret that gossip is sealed with.
+/// The cluster's name, trusted CAs, revocations and gossip keyring.
 package struct TrustRecords: Sendable, Codable, Equatable {
     package private(set) var clusterID: ClusterID?
     package private(set) var keyring: StoredKeyring?
-    /// In the order in which they came.
+    /// The additional CAs, oldest first.
     package private(set) var authorities: [TrustedAuthority] = []
     package private(set) var revocations = RevocationTable()
 
     /// Has no name and no secret.
     package init() {}
 
-    /// Without the keyring, the revocations of other users, and who revoked what for which reason.
+    /// The records for a user's owned node: no keyring, no revocations of other users, and no authors or reasons.
     package func restricted(to user: UserID) -> TrustRecords {
         var records = TrustRecords()
         records.clusterID = clusterID
@@ -32,7 +32,7 @@ package struct TrustRecords: Sendable, Codable, Equatable {
 /// Revocations in the order in which they came, each subject once; its stored form is the plain list.
 package struct RevocationTable: Sendable, Codable, Equatable {
     package private(set) var all: [Revocation] = []
-    /// Whether a subject is among thousands must not take a look at each of them, on every member, for each that comes.
+    /// An index, so that adding a revocation does not scan thousands of others.
     private var subjects: Set<Revocation.Subject> = []
 
     init() {}
@@ -58,7 +58,7 @@ package struct RevocationTable: Sendable, Codable, Equatable {
         all.append(revocation)
     }
 
-    /// Forgets what is over; says whether anything was.
+    /// Removes expired revocations, and returns whether there were any.
     mutating func prune(at time: Timestamp) -> Bool {
         let count = all.count
         all.removeAll { revocation in revocation.expires.map { $0 <= time } ?? false }
@@ -69,9 +69,9 @@ package struct RevocationTable: Sendable, Codable, Equatable {
 }
 
 extension TrustRecords {
-    /// Authorities beside the first one.
+    /// The most additional CAs.
     package static let authorityLimit = 256
-    /// Revocations that are kept; they go when what they are about has expired.
+    /// The most revocations; each is removed when its certificates have expired.
     package static let revocationLimit = 10_000
     /// Bytes of a stored keyring.
     package static let keyringByteLimit = 65_536

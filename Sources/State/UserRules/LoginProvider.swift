@@ -9,7 +9,7 @@ package struct GroupMapping: Sendable, Codable, Equatable {
     package var role: UserRole
     /// Members of the group are members of this account.
     package var account: AccountID?
-    /// With one, the first login creates an account of the user's own.
+    /// If set, the first login creates a personal account with this quota.
     package var quota: Quota?
     /// The primary group of their Unix user; nil is the number of that user.
     package var unixGroup: UInt32?
@@ -43,7 +43,7 @@ package struct LoginProvider: Sendable, Codable, Equatable {
     package var issuer: String
     /// The cluster's name at the provider, and the audience of ID tokens.
     package var clientID: String
-    /// Asked for beside `openid`.
+    /// The scopes that are requested in addition to `openid`.
     package var scopes = ["profile", "email"]
     /// The CAs of its HTTPS certificate in PEM; nil trusts the system's.
     package var authorities: String?
@@ -77,7 +77,7 @@ package struct LoginProvider: Sendable, Codable, Equatable {
 
     /// The mappings that apply to a member of these groups.
     package func mappings(of groups: [String]) -> [GroupMapping] {
-        // By bytes: Swift's texts are equal when Unicode finds them equivalent, and a provider's groups are not.
+        // Compares bytes, because `String` treats canonically equivalent names as equal and a provider does not.
         mappings.filter { mapping in groups.contains { $0.utf8.elementsEqual(mapping.group.utf8) } }
     }
 

@@ -89,7 +89,7 @@ package struct Login: Sendable, Codable, Equatable {
     package var name = ""
     /// For administrators to read; it identifies nobody.
     package var email = ""
-    /// Those that have a mapping.
+    /// The user's groups that have a mapping.
     package var groups: [String] = []
     /// From the provider's `uidClaim`.
     package var uid: UInt32?
@@ -97,7 +97,7 @@ package struct Login: Sendable, Codable, Equatable {
     package var tokenHash: String
     /// When the leader stops accepting that token.
     package var tokenExpires: Timestamp
-    /// Of the key to register.
+    /// The hash of the key to register.
     package var keyHash: String
     /// Whether that is the key of a browser.
     package var isSession = false

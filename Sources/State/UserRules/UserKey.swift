@@ -29,9 +29,9 @@ package struct UserKey: Sendable, Codable, Equatable {
         case token
         /// Gives no role; it can be exchanged once for a session.
         case link
-        /// Of a browser.
+        /// A browser session.
         case session
-        /// Of the command line.
+        /// A login of the CLI.
         case login
     }
 
@@ -69,15 +69,15 @@ package struct UserKey: Sendable, Codable, Equatable {
     package var role: UserRole
     package var created: Timestamp
     package var expires: Timestamp
-    /// Of a link: when its session ends.
+    /// For a link, the expiry of the session that it opens.
     package var sessionExpires: Timestamp?
     /// The latest expiry of keys that are made with this one; nil after a login, whose tokens outlive it.
     package var grantLimit: Timestamp?
-    /// What it was made with, directly or through other keys.
+    /// The credentials that created it, directly or through other keys.
     package var origins: [Origin] = []
-    /// Of a token or link with the role `read`: whether the credential that made it saw all users' work; version 11.
+    /// For a read-only token or link, whether its creating credential saw all users' work; version 11.
     package var makerSeesAll: Bool?
-    /// When the certificate or login was issued that it goes back to; only set from version 11.
+    /// When the certificate or login behind this key was issued; only set from version 11.
     package var authenticated: Timestamp?
 
     /// Takes the values as they are; the table checks them.

@@ -30,7 +30,7 @@ package struct UserRecord: Sendable, Codable, Equatable {
     }
 }
 
-/// Who a user is at a provider.
+/// A user's identity and groups at a login provider.
 package struct LoginMembership: Sendable, Codable, Equatable {
     /// What became of the set-up job.
     package enum Setup: Sendable, Codable, Equatable {
@@ -46,7 +46,7 @@ package struct LoginMembership: Sendable, Codable, Equatable {
     package var subject: String
     /// For administrators to read; it identifies nobody.
     package var email = ""
-    /// Those that had a mapping at the last login.
+    /// The user's groups that had a mapping at the last login.
     package var groups: [String] = []
     /// The accounts that the user was added to because of them.
     package var accounts: [AccountID] = []
@@ -58,7 +58,7 @@ package struct LoginMembership: Sendable, Codable, Equatable {
     /// Nil when the provider had no set-up job at the first login.
     package var setup: Setup?
 
-    /// That of a first login.
+    /// Creates the membership at a first login.
     package init(issuer: String, subject: String, time: Timestamp) {
         self.issuer = issuer
         self.subject = subject

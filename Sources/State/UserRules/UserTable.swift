@@ -1,7 +1,7 @@
 package import ClusterModel
 package import StateCore
 
-/// A CA whose certificates make no more keys.
+/// A removed CA, whose certificates may no longer create tokens.
 package struct RemovedUserAuthority: Sendable, Codable, Equatable {
     /// The fingerprint of its certificate.
     package let fingerprint: String
@@ -70,7 +70,7 @@ package struct UserTable: Sendable, Codable, Equatable {
         provider(issuer: membership.issuer)?.mappings(of: membership.groups) ?? []
     }
 
-    /// The role that they give; nil when none applies.
+    /// The role that a member's groups give; nil if none has a mapping.
     package func role(of membership: LoginMembership) -> UserRole? { UserRole(mappings: mappings(of: membership)) }
 
     /// When a membership lapses without another login; nil when its provider was removed.
@@ -126,10 +126,10 @@ package struct UserTable: Sendable, Codable, Equatable {
 
     // MARK: Keys
 
-    /// A key with the role and expiry that its owner's membership leaves it; nil when it has ended for good.
+    /// A key with its role and expiry limited by its owner's membership; nil if it has ended permanently.
     package func current(_ id: String) -> UserKey? { keys[id].flatMap(limited) }
 
-    /// The same for a key that is stored elsewhere, as those of jobs are.
+    /// Limits a key by its owner's membership; jobs' tokens, which are stored elsewhere, use this too.
     package func limited(_ key: UserKey) -> UserKey? {
         var key = key
         guard let membership = self[key.user]?.membership else { return key }
@@ -139,7 +139,7 @@ package struct UserTable: Sendable, Codable, Equatable {
         return key
     }
 
-    /// The same for the key with a hash, if it is valid at a time.
+    /// The limited key with a hash, if it is valid at a time.
     package func key(hash: String, at time: Timestamp) -> UserKey? {
         current(UserKey.id(of: hash)).flatMap { $0.hash == hash && time < $0.expires ? $0 : nil }
     }

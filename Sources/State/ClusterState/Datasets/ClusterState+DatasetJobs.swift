@@ -1,6 +1,7 @@
 import JobModel
 
-// What data sets mean for jobs. It happens in the entry that causes it, so no change of leader can come between.
+// Pins jobs to versions of data sets, and stops jobs that lose access. This happens in the same log entry as its cause,
+// so a change of leader cannot separate the two.
 extension ClusterState {
     /// Refuses a submission that may not use its data sets, and returns those that its output needs.
     func admitDatasets(of command: Command) throws(Refusal) -> [Dataset] {

@@ -1,12 +1,12 @@
 package import JobModel
 
-/// A command together with whose it is; only a leader writes these, after it has seen who asks.
+/// A command with the user or node that it comes from; the leader writes it after authenticating the caller.
 package indirect enum AttributedCommand: SubsystemCommand {
-    /// What a user asked for: done once for each signature, and told to the audit.
+    /// A user's request; it is applied once per signature, and recorded in the audit log.
     case ofUser(act: UserRequest, command: Command)
-    /// An act that the leader lets a node carry out: a resize where the job runs, or a node's leaving.
+    /// A user's request that the leader delegates to a node: a resize, or the node's own departure.
     case handedOn(act: UserRequest, subject: AuditSubject, what: String)
-    /// What a node without a vote says; it counts as far as the state gives that node the jobs that it names.
+    /// A report of a non-voting node; it applies only to the jobs that the state assigns to that node.
     case ofNode(node: NodeID, command: Command)
 
     /// The names in the stored form.
@@ -37,7 +37,7 @@ extension ClusterState {
         }
     }
 
-    /// Refuses an act whose signature has had its effect.
+    /// Refuses a signed request that was already applied.
     package func requireNotReplayed(_ act: UserRequest) throws(Refusal) {
         try replayCache.requireRecent(act)
         guard replayCache.contains(act) else { return }
@@ -49,7 +49,7 @@ extension ClusterState {
     }
 
     private mutating func accept(_ command: Command, of act: UserRequest) throws(Refusal) -> Acceptance {
-        // An agent asks the next leader again when one falls silent: it hears of success, and nothing is done twice.
+        // An agent retries with the next leader after a failover. The retry succeeds without a second effect.
         if replayCache.contains(act) {
             var acceptance = Acceptance()
             if case .job(.submit(let submission)) = command, let key = submission.idempotencyKey {
@@ -106,6 +106,6 @@ extension ClusterState {
 }
 
 extension AuditSubject {
-    /// A job as it is now.
+    /// The subject for a job, with its current name and node.
     package init(_ job: JobRecord) { self = .job(id: job.id, name: job.specification.name, node: job.node) }
 }

@@ -2,14 +2,14 @@ package import JobModel
 
 /// Something that belongs to a user, or that is allowed to that user by name.
 package struct UserResource: Sendable, Equatable {
-    /// What it is.
+    /// The type of a resource.
     package enum Kind: String, Sendable {
         case job, schedule, service, workspace, function, dataset, volume, secret, grant, node, machineClass
         case path, route, setupJob
     }
 
     package let kind: Kind
-    /// What the commands of its kind call it.
+    /// The name by which the CLI addresses it.
     package let name: String
     /// Its state or size; may be empty.
     package var detail = ""

@@ -1,23 +1,23 @@
 package import JobModel
 
-/// What must be so for a node without a vote to be heard with a command.
+/// The condition under which a non-voting node may send a command.
 enum NodeClaim {
-    /// It is this node.
+    /// The sender is this node.
     case itself(NodeID)
-    /// The state gives it this job.
+    /// The job is assigned to the sender.
     case job(JobID)
-    /// It is this node, and the state gives it this job.
+    /// The sender is this node, and the job is assigned to it.
     case jobOn(JobID, NodeID)
-    /// It is this node, and has these files or is to get them.
+    /// The sender is this node, and holds the checkpoint or was chosen to hold it.
     case copy(JobID, CheckpointGeneration, NodeID)
-    /// It has the job, or the only files of this checkpoint that can be had.
+    /// The sender has the job, or the only available copy of the checkpoint.
     case checkpoint(JobID, CheckpointGeneration)
-    /// Nothing, but what it says of the jobs of others is left out.
+    /// No condition, but entries about the jobs of other nodes are dropped.
     case list
 }
 
 extension Command {
-    /// Whether a node without a vote may ever say this; whether a job is that node's is judged when it is applied.
+    /// Whether a non-voting node may ever send this command; its jobs are checked when the command is applied.
     package func mayCome(from node: NodeID) -> Bool {
         switch claim {
         case .itself(let named), .jobOn(_, let named), .copy(_, _, let named): named == node
@@ -26,7 +26,7 @@ extension Command {
         }
     }
 
-    /// Nil for what only users and leaders decide, and so for every new command until it is named here.
+    /// Nil for commands of users and leaders, which is the default for a new command.
     var claim: NodeClaim? {
         switch self {
         case .job(let command): command.claim
@@ -65,7 +65,7 @@ extension JobCommand {
             .exited(let job, _, _, _, _, _):
             .job(job)
         case .begin(let job, let node, _, _): .jobOn(job, node)
-        // The node carries it out, and takes back what its kernel refuses.
+        // The node applies a resize, and reverts it if the kernel refuses.
         case .requestResize(let resize): .job(resize.job)
         case .reportGPUs(let job, _, _): .job(job)
         case .startDeclined(let job, _, _, _, _): .job(job)
@@ -116,7 +116,7 @@ extension MigrationCommand {
 }
 
 extension JobRecord {
-    /// Whether a node speaks for this job: it is to run it, runs it, ran it last, or is one end of its move.
+    /// Whether a node may report on this job: it will run it, runs it, ran it last, or takes part in its migration.
     package func isHeld(by node: NodeID) -> Bool {
         let holder = state == .queued ? assignedNode ?? lease?.node ?? self.node : self.node
         return holder == node || migration?.source == node || migration?.destination == node
@@ -124,16 +124,16 @@ extension JobRecord {
 }
 
 extension ClusterState {
-    /// What counts of a command when a node without a vote says it.
+    /// Reduces a non-voting node's command to what that node may report, or refuses it.
     ///
-    /// Judged when it is applied and not at the leader's door: the job may change hands between the two.
+    /// This is checked when the command is applied, because a job may move after the leader has received the command.
     func narrowed(_ command: Command, to node: NodeID) throws(Refusal) -> Command {
         guard command.mayCome(from: node), let claim = command.claim else {
             throw Refusal(.invalid, "Node \(node) may report only on itself and on its own jobs.")
         }
         func holds(_ id: JobID) -> Bool { job(id)?.isHeld(by: node) == true }
         func require(_ id: JobID, or isMet: Bool = false) throws(Refusal) {
-            // What is said of a job that is forgotten is refused by the rules, in their words.
+            // A report on an unknown job is left to the job rules, which refuse it with their own message.
             guard !isMet, job(id) != nil, !holds(id) else { return }
             throw Refusal(.stale, "Node \(node) does not hold job \(id), and may not report on it.")
         }

@@ -1,19 +1,19 @@
 import JobModel
 
-// Which commands users ask for, and how the audit tells them.
+// Which commands are users' requests, and how the audit log describes them.
 extension Command {
-    /// What a user does with a command; the rules of nodes and of the cluster write their own sentences.
+    /// How a request appears in the audit log; the rules for nodes and the cluster write their own messages.
     enum AuditAction {
-        /// With the beginning of a sentence that ends with the job.
+        /// The text is the start of a message that ends with the job's name, such as "Cancelled".
         case onJob(JobID, String)
         case onJobs([JobID], String)
-        /// The same of a service or a function; nil is the one that the command created or changed.
+        /// A service or function; nil means the one that the command created or changed.
         case onParent(JobID?, String)
         case onNode(NodeID)
         case onCluster
     }
 
-    /// Whether users ask for this; the rest is what agents decide or see, also while they serve a user.
+    /// Whether users request this command; all others are decisions or reports of agents.
     package var isUserRequest: Bool { auditAction != nil }
 
     var auditAction: AuditAction? {

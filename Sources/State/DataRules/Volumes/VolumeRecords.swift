@@ -8,7 +8,7 @@ package struct VolumeStorage: Sendable, Codable, Equatable {
     package var path: String
     /// One site, perhaps narrowed by labels, or one node.
     package var nodes = JobSpecification.Constraints()
-    /// The most for all quotas of one user; with zero only administrators create volumes.
+    /// The limit on the sum of one user's quotas; with zero, only administrators create volumes.
     package var userLimit = ByteCount.zero
     /// The quota of new homes; zero unless they are created here.
     package var homeQuota = ByteCount.zero
@@ -62,7 +62,7 @@ package struct Volume: Sendable, Codable, Equatable {
     }
 
     package internal(set) var id: VolumeID
-    /// Never used again, so that a node with an old state cannot delete a new volume of the same name.
+    /// A number that is never reused, so that a node with a stale state cannot delete a new volume of the same name.
     package let number: Int
     /// The name of its storage.
     package let storage: String
@@ -77,10 +77,10 @@ package struct Volume: Sendable, Codable, Equatable {
     /// Its ID before it was first transferred, which still names its folder; version 11.
     package internal(set) var firstID: VolumeID?
 
-    /// As last reported.
+    /// The space in use at the last measurement.
     package var used: ByteCount { measurement?.used ?? .zero }
 
-    /// Follows from its use and its quota.
+    /// The state that follows from the volume's usage and quota.
     package var state: State {
         if removed != nil { return .removing }
         if used <= quota { return .ready }

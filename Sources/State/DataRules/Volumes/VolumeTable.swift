@@ -83,7 +83,7 @@ package struct VolumeTable: Sendable, Codable, Equatable {
 
     // MARK: Storage
 
-    /// Adds a storage or changes it; only with `repoints` the path or nodes of one that has volumes.
+    /// Adds or changes a storage; once it has volumes, changing its path or nodes requires `repoints`.
     package mutating func set(_ new: VolumeStorage, repoints: Bool = false) throws(Refusal) {
         try Self.validate(new)
         if !repoints, let old = storage(new.name), old.path != new.path || old.nodes != new.nodes {
@@ -191,7 +191,7 @@ package struct VolumeTable: Sendable, Codable, Equatable {
         guard all.count < Self.volumeLimit else {
             throw Refusal(.exhausted, "A cluster can have \(Self.volumeLimit) volumes. Remove one first.")
         }
-        // Its quota is lost, and its jobs must not be killed for what it holds.
+        // The old quota is unknown, so the new one must be large enough that the existing files kill no job.
         let used = min(max(.zero, measurement.used), Self.quotas.upperBound)
         let usual = self[id]?.quota ?? (id.name == VolumeMount.home ? homes?.homeQuota : nil) ?? .gibibytes(1)
         let quota = used < usual ? usual : min(used + used, Self.quotas.upperBound)
