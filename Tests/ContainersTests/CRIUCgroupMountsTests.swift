@@ -9,7 +9,8 @@ struct CRIUCgroupMountsTests {
     {
         let lines = mounts.enumerated().map { "\($0 + 2) 1 0:\($0) \($1.0) \($1.1) rw - \($1.2) none \($1.3)\n" }
         let (own, mounted) = (Array(memberships.utf8), Array(lines.joined().utf8))
-        return CRIUCgroupMounts(of: try CgroupMembership.parse(own.span), mounts: try MountEntry.parse(mounted.span))?.links
+        return CRIUCgroupMounts(of: try CgroupMembership.parse(own.span), mounts: try MountEntry.parse(mounted.span))?
+            .links
     }
 
     @Test func `Hierarchies have the names that CRIU gives them, wherever they are mounted`() throws {

@@ -46,17 +46,17 @@ struct CheckpointTests {
         }
     }
 
-    @Test func `Container settings survive a restore if the node allows them`() async throws
-    {
+    @Test func `Container settings survive a restore if the node allows them`() async throws {
         try await TestNode.run { node in
             var job = JobSpecification(name: "a", kind: .batch, image: .rootFolder(path: "/"))
-            (job.command, job.container.hostname, job.container.sharedMemory) = (
-                ["/probe", "setup"], "crane", .mebibytes(3)
-            )
+            job.command = ["/probe", "setup"]
+            job.container.hostname = "crane"
+            job.container.sharedMemory = .mebibytes(3)
             func start(_ id: String, files: Int64 = 200, adding name: String = "SYS_ADMIN") async throws -> ContainerID
             {
                 job.container.ulimits = [Ulimit(.nofile, soft: 100, hard: files)]
-                (job.container.addedCapabilities, job.container.droppedCapabilities) = (["KILL", name], ["ALL"])
+                job.container.addedCapabilities = ["KILL", name]
+                job.container.droppedCapabilities = ["ALL"]
                 job.container.stopSignal = SIGUSR1
                 let request = StartRequest(id: ContainerID(rawValue: id), image: node.image, specification: job)
                 return try await node.runtime.start(request).id

@@ -98,7 +98,8 @@ import Testing
             func output(_ command: [String], _ arguments: [String]) async throws -> [String] {
                 let running = try await node.runtime.start(
                     node.request("a-1", command) {
-                        ($0.image.entryPoint, $0.image.command) = (["/probe", "open"], ["/probe"])
+                        $0.image.entryPoint = ["/probe", "open"]
+                        $0.image.command = ["/probe"]
                         $0.arguments = arguments
                     }
                 )

@@ -154,7 +154,8 @@ import Testing
         put(0x1_0000_4004, at: start, count: 5)
         put(2048, at: start + 17)
         put(content.count, at: start + 25)
-        (bytes[start + 201], bytes[start + 205]) = (fileSystem, 2)
+        bytes[start + 201] = fileSystem
+        bytes[start + 205] = 2
         return bytes + content
     }
 

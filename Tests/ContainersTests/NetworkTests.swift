@@ -238,7 +238,8 @@ struct NetworkTests {
                     _ = try await one.runtime.checkpoint(id, options)
                     try await bridges.send(texts[1...10], to: Self.network.address.address)
                     var request = RestoreRequest(id: next, image: two.image, folder: folder)
-                    (request.network, request.staysLocked) = (Self.network, true)
+                    request.network = Self.network
+                    request.staysLocked = true
                     _ = try await two.runtime.restore(request)
                     let held = try await one.runtime.handOverNetwork(of: id)
                     try await two.runtime.inject(held, into: next)
@@ -271,7 +272,8 @@ struct NetworkTests {
                         try await client.flow()
                         let folder = try from.memoryFolder()
                         var request = RestoreRequest(id: next, image: to.image, folder: folder)
-                        (request.network, request.staysLocked) = (Self.network, true)
+                        request.network = Self.network
+                        request.staysLocked = true
                         var memory: FrozenMemory?
                         if isLazy {
                             memory = try await from.runtime.dumpLazily(id, folder: folder, tcpEstablished: true).memory

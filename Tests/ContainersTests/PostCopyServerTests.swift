@@ -95,7 +95,8 @@ final class FilePages: PageSource {
             folder: options.folder
         )
         // Fenced like the agent's containers, so that the shim watches both the page daemon and the lease.
-        (request.pages, request.isFenced) = (pages, true)
+        request.pages = pages
+        request.isFenced = true
         return (request, pages)
     }
 
@@ -224,7 +225,8 @@ final class FilePages: PageSource {
             #expect(dump.imagesBytes < .mebibytes(2), "all but the memory")
             #expect(memory.byteCount >= .mebibytes(48))
             var request = Containers.RestoreRequest(id: ContainerID(rawValue: "a-2"), image: node.image, folder: folder)
-            (request.pages, request.isFenced) = (memory, true)
+            request.pages = memory
+            request.isFenced = true
             let second = try await node.runtime.restore(request)
             let arrival = try #require(node.runtime.postCopyServer(of: second.id))
             for file in ["verify", "verify-child"] {
@@ -276,7 +278,8 @@ final class FilePages: PageSource {
             let folder = try node.memoryFolder()
             let (_, memory) = try await node.runtime.dumpLazily(first.id, folder: folder)
             var request = Containers.RestoreRequest(id: ContainerID(rawValue: "a-2"), image: node.image, folder: folder)
-            (request.pages, request.isFenced) = (memory, true)
+            request.pages = memory
+            request.isFenced = true
             let second = try await node.runtime.restore(request)
             // What has already run elsewhere must be gone before the original goes on.
             try await node.runtime.remove(second.id)

@@ -153,12 +153,13 @@ import Testing
                 let securityContext = node.securityContext(uid: uid)
                 let image = try await node.images.prepare(source, under: securityContext)
                 let alone = try await node.runToEnd("a-1", ["open"]) {
-                    ($0.image, $0.securityContext) = (image, securityContext)
+                    $0.image = image
+                    $0.securityContext = securityContext
                 }
                 let mounted = try await node.runToEnd("a-2", ["open"]) {
-                    ($0.image, $0.securityContext, $0.mounts) = (
-                        image, securityContext, node.confinedRequest([]).mounts
-                    )
+                    $0.image = image
+                    $0.securityContext = securityContext
+                    $0.mounts = node.confinedRequest([]).mounts
                 }
                 #expect(alone.output + mounted.output == ["user 0", "user \(uid)"])
             }
@@ -191,7 +192,8 @@ import Testing
                 image: node.image,
                 folder: try node.memoryFolder()
             )
-            (request.securityContext, request.mounts) = (start.securityContext, start.mounts)
+            request.securityContext = start.securityContext
+            request.mounts = start.mounts
             _ = try await node.runtime.checkpoint(
                 first.id,
                 CheckpointOptions(folder: request.folder, afterwards: .kill)
@@ -250,9 +252,8 @@ extension TestNode {
         _ change: (inout StartRequest) -> Void = { _ in }
     ) -> StartRequest {
         request("a-1", ["/probe"] + arguments) {
-            ($0.securityContext, $0.mounts) = (
-                securityContext(), [.init(source: allowed, target: "/out", isReadOnly: false)]
-            )
+            $0.securityContext = securityContext()
+            $0.mounts = [.init(source: allowed, target: "/out", isReadOnly: false)]
             change(&$0)
         }
     }

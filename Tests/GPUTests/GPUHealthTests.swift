@@ -57,7 +57,9 @@ import Testing
         health.take(failure: "It hangs.")
         #expect(outcomes(health) == [.keepsJobs, .failed])
         var lost = card
-        (lost.uuid, lost.problem, lost.recovery) = ("", "It is lost.", .reboot)
+        lost.uuid = ""
+        lost.problem = "It is lost."
+        lost.recovery = .reboot
         health.take([lost], errors: [], at: .epoch, recoveryTime: .seconds(10))
         #expect(outcomes(health) == [.failed, .failed])
         #expect(health.devices.map(\.uuid) == slices.map(\.uuid))

@@ -69,7 +69,7 @@ struct GrowingImageTests {
         }
     }
 
-    @Test("what another node took in while it was written need not come again")
+    @Test("data received during the write is not sent again")
     func early() async throws {
         let reading = Reading()
         let home = try store("home") { step in
@@ -104,7 +104,7 @@ struct GrowingImageTests {
         #expect(try Tree(scratch("out")) == Tree(scratch("images")))
     }
 
-    @Test("what comes early has its room together with all copies that come, and leaves nothing when it is given up")
+    @Test("early data counts against the limit for all copies, and is removed on abort")
     func room() async throws {
         let (home, away) = (try store("home"), try store("away"))
         let seal = try #require(try await home.store(source(3, images: scratch("images"))).seal)
@@ -139,7 +139,7 @@ struct GrowingImageTests {
         #expect(await storeError { try await first.write([1], at: UInt64(801 + rest)) }?.code == .noSpace)
     }
 
-    @Test("what came early of another image is found out")
+    @Test("early data from another checkpoint is detected")
     func foreign() async throws {
         let (home, away) = (try store("home"), try store("away"))
         let seal = try #require(try await home.store(source(1, images: scratch("images"))).seal)
@@ -161,7 +161,7 @@ struct GrowingImageTests {
         #expect(error?.code == .damaged, "it has more data than its index says")
     }
 
-    @Test("where data of an earlier generation must come first, what came early is not counted")
+    @Test("early data is not reused if an earlier generation must be sent first")
     func sharedFirst() async throws {
         let (home, away) = (try store("home"), try store("away"))
         _ = try await home.store(source(1, images: scratch("images")))
@@ -176,7 +176,7 @@ struct GrowingImageTests {
         #expect(incoming.kept == 0)
     }
 
-    @Test("whoever reads a checkpoint that is given up hears of it")
+    @Test("a reader of an aborted checkpoint gets an error")
     func failed() async throws {
         let reading = Reading()
         let home = try store("home") { step in
@@ -192,7 +192,7 @@ struct GrowingImageTests {
         #expect(home.growing(job, generation(1)) == nil)
     }
 
-    @Test("what is not sealed is not given away")
+    @Test("an unencrypted checkpoint is not streamed")
     func unsealed() async throws {
         let home = try store("home", keys: [:])
         let calls = Mutex(0)

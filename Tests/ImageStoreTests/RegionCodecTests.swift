@@ -67,7 +67,7 @@ struct RegionCodecTests {
         #expect(one.0.encoding == .raw && one.0.storedLength == 1 && one.1 == [9])
     }
 
-    @Test("runs of pages: what the bits say, one by one", arguments: 1...200 as ClosedRange<UInt64>)
+    @Test("runs of pages match the bitmap", arguments: 1...200 as ClosedRange<UInt64>)
     func runs(seed: UInt64) {
         var generator = SeededGenerator(seed: seed)
         let length = Int.random(in: 1...262_144, using: &generator)

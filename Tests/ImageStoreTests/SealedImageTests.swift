@@ -84,7 +84,7 @@ struct SealedImageTests {
         }
     }
 
-    @Test("what is sealed comes back as it was, and nothing of it can be read on the disk")
+    @Test("an encrypted checkpoint survives a round trip, and is unreadable on disk")
     func roundTrip() async throws {
         let marker = Array("a secret that nobody may see: 123456".utf8)
         try scratch.write(marker + text(9000), to: "images/d.img")
@@ -186,7 +186,7 @@ struct SealedImageTests {
         #expect(try Tree(scratch("out")) == Tree(scratch("images")))
     }
 
-    @Test("a bit that fell over on the way leaves no copy")
+    @Test("a bit flipped in transit leaves no copy")
     func changedOnTheWay() async throws {
         let (one, two) = (try store("one"), try store("two"))
         let seal = try #require(try await one.store(source(1, images: scratch("images"))).seal)
@@ -220,7 +220,7 @@ struct SealedImageTests {
         #expect(await storeError { try await store.outgoing(job, generation(1)) }?.code == .unsuitable)
     }
 
-    @Test("while it is read an image stays, and while it comes nobody else takes it in")
+    @Test("a checkpoint cannot be removed while it is read, or received twice at once")
     func uses() async throws {
         let (one, two) = (try store("one"), try store("two"))
         _ = try await one.store(source(1, images: scratch("images")))
@@ -229,7 +229,8 @@ struct SealedImageTests {
         var incoming: IncomingImage? = try await two.incoming(job, generation(1))
         #expect(await storeError { try await two.incoming(job, generation(1)) }?.code == .busy)
         #expect(outgoing != nil && incoming != nil)
-        (outgoing, incoming) = (nil, nil)
+        outgoing = nil
+        incoming = nil
         try await one.remove(job, generation(1))
         #expect(!FileManager.default.fileExists(atPath: scratch("two/\(job)")))
     }

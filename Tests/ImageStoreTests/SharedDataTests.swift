@@ -356,7 +356,7 @@ struct SharedDataTests {
         }
     }
 
-    @Test("few parts, the largest, and only when they are half of it")
+    @Test("only the largest parts are reused, and only if they cover half of the region")
     func parts() {
         let extent = StoredExtent(
             source: 1,
@@ -402,7 +402,9 @@ struct SharedDataTests {
             files: [ImageFile(name: "a", kind: .image, mode: 0o600, size: 4096, regions: [])]
         )
         var region = ImageRegion(rawOffset: 0, rawLength: 4096, storedOffset: 128, storedLength: 4096, encoding: .raw)
-        (region.pages, region.checksum, region.source) = (1, 7, 1)
+        region.pages = 1
+        region.checksum = 7
+        region.source = 1
         index.files[0].regions = [region]
         let salt = [UInt8](repeating: 0, count: 32)
         func source(_ number: UInt32, _ length: UInt64) -> DataSource {

@@ -72,7 +72,7 @@ struct StoredPagesTests {
         return nil
     }
 
-    @Test("what is left out are holes, and every page of it is read as it was")
+    @Test("deferred memory becomes holes, and every page can be read later")
     func everyPage() async throws {
         let pages = try #require(try await take())
         #expect(pages.byteCount == .bytes(1027 * 4096))

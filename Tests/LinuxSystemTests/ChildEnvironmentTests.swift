@@ -25,7 +25,8 @@ struct ChildEnvironmentTests {
     @Test(arguments: [("true", true), ("false", false)])
     func `An overlay module that is not loaded yet counts`(modprobe: String, isPresent: Bool) async {
         var configuration = NodeProbe.Configuration()
-        (configuration.fileSystemList, configuration.modprobe) = ("/dev/null", modprobe)
+        configuration.fileSystemList = "/dev/null"
+        configuration.modprobe = modprobe
         #expect(await (NodeProbe(configuration).overlayfs() != nil) == isPresent)
     }
 }

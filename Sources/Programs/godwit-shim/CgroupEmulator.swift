@@ -55,9 +55,9 @@ final class CgroupEmulator: Sendable {
     // MARK: The thread
 
     /// The shortest sampling interval with a CPU limit, in microseconds.
-private static let slice: Int64 = 20_000
-/// The sampling interval without a CPU limit, in microseconds.
-private static let period: Int64 = 250_000
+    private static let slice: Int64 = 20_000
+    /// The sampling interval without a CPU limit, in microseconds.
+    private static let period: Int64 = 250_000
 
     private func run(runtime: pid_t?) {
         let firstCount = countedTime

@@ -8,9 +8,9 @@ internal import CPOSIX
 /// loading. It names a zombie, so nothing moves; if it named itself, newer kernels would skip the lock.
 struct CgroupLockWarmer {
     /// The interval between moves; a grace period lasts at least two ticks.
-private static let pauseMicroseconds: UInt32 = 4000
-/// Enough moves to cover the 30 ms that runc needs on an idle machine.
-private static let moveLimit = 8
+    private static let pauseMicroseconds: UInt32 = 4000
+    /// Enough moves to cover the 30 ms that runc needs on an idle machine.
+    private static let moveLimit = 8
 
     private var children: [pid_t] = []
 

@@ -44,7 +44,7 @@ final class Fence: Sendable {
         var ends: (Int32, Int32) = (-1, -1)
         guard unsafe godwit_pipe(&ends.0, &ends.1) == 0 else { fail("cannot make a pipe: error \(errno)") }
         event = ends.0
-wakePipe = ends.1
+        wakePipe = ends.1
         var first = Lease(boot: bootID())
         if first.isOver(at: bootNanoseconds(), file: read) {
             close()

@@ -9,11 +9,11 @@ struct ProcessTable {
     }
 
     // Indexes into `statusFields`, which starts at field 3 of /proc/PID/stat.
-private static var threadCountField: Int { 17 }
-private static var cpuTimeFields: ClosedRange<Int> { 11...14 }
-private static var childTimeFields: ClosedRange<Int> { 13...14 }
+    private static var threadCountField: Int { 17 }
+    private static var cpuTimeFields: ClosedRange<Int> { 11...14 }
+    private static var childTimeFields: ClosedRange<Int> { 13...14 }
 
-private var entries: [Entry] = []
+    private var entries: [Entry] = []
     /// The CPU time of the processes and their reaped children, in microseconds.
     private(set) var cpuTime: Int64 = 0
 
@@ -25,7 +25,8 @@ private var entries: [Entry] = []
         var waiting = children(of: getpid(), threads: [getpid()])
         while let pid = waiting.popLast() {
             guard let status = Self.status("/proc/\(pid)/stat") else { continue }
-            let threads = Self.number(status[Self.threadCountField]) == 1 ? [pid] : numberedEntries(in: "/proc/\(pid)/task")
+            let threads =
+                Self.number(status[Self.threadCountField]) == 1 ? [pid] : numberedEntries(in: "/proc/\(pid)/task")
             entries.append(Entry(pid: pid, threads: threads))
             cpuTime += Self.microseconds(status[Self.cpuTimeFields])
             waiting += children(of: pid, threads: threads)

@@ -237,7 +237,8 @@ struct Shim {
     /// PID 1 cannot kill itself with a signal, so it exits with 128 + N after renaming itself to `signal N`.
     private static func programStatus(_ status: Int32, name: [UInt8]) -> Int32 {
         let signal = exitCode(status) - 128
-        return terminatingSignal(status) == 0 && signal > 0 && name == Array("signal \(signal)\n".utf8) ? signal : status
+        return terminatingSignal(status) == 0 && signal > 0 && name == Array("signal \(signal)\n".utf8)
+            ? signal : status
     }
 
     /// Waits for output, for `watch` or for the end of the lease; true when `watch` is ready.

@@ -18,7 +18,7 @@ struct TaskRelay {
         var ends: (Int32, Int32) = (-1, -1)
         _ = unsafe godwit_packet_pair(&ends.0, &ends.1)
         socket = ends.0
-input = ends.1
+        input = ends.1
         requests = Self.makePipe("task-requests")
         results = Self.makePipe("task-results")
         journal = unsafe godwit_open("task-journal", O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o600)

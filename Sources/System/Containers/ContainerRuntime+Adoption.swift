@@ -59,7 +59,9 @@ extension ContainerRuntime {
             while folder.readProcess() == nil, shim.isAlive, MonotonicClock.nanoseconds() < end {
                 // Fail the hooks now; runc and CRIU would otherwise wait 30 s for the previous agent.
                 NetworkHook.abandon(in: folder)
-                bestEffort("abort an inspection", of: id) { try FileSystem.writePlain([], to: folder.inspection + ".no") }
+                bestEffort("abort an inspection", of: id) {
+                    try FileSystem.writePlain([], to: folder.inspection + ".no")
+                }
                 try await Task.sleep(for: .milliseconds(10))
             }
         }
@@ -77,7 +79,9 @@ extension ContainerRuntime {
             } else if process.identity.isAlive {
                 // On failure the container keeps running in its current cgroup.
                 await bestEffort("repair a cgroup", of: id) { try await repairCgroup(of: id, process.identity) }
-                if record.devices != nil { bestEffort("create device files", of: id) { try placeDeviceFiles(in: folder) } }
+                if record.devices != nil {
+                    bestEffort("create device files", of: id) { try placeDeviceFiles(in: folder) }
+                }
                 setKillOrder(.withDeadline, of: id)
                 if !held.contains(id) {
                     found.wasThawed = FileSystem.exists(folder.freezeMark)

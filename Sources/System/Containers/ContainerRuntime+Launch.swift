@@ -82,12 +82,16 @@ extension ContainerRuntime {
         // The shim's process group includes runc, but not the container.
         if report == nil {
             // Kill the container before its page daemon; otherwise its missing pages would read as zeros.
-            if fetch != nil { await bestEffort("kill a failed restore", of: id) { try await cgroup?.kill(timeout: .seconds(5)) } }
+            if fetch != nil {
+                await bestEffort("kill a failed restore", of: id) { try await cgroup?.kill(timeout: .seconds(5)) }
+            }
             _ = Glibc.kill(-spawned.pid, SIGKILL)
         }
         _ = try? await watcher.exit(of: spawned.pid)
         guard let report else {
-            if CRIULog.reportsFatalError(restoreLog) { throw failure(of: operation, folder, shimSaid: "CRIU did not exit.") }
+            if CRIULog.reportsFatalError(restoreLog) {
+                throw failure(of: operation, folder, shimSaid: "CRIU did not exit.")
+            }
             throw ContainerError(
                 .timedOut,
                 "The container did not start within \(timeout.text).",

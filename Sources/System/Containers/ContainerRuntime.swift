@@ -192,7 +192,9 @@ package final class ContainerRuntime: Sendable {
             if let cgroup = group as? Cgroup { try requireCgroup(of: running, in: cgroup) }
             if isHeld { try await startInspected(running, as: inspected, specification.process.user) }
             // runc converts v1's shares to v2's weight by another rule than ours.
-            if (group as? Cgroup)?.hierarchy.mode == .v2 { bestEffort("set the CPU weight", of: request.id) { try group.setCPUWeight(request.cpuAllocation) } }
+            if (group as? Cgroup)?.hierarchy.mode == .v2 {
+                bestEffort("set the CPU weight", of: request.id) { try group.setCPUWeight(request.cpuAllocation) }
+            }
             if let checkpoint = request.checkpoint {
                 try await resumePortable(running, from: checkpoint)
                 try group.setLimits(weight: request.cpuAllocation, cpu: request.cpuLimit, memory: request.memoryLimit)
@@ -249,7 +251,9 @@ package final class ContainerRuntime: Sendable {
         let folder = try existingFolder(of: id)
         if let exit = folder.readExit() { return exit }
         try await thaw(id)
-        if isNetworkLocked(of: id) { await bestEffort("unlock the network", of: id) { try await unlockNetwork(of: id) } }
+        if isNetworkLocked(of: id) {
+            await bestEffort("unlock the network", of: id) { try await unlockNetwork(of: id) }
+        }
         if let process = folder.readProcess(), let pidfd = try? Pidfd(of: process.identity) {
             // ESRCH means that the process has just exited.
             try? pidfd.signal(folder.readRecord()?.stopSignal ?? SIGTERM)
@@ -280,7 +284,9 @@ package final class ContainerRuntime: Sendable {
             if !error.isAbsent { throw ContainerError(error, while: "killing \(id)") }
         }
         // Rename the marker instead of deleting it: the shim checks it to decide whether the last log line is partial.
-        bestEffort("rename the freeze marker", of: id) { try FileSystem.move(folder.freezeMark, to: folder.freezeMark + ".killed", durably: false) }
+        bestEffort("rename the freeze marker", of: id) {
+            try FileSystem.move(folder.freezeMark, to: folder.freezeMark + ".killed", durably: false)
+        }
     }
 
     /// Removes a container, killing it first if necessary; does nothing if it does not exist.
@@ -307,7 +313,8 @@ package final class ContainerRuntime: Sendable {
         try await onThread { [stage = rootStage(of: id)] in
             stage.clear()
             return Result {
-                try withErrorContext("removing the container's folder") { () throws(SystemError) in try folder.remove() }
+                try withErrorContext("removing the container's folder") { () throws(SystemError) in try folder.remove()
+                }
             }
         }.get()
         postCopyServers.withLock { $0[id] = nil }
@@ -323,7 +330,9 @@ package final class ContainerRuntime: Sendable {
     /// Deletes runc's state directly if it is only `state.json`, which saves a short job one run of runc.
     private func forgetRuntimeState(_ id: ContainerID) {
         let known = "\(configuration.runcRoot)/\(id)"
-        if (try? FileSystem.list(known)) == ["state.json"] { bestEffort("delete runc's state", of: id) { try FileSystem.removeAll(known) } }
+        if (try? FileSystem.list(known)) == ["state.json"] {
+            bestEffort("delete runc's state", of: id) { try FileSystem.removeAll(known) }
+        }
     }
 
     func deleteRuntimeState(_ id: ContainerID) async throws {

@@ -6,7 +6,7 @@ package import ResourceSamples
 package struct AMDDevices: Sendable {
     private static let pciVendorID = "0x1002"
 
-private let root: String
+    private let root: String
 
     /// Reads below another folder than /sys, for tests.
     package init(root: String = "/sys") { self.root = root }
@@ -21,7 +21,8 @@ private let root: String
         var samples: [DeviceSample] = []
         for card in cards {
             let device = "\(folder)/card\(card)/device"
-            guard line(device + "/vendor") == Self.pciVendorID, let total = number(device + "/mem_info_vram_total") else {
+            guard line(device + "/vendor") == Self.pciVendorID, let total = number(device + "/mem_info_vram_total")
+            else {
                 continue
             }
             samples.append(sample(card: card, device: device, total: total, index: samples.count))

@@ -232,8 +232,8 @@ package final class NVML: Sendable {
 
     private func problem(_ code: Int32) -> String {
         let noPermission: Int32 = 4  // NVML_ERROR_NO_PERMISSION
-let blockedBySystem: Int32 = 17  // NVML_ERROR_OPERATING_SYSTEM
-let advice =
+        let blockedBySystem: Int32 = 17  // NVML_ERROR_OPERATING_SYSTEM
+        let advice =
             switch code {
             case GODWIT_NVML_GPU_IS_LOST: "It fell off the bus: drain the node and reboot it."
             case noPermission: "Run the agent as root."

@@ -40,10 +40,10 @@ package final class CheckpointKeychain: Sendable {
     /// Replaces the cluster-wide keys; `withheld` are the numbers of existing keys that this node is not given.
     package func replace(with new: [UInt64: [UInt8]], withheld: Set<UInt64> = []) {
         let keys = new.map { Key(number: $0.key, bytes: $0.value, isPerJob: false) }
-        state.withLock { 
-$0.common = keys
-$0.withheld = withheld
- }
+        state.withLock {
+            $0.common = keys
+            $0.withheld = withheld
+        }
     }
 
     /// Adds a key for one job while `body` runs; a checkpoint that was opened meanwhile stays readable.

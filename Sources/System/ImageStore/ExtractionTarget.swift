@@ -115,12 +115,16 @@ final class ExtractionTarget: Sendable {
     private func undo() {
         if hadFolder {
             for name in (try? FileSystem.list(imagesFolder)) ?? [] {
-                bestEffort("remove a partial extraction", of: index.job) { try FileSystem.removeAll("\(imagesFolder)/\(name)") }
+                bestEffort("remove a partial extraction", of: index.job) {
+                    try FileSystem.removeAll("\(imagesFolder)/\(name)")
+                }
             }
         } else {
             bestEffort("remove a partial extraction", of: index.job) { try FileSystem.removeAll(imagesFolder) }
         }
-        if let layerArchive { bestEffort("remove a partial extraction", of: index.job) { try FileSystem.removeAll(layerArchive) } }
+        if let layerArchive {
+            bestEffort("remove a partial extraction", of: index.job) { try FileSystem.removeAll(layerArchive) }
+        }
     }
 
     private func path(of file: ImageFile) -> String? {

@@ -259,7 +259,9 @@ final class ImageReader: Sendable {
     /// Verifies a region by decoding it or, without the key, by its checksums.
     private func check(_ number: Int, in file: ImageFile, with buffers: ThreadBuffers) throws {
         if seal != nil, sealing == nil {
-            for extent in file.regions[number].extents { _ = try unsafe packed(extent, of: (number, file), with: buffers) }
+            for extent in file.regions[number].extents {
+                _ = try unsafe packed(extent, of: (number, file), with: buffers)
+            }
         } else {
             _ = try unsafe content(of: number, in: file, with: buffers)
         }
@@ -302,7 +304,9 @@ final class ImageReader: Sendable {
         with buffers: ThreadBuffers
     ) throws -> UnsafeRawBufferPointer {
         let packed = try unsafe packed(extent, of: region, with: buffers)
-        guard let present = unsafe buffers.codec.unpack(packed, of: extent) else { throw notAsWritten(extent, of: region) }
+        guard let present = unsafe buffers.codec.unpack(packed, of: extent) else {
+            throw notAsWritten(extent, of: region)
+        }
         return unsafe present
     }
 

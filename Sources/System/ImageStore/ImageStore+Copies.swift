@@ -320,10 +320,10 @@ package final class IncomingImage: Sendable {
     /// Unlocks the generation, and deletes the copy unless it was published.
     private func end() {
         let wasOpen = state.withLock { state in
-            defer { 
-state.isOver = true
-state.counted = 0
- }
+            defer {
+                state.isOver = true
+                state.counted = 0
+            }
             store.arriving.withLock { $0 -= state.counted }
             return !state.isOver
         }

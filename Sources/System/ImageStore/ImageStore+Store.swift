@@ -158,8 +158,13 @@ private final class ImageWriter: Sendable {
     private let end = Atomic(UInt64(DataFileHeader.length))
     private let regions: Mutex<[[ImageRegion]]>
 
-    init(store: ImageStore, source: ImageSource, place: CheckpointLocation, files: [SourceFile], base: SharedBase?) throws
-    {
+    init(
+        store: ImageStore,
+        source: ImageSource,
+        place: CheckpointLocation,
+        files: [SourceFile],
+        base: SharedBase?
+    ) throws {
         self.base = base
         self.store = store
         self.source = source
@@ -230,7 +235,8 @@ private final class ImageWriter: Sendable {
                 into: UnsafeMutableRawBufferPointer(rebasing: buffers.output[length...]),
                 isKnown: { base?.regions[$0] != nil },
                 knownPages: { present in
-                    parts = unsafe buffers.known?.parts(of: UnsafeRawBufferPointer(raw), present, file.name, offset) ?? []
+                    parts =
+                        unsafe buffers.known?.parts(of: UnsafeRawBufferPointer(raw), present, file.name, offset) ?? []
                     return parts.reduce(0) { $0 | $1.pages }
                 }
             )

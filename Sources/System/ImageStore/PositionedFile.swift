@@ -74,8 +74,8 @@ final class PositionedFile: Sendable {
     func data(from offset: UInt64) throws(SystemError) -> Range<UInt64>? {
         // Swift's Glibc module lacks `SEEK_DATA` and `SEEK_HOLE`.
         let seekData: Int32 = 3
-let seekHole: Int32 = 4
-let begin = lseek(descriptor.rawValue, off_t(clamping: offset), seekData)
+        let seekHole: Int32 = 4
+        let begin = lseek(descriptor.rawValue, off_t(clamping: offset), seekData)
         if begin < 0 {
             if errno == ENXIO { return nil }
             throw SystemError.last("look for data in", path)

@@ -29,7 +29,7 @@ extension Cgroup {
         }
         let flags = line[bracket...].split(separator: " ").dropFirst(7).first.flatMap { UInt64($0) }
         let exitingFlag: UInt64 = 4
-return (flags ?? 0) & exitingFlag != 0
+        return (flags ?? 0) & exitingFlag != 0
     }
 
     /// Moves all processes of another cgroup into this one, apart from `staying`.

@@ -118,7 +118,9 @@ package struct Cgroup: Sendable, Equatable {
         try writeMemoryLimit(value, to: file)
         do { try writeMemoryLimit(value, to: swapFile) } catch {
             // Swap usage does not fit under the new limit, so undo the first write.
-            bestEffort("restore the memory limit", of: name) { try FileSystem.writeValue(old.map(String.init) ?? "-1", to: file) }
+            bestEffort("restore the memory limit", of: name) {
+                try FileSystem.writeValue(old.map(String.init) ?? "-1", to: file)
+            }
             throw error
         }
     }
@@ -128,7 +130,11 @@ package struct Cgroup: Sendable, Equatable {
             // Setting memory.max below the usage would trigger the OOM killer; memory.high only reclaims, as v1 does.
             if try memoryUse(folder) > UInt64(clamping: limit.rawValue) {
                 try FileSystem.writeValue(String(limit.rawValue), to: folder + "/memory.high")
-                defer { bestEffort("reset memory.high", of: name) { try FileSystem.writeValue("max", to: folder + "/memory.high") } }
+                defer {
+                    bestEffort("reset memory.high", of: name) {
+                        try FileSystem.writeValue("max", to: folder + "/memory.high")
+                    }
+                }
                 let use = try memoryUse(folder)
                 guard use <= UInt64(clamping: limit.rawValue) else {
                     throw Self.memoryInUse(folder + "/memory.max", limit, use)

@@ -92,7 +92,7 @@ extension FileSystem {
         }
         defer { unsafe closedir(stream) }
         let dot = CChar(UInt8(ascii: "."))
-var names: [[CChar]] = []
+        var names: [[CChar]] = []
         while let entry = unsafe readdir(stream) {
             let name = unsafe withUnsafePointer(to: &entry.pointee.d_name) {
                 unsafe $0.withMemoryRebound(to: CChar.self, capacity: 256) {

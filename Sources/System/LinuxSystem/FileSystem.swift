@@ -49,7 +49,8 @@ package enum FileSystem {
             let part: [UInt8]
             // Most files have a few lines, and clearing 64 KiB for them takes longer than reading them.
             let chunkBytes = bytes.count < 2 << 10 ? 4 << 10 : 64 << 10
-            do throws(SystemError) { part = try descriptor.read(upTo: min(chunkBytes, limit + 1 - bytes.count)) } catch {
+            do throws(SystemError) { part = try descriptor.read(upTo: min(chunkBytes, limit + 1 - bytes.count)) } catch
+            {
                 throw SystemError("read", path, code: error.code)
             }
             if part.isEmpty { return bytes }

@@ -35,7 +35,7 @@ struct CPUIDBit: Sendable {
 
     static let xsaveLeaf: UInt32 = 0xD
 
-let leaf: UInt32
+    let leaf: UInt32
     let subleaf: UInt32
     let register: Register
     let bit: UInt32

@@ -120,7 +120,9 @@ package enum Mounts {
         for name in (try? FileSystem.list(folder)) ?? [] {
             let target = "\(folder)/\(name)"
             // Make the mount private first, or the unmount would propagate to the node's mounts below its source.
-            if (try? makePrivate(target)) != nil { bestEffort("unmount a staged mount") { try unmount(target, isLazy: true) } }
+            if (try? makePrivate(target)) != nil {
+                bestEffort("unmount a staged mount") { try unmount(target, isLazy: true) }
+            }
             _ = unsafe remove(target)
         }
         _ = unsafe rmdir(folder)

@@ -145,7 +145,7 @@ package final class FolderWatch: Sendable {
         var found: [Event] = []
         // Each event is an `inotify_event`, followed by the padded name.
         let headerBytes = 16
-while rest.count >= headerBytes {
+        while rest.count >= headerBytes {
             let head = unsafe rest.withUnsafeBytes { unsafe $0.loadUnaligned(as: inotify_event.self) }
             let name = rest.dropFirst(headerBytes).prefix(Int(head.len)).prefix { $0 != 0 }
             rest = rest.dropFirst(headerBytes + Int(head.len))

@@ -37,7 +37,7 @@ package struct Privileges: Sendable, Equatable {
     /// In a user namespace root's files cannot be told from other users': all show the overflow ID.
     package func trusts(owner: UInt32) -> Bool {
         let overflowID: UInt32 = 65_534
-return owner == 0 || owner == geteuid() || namespace != nil && owner == overflowID
+        return owner == 0 || owner == geteuid() || namespace != nil && owner == overflowID
     }
 }
 

@@ -59,7 +59,7 @@ extension ProgramCommand {
     package var withOpenUmask: ProgramCommand {
         var command = self
         command.program = BundledPrograms.shell
-command.arguments = ["-c", #"umask 022 && exec "$@""#, "sh", program] + arguments
+        command.arguments = ["-c", #"umask 022 && exec "$@""#, "sh", program] + arguments
         return command
     }
 }

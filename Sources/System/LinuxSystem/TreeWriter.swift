@@ -22,7 +22,7 @@ package struct TreeWriter: ~Copyable, Sendable {
         let names = path.utf8.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false).map(Array.init)
         let place = "\(root)/\(path)"
         let reservedNames: [[UInt8]] = [[], Array(".".utf8), Array("..".utf8)]
-guard names.allSatisfy({ !reservedNames.contains($0) && !$0.contains(0) }), kind != .other,
+        guard names.allSatisfy({ !reservedNames.contains($0) && !$0.contains(0) }), kind != .other,
             folders.contains(Array(names.dropLast().joined(separator: [UInt8(ascii: "/")])))
         else { throw SystemError("write", place, code: EINVAL, remedy: "The sender named a path outside its tree.") }
         switch kind {

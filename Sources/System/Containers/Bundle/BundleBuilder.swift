@@ -82,7 +82,10 @@ struct BundleBuilder {
         if request.member != nil { initArguments = InitProcess.forced(arguments) }
         if portable != nil || request.id.isReused { initArguments = InitProcess.forced(initArguments) }
         if request.setup.stopsAllProcesses == true || request.member?.isIdle == true {
-            initArguments = InitProcess.stoppingAll(initArguments, with: request.setup.stopSignal ?? request.image.stopSignal ?? SIGTERM)
+            initArguments = InitProcess.stoppingAll(
+                initArguments,
+                with: request.setup.stopSignal ?? request.image.stopSignal ?? SIGTERM
+            )
         }
         if request.setup.isAttended == true {
             try requireInit()
@@ -97,7 +100,11 @@ struct BundleBuilder {
             guard let file = request.extraKeys[stream]?.text else { continue }
             try requireInit()
             let index = request.environment.last { $0.name == "GODWIT_TASK_INDEX" }?.value ?? ""
-            initArguments = InitProcess.redirecting(initArguments, stream, to: file.replacing("$GODWIT_TASK_INDEX", with: index))
+            initArguments = InitProcess.redirecting(
+                initArguments,
+                stream,
+                to: file.replacing("$GODWIT_TASK_INDEX", with: index)
+            )
         }
         if let member = request.member {
             try requireInit()
@@ -248,9 +255,9 @@ struct BundleBuilder {
         processLimit: Int
     ) -> RuntimeSpecification.Resources {
         let period: UInt64 = 100_000
-let sharesPerVCPU = 1024.0
-let maximumShares = 262_144.0
-let pidMaxLimit: Int64 = 4_194_304
+        let sharesPerVCPU = 1024.0
+        let maximumShares = 262_144.0
+        let pidMaxLimit: Int64 = 4_194_304
         return .init(
             devices: devices.rules,
             // Forbid swap: it would keep a job alive above its memory request, and slow down the whole node.

@@ -8,8 +8,9 @@ enum InitProcess {
     static let path = "/.godwit-init"
     /// The arguments for an interactive job: the init starts nothing, and waits for signals about the job's program.
     static let attending = [path, "--attended"]
-    /// The real-time signals that report the program's start and exit; the second carries the exit code.
+    /// The real-time signal that reports the start of an interactive job's program.
     static let attachedSignal: Int32 = 40
+    /// The real-time signal that reports the program's exit, with the exit code as its value.
     static let endedSignal: Int32 = 41
     /// An option that names a stop signal, and the real-time signal that makes the init send it to every process.
     private static let stopAll: (option: String, signal: Int32) = ("--stop-all=", 42)
@@ -106,4 +107,3 @@ enum InitProcess {
         try FileSystem.setMode(copy, 0o755)
     }
 }
-

@@ -128,4 +128,3 @@ struct RuntimeSpecification: Codable, Equatable {
     var annotations: [String: String]?
     var linux: Linux
 }
-

@@ -24,8 +24,8 @@ struct SeccompProfile: Codable, Equatable {
 
     static let standard: SeccompProfile = {
         let notPermitted = UInt32(EPERM)
-let notImplemented = UInt32(ENOSYS)
-let newUserFlag: UInt64 = 0x1000_0000  // CLONE_NEWUSER
+        let notImplemented = UInt32(ENOSYS)
+        let newUserFlag: UInt64 = 0x1000_0000  // CLONE_NEWUSER
         let newUserNamespace = Argument(index: 0, value: newUserFlag, valueTwo: newUserFlag, op: "SCMP_CMP_MASKED_EQ")
         return SeccompProfile(
             architectures: architectures,

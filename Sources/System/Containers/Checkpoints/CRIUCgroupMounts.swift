@@ -38,7 +38,9 @@ struct CRIUCgroupMounts {
             let mounts = try Machine.mounts().filter {
                 $0.fileSystem.hasPrefix("cgroup") && FileSystem.exists("\($0.mountPoint)/cgroup.procs")
             }
-            guard let found = CRIUCgroupMounts(of: try CgroupMembership.parse(own.span), mounts: mounts) else { return "" }
+            guard let found = CRIUCgroupMounts(of: try CgroupMembership.parse(own.span), mounts: mounts) else {
+                return ""
+            }
             try FileSystem.createFolder("\(work)/cgroups", mode: 0o700)
             for (name, mountPoint) in found.links { try FileSystem.link("\(work)/cgroups/\(name)", to: mountPoint) }
             return "cgroup-yard cgroups\n"

@@ -96,7 +96,9 @@ extension ContainerRuntime {
         } onCancel: {
             cancellation.cancel()
             // CRIU may wait for a process that the freezer holds, and could not even be killed.
-            if !specification.isPortable, (group as? Cgroup)?.freezerHoldsTracers == true { bestEffort("thaw after a cancellation", of: id) { try unfreeze(id) } }
+            if !specification.isPortable, (group as? Cgroup)?.freezerHoldsTracers == true {
+                bestEffort("thaw after a cancellation", of: id) { try unfreeze(id) }
+            }
         }
     }
 
@@ -107,7 +109,9 @@ extension ContainerRuntime {
         let group = try group(of: id)
         for pid in (try? group.processes()) ?? [] { TCPRepair.end(in: pid) }
         // A separate task runs even if the caller is cancelled; the container would otherwise stay disconnected.
-        await bestEffort("remove CRIU's firewall rules", of: id) { try await Task(name: "thaw.rules") { try await removeLazyDumpRules(of: id) }.value }
+        await bestEffort("remove CRIU's firewall rules", of: id) {
+            try await Task(name: "thaw.rules") { try await removeLazyDumpRules(of: id) }.value
+        }
         do {
             if let quota = Double(mark) { try group.setCPULimit(VCPUCount(quota)) }
             if group is Cgroup, isPortable(id) { try group.signalAll(SIGCONT) }

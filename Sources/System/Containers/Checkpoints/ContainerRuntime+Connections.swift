@@ -85,7 +85,7 @@ extension ContainerRuntime {
     /// CRIU deletes rules of this form before it resumes a program, so none is left if the agent ends meanwhile.
     private func changeRules(_ action: String, of sockets: [TCPSocket]) async -> String? {
         let criuPacketMark = "0xC114"
-func rule(_ chain: String, _ from: TCPSocket.Endpoint, _ to: TCPSocket.Endpoint) -> String {
+        func rule(_ chain: String, _ from: TCPSocket.Endpoint, _ to: TCPSocket.Endpoint) -> String {
             "\(action) \(chain) -p tcp -m mark ! --mark \(criuPacketMark) -s \(from.address) --sport \(from.port) "
                 + "-d \(to.address) --dport \(to.port) -j DROP\n"
         }

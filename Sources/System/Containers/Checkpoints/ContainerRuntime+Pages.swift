@@ -69,7 +69,9 @@ extension ContainerRuntime {
         }
         // All CPU time in the cgroup so far is CRIU's.
         if let spent = try? cgroup.makeSampler().sample().cpuTime {
-            bestEffort("record the restore time", of: request.id) { try FileSystem.writePlain(Array("\(spent.nanoseconds)\n".utf8), to: folder.restoreTime) }
+            bestEffort("record the restore time", of: request.id) {
+                try FileSystem.writePlain(Array("\(spent.nanoseconds)\n".utf8), to: folder.restoreTime)
+            }
         }
         return running
     }

@@ -8,8 +8,9 @@ internal import ResourceSamples
 // Checkpoints and restores of a ``PortableContainer``. The job can influence the CRIU inside it, so the agent trusts
 // nothing that this CRIU writes.
 extension ContainerRuntime {
-    /// Files beside CRIU's images: the names of the stdout and stderr pipes, and the archive of `/dev/shm`.
+    /// The file beside CRIU's images that names the stdout and stderr pipes.
     private static let pipesName = "godwit-pipes"
+    /// The archive of `/dev/shm` beside CRIU's images.
     private static let sharedMemoryName = "godwit-shm.tar"
 
     /// Whether a container is portable.
@@ -131,7 +132,9 @@ extension ContainerRuntime {
         // The processes come back stopped, as they were dumped.
         try await group.freeze()
         if let spent = try? group.makeReader()().cpuTime {
-            bestEffort("record the restore time", of: id) { try FileSystem.writePlain(Array("\(spent.nanoseconds)\n".utf8), to: folder.restoreTime) }
+            bestEffort("record the restore time", of: id) {
+                try FileSystem.writePlain(Array("\(spent.nanoseconds)\n".utf8), to: folder.restoreTime)
+            }
         }
         try FileSystem.writePlain(Array("none\n".utf8), to: folder.freezeMark)
         try FileSystem.removeAll(folder.restoreMark)
@@ -142,7 +145,7 @@ extension ContainerRuntime {
     /// Lowers the dumped rlimits to this node's hard limits, which only the host's root could exceed.
     private func lowerResourceLimits(in images: String) throws {
         let resourceCount = 16  // RLIM_NLIMITS
-let ceilings = (0..<resourceCount).map { resource in
+        let ceilings = (0..<resourceCount).map { resource in
             var own = rlimit()
             _ = unsafe getrlimit(__rlimit_resource_t(resource), &own)
             return UInt64(own.rlim_max)

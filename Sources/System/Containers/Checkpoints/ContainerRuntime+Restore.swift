@@ -91,7 +91,8 @@ extension ContainerRuntime {
             try folder.write(
                 record,
                 specification,
-                criuOptions: criuOptions(locksNetwork: !specification.makesNetwork) + maskOptions + cgroupAndProfileOptions(cgroup)
+                criuOptions: criuOptions(locksNetwork: !specification.makesNetwork) + maskOptions
+                    + cgroupAndProfileOptions(cgroup)
             )
             defer { clearSources(of: request.id) }
             try stage(specification, paths, of: request.id, hasNetworkHook: specification.makesNetwork, isRestore: true)
@@ -167,7 +168,9 @@ extension ContainerRuntime {
     }
 
     func unpackLayer(_ archive: String, into upper: String, isPortable: Bool = false) async throws {
-        let file = try withErrorContext("opening the checkpoint's files") { () throws(SystemError) in try HeldFile(archive) }
+        let file = try withErrorContext("opening the checkpoint's files") { () throws(SystemError) in
+            try HeldFile(archive)
+        }
         let result = try await Extractor(into: upper, timeout: configuration.checkpointTimeout)
             .unpackLayer(file, isPortable: isPortable)
         if result.isSuccess { return }

@@ -94,7 +94,9 @@ package final class FrozenMemory: PageSource {
                 )
             }
             let length = Int(answer.pageCount) * Machine.pageBytes
-            guard let bytes = try StreamSocket.read(length, from: socket, within: timeout) else { throw Self.criuUnreachable }
+            guard let bytes = try StreamSocket.read(length, from: socket, within: timeout) else {
+                throw Self.criuUnreachable
+            }
             output += bytes
             return Int(answer.pageCount)
         }
@@ -134,7 +136,9 @@ package final class FrozenMemory: PageSource {
         await dumpGuard.dismiss()
         await onThread {
             // Closing the socket alone would make CRIU kill the container, as after a complete transfer.
-            bestEffort("abort a lazy dump") { try StreamSocket.write(DumpGuard.invalidMessage, to: socket, within: .seconds(5)) }
+            bestEffort("abort a lazy dump") {
+                try StreamSocket.write(DumpGuard.invalidMessage, to: socket, within: .seconds(5))
+            }
             Glibc.close(socket)
         }
         // CRIU refreezes the cgroup just before it exits, so a thaw must wait for that.
@@ -206,7 +210,9 @@ extension ContainerRuntime {
         let program = command[0]
         let environment = criuEnvironment + jobUserVariables(of: id)
         let watcher = watcher
-        let spawned: (pid: Int32, status: Int32, socket: Int32, guard: DumpGuard) = try withErrorContext("starting runc") {
+        let spawned: (pid: Int32, status: Int32, socket: Int32, guard: DumpGuard) = try withErrorContext(
+            "starting runc"
+        ) {
             () throws(SystemError) in
             let null = try OwnedDescriptor(opening: "/dev/null", O_RDWR)
             return try OwnedDescriptor.pipe().take { (reading, writing) throws(SystemError) in

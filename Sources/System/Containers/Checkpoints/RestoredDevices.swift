@@ -129,8 +129,9 @@ extension ContainerRuntime {
             let dev = try OwnedDescriptor(opening: path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW)
             // A folder that the job has mounted over /dev belongs to the node, and allows no devices (ST_NODEV).
             let noDevicesFlag: UInt = 4
-var system = statvfs()
-            guard unsafe fstatvfs(dev.rawValue, &system) == 0, system.f_flag & noDevicesFlag == 0, process.isAlive else { return }
+            var system = statvfs()
+            guard unsafe fstatvfs(dev.rawValue, &system) == 0, system.f_flag & noDevicesFlag == 0, process.isAlive
+            else { return }
             // The node's root cannot own a file in a user namespace.
             let root: UInt32 = specification.hasUserNamespace ? UserNamespace.firstID : 0
             try FileSystem.withRights(user: root, group: root, groups: []) {

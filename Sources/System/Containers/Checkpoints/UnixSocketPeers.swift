@@ -33,15 +33,15 @@ enum UnixSocketPeers {
             }
         }
         append(UInt32(headerBytes + requestBytes))
-append(queryByFamily)
-append(dumpRequestFlags)
-append(UInt64(1))  // sequence number 1, port 0
-append(UInt16(AF_UNIX))  // family, protocol 0
-append(UInt16(0))  // padding
-append(UInt32.max)  // all states
-append(UInt32(0))  // any inode
-append(showPeer)
-append(UInt64.max)  // no cookie
+        append(queryByFamily)
+        append(dumpRequestFlags)
+        append(UInt64(1))  // sequence number 1, port 0
+        append(UInt16(AF_UNIX))  // family, protocol 0
+        append(UInt16(0))  // padding
+        append(UInt32.max)  // all states
+        append(UInt32(0))  // any inode
+        append(showPeer)
+        append(UInt64.max)  // no cookie
         guard unsafe send(netlink, request, request.count, 0) == request.count else { return nil }
 
         var peers: [UInt32: UInt32] = [:]

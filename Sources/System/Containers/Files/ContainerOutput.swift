@@ -45,7 +45,9 @@ package struct ContainerOutput: Sendable {
                 try staging.map { try OutputPlan(staging: $0, layer: folder.upper, resolve: resolve) }
                 ?? OutputPlan(paths: paths, layer: folder.upper, resolve: resolve)
             // Store the output even if the disk is too full for the plan.
-            bestEffort("save the output plan") { try FileSystem.writeAtomically([UInt8](JSONEncoder().encode(plan)), to: saved, mode: 0o600) }
+            bestEffort("save the output plan") {
+                try FileSystem.writeAtomically([UInt8](JSONEncoder().encode(plan)), to: saved, mode: 0o600)
+            }
         }
         for item in plan.items where FileSystem.status(folder.upper + item.source) != nil {
             try FileSystem.createFolder(FileSystem.parent(of: "\(target)/\(item.name)"))

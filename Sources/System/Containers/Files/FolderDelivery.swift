@@ -96,7 +96,9 @@ struct FolderDelivery {
         }
         let draft = draftPath(of: source, beside: path)
         try unixUser.withRights { _ = unsafe unlink(draft) }
-        if let existing, existing.kind == .file, existing.modified == modified, existing.size == FileSystem.status(source)?.size {
+        if let existing, existing.kind == .file, existing.modified == modified,
+            existing.size == FileSystem.status(source)?.size
+        {
             return
         }
         do {

@@ -34,9 +34,14 @@ extension ImageCache {
                 // An OCI layout cannot hold the signatures that skopeo has checked.
                 let arguments = policy + ["copy", "--quiet", "--remove-signatures", "--override-os", "linux"] + options
                 try await runSkopeo(arguments + [source, "oci:\(temporary):image"], for: reference, access)
-                let image = try await ImageUnpacker(cache: self).unpack(OCILayout(folder: temporary, name: reference), reference: nil)
+                let image = try await ImageUnpacker(cache: self).unpack(
+                    OCILayout(folder: temporary, name: reference),
+                    reference: nil
+                )
                 let note = note(of: reference, access)
-                bestEffort("record a pulled image") { try FileSystem.writeAtomically("\(note.head)\(image.key)\n\(digest ?? "")", to: note.path) }
+                bestEffort("record a pulled image") {
+                    try FileSystem.writeAtomically("\(note.head)\(image.key)\n\(digest ?? "")", to: note.path)
+                }
                 return recordingDigest(digest, of: image)
             } catch let error as ContainerError {
                 if let rejection = access.rule?.rejection(of: reference, in: error) { throw rejection }
@@ -136,7 +141,9 @@ extension ImageCache {
         var image = image
         image.registryDigest = digest
         if let document = try? JSONEncoder().encode(image) {
-            bestEffort("record an image's digest") { try FileSystem.writeAtomically(Array(document), to: "\(folder)/\(image.key)/image.json") }
+            bestEffort("record an image's digest") {
+                try FileSystem.writeAtomically(Array(document), to: "\(folder)/\(image.key)/image.json")
+            }
         }
         return image
     }

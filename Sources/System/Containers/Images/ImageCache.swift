@@ -54,7 +54,8 @@ package actor ImageCache {
         access: ImageAccess = ImageAccess()
     ) async throws -> PreparedImage {
         if let denial = access.denial { throw ContainerError(.pathRefused, denial.reason, remedy: denial.remedy) }
-        do { return try await prepareLocally(source, pinned, securityContext, access) } catch let error as ContainerError
+        do { return try await prepareLocally(source, pinned, securityContext, access) } catch let error
+            as ContainerError
             where error.code == .imageMissing
         {
             switch source {
@@ -110,7 +111,8 @@ package actor ImageCache {
         _ access: ImageAccess
     ) async throws -> PreparedImage {
         let accessKey = [
-            access.cacheScope, access.pull.rawValue, access.upload.map { "\(access.user?.rawValue ?? "") \($0.digest)" },
+            access.cacheScope, access.pull.rawValue,
+            access.upload.map { "\(access.user?.rawValue ?? "") \($0.digest)" },
             access.connectionRefusal == nil ? nil : access.user?.rawValue,
         ]
         var identity = Preparation(source: Array("\(source)".utf8), securityContext: securityContext, access: accessKey)
@@ -120,7 +122,9 @@ package actor ImageCache {
         let task = Task(name: "prepare image") {
             // Outside this actor, since the source's file server may hang.
             try await withSpaceCheck(access.requireSpace) {
-                try await ThreadExecutor.run { try await ImageUnpacker(cache: self).make(source, by: pathGuard, access) }
+                try await ThreadExecutor.run {
+                    try await ImageUnpacker(cache: self).make(source, by: pathGuard, access)
+                }
             }
         }
         preparing[identity] = task

@@ -87,7 +87,10 @@ extension ImageUnpacker {
 
     @discardableResult
     private func runSkopeo(_ arguments: [String], for name: String) async throws -> ProgramResult {
-        let result = try await Tool(cache.configuration.skopeo, package: "skopeo").run(ImageCache.withPolicy(arguments), timeout: timeout)
+        let result = try await Tool(cache.configuration.skopeo, package: "skopeo").run(
+            ImageCache.withPolicy(arguments),
+            timeout: timeout
+        )
         if result.isSuccess { return result }
         if reportsFullDisk(result.complaint) { throw cache.diskFull("unpacking \(name)") }
         throw ContainerError.damagedImage(name, result.complaint)
@@ -123,9 +126,11 @@ extension ImageUnpacker {
             let command = #"exec gzip --decompress --stdout <"$1" >"$2""#
             let result = try await Tool("sh").run(["-c", command, "sh", file.path, plain], timeout: timeout)
             guard result.isSuccess else {
-                throw reportsFullDisk(result.complaint) ? cache.diskFull("unpacking \(path)") : ContainerError.damagedImage(path, result.complaint)
+                throw reportsFullDisk(result.complaint)
+                    ? cache.diskFull("unpacking \(path)") : ContainerError.damagedImage(path, result.complaint)
             }
-            try withErrorContext("naming \(plain)") { () throws(SystemError) in try FileSystem.move(plain, to: archive) }
+            try withErrorContext("naming \(plain)") { () throws(SystemError) in try FileSystem.move(plain, to: archive)
+            }
         }
         try await runSkopeo(
             [

@@ -108,7 +108,9 @@ struct ImageUnpacker: Sendable {
     ) async throws -> PreparedImage {
         try requireRootFileSystem(unpacked, name: name)
         return try await cache.store(key) { root, _ in
-            try withErrorContext("keeping the image") { () throws(SystemError) in try FileSystem.move(unpacked, to: root) }
+            try withErrorContext("keeping the image") { () throws(SystemError) in
+                try FileSystem.move(unpacked, to: root)
+            }
             return PreparedImage(key: key, rootFolder: root)
         }
     }
@@ -176,7 +178,6 @@ struct ImageUnpacker: Sendable {
             details: result.complaint
         )
     }
-
 
     private func existing(
         _ path: String,

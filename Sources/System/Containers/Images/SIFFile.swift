@@ -132,7 +132,9 @@ extension ImageUnpacker {
                 .unpackSquashFS(file, offset: sif.offset, as: FileSystem.name(of: root))
             if reportsFullDisk(result.complaint) { throw cache.diskFull("unpacking \(name)") }
             // Exit code 2 means that an owner or a device could not be set, which is usual without root.
-            guard result.isSuccess || result.exit == .exited(code: 2) else { throw ContainerError.damagedImage(name, result.complaint) }
+            guard result.isSuccess || result.exit == .exited(code: 2) else {
+                throw ContainerError.damagedImage(name, result.complaint)
+            }
             try requireRootFileSystem(root, name: name)
             let settings = sif.ociConfiguration.flatMap {
                 try? JSONDecoder().decode(OCIImage.Configuration.Execution.self, from: Data($0))

@@ -94,7 +94,7 @@ extension ContainerRuntime {
         let request: [UInt8] = [0x08, 0x06, 0, 1, 0x08, 0, 6, 4, 0, 1]
         let frame = broadcast + own + request + own + address + [0, 0, 0, 0, 0, 0] + address
         let minimumFrameBytes = 60
-return frame + [UInt8](repeating: 0, count: minimumFrameBytes - frame.count)
+        return frame + [UInt8](repeating: 0, count: minimumFrameBytes - frame.count)
     }
 
     /// Delivers the buffered frames once and in order, and restores normal delivery.
@@ -215,7 +215,9 @@ return frame + [UInt8](repeating: 0, count: minimumFrameBytes - frame.count)
         let prefix = networkPrefix
         for name in (try? FileSystem.list(NetworkNamespace.folder)) ?? [] where name.hasPrefix(prefix) {
             let id = ContainerID(rawValue: String(name.dropFirst(prefix.count)))
-            if !names.contains(id.rawValue) { await bestEffort("remove a stray network", of: id) { try await removeNetwork(of: id) } }
+            if !names.contains(id.rawValue) {
+                await bestEffort("remove a stray network", of: id) { try await removeNetwork(of: id) }
+            }
         }
     }
 

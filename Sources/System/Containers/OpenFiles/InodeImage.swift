@@ -19,8 +19,8 @@ struct InodeImage {
         let blockCount = 3 + (files.values.max() ?? 0) * 32 / block
         add([0], at: blockCount * block - 1)
         let erofsMagic: UInt64 = 0xE0F5_E1E2
-let superblockOffset: UInt64 = 1024
-var superblock = Self.fields((erofsMagic, 4), (0, 8), (UInt64(block.trailingZeroBitCount), 1), (0, 3))
+        let superblockOffset: UInt64 = 1024
+        var superblock = Self.fields((erofsMagic, 4), (0, 8), (UInt64(block.trailingZeroBitCount), 1), (0, 3))
         superblock += Self.fields((UInt64(files.count + 1), 8), (0, 12), (blockCount, 4), (2, 4))
         add(superblock, at: superblockOffset)
 

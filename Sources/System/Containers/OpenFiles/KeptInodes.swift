@@ -157,7 +157,8 @@ struct KeptInodes: Sendable, Codable {
 
     private static func clear(_ folder: ContainerFolder) { Mounts.removeMountPoints(in: folder.inodeLayers) }
 
-    private static let erofsProblem = "this node cannot mount an EROFS image, which needs root and the modules erofs and loop"
+    private static let erofsProblem =
+        "this node cannot mount an EROFS image, which needs root and the modules erofs and loop"
 
     private static func refusal(
         _ code: ContainerError.Code,

@@ -43,7 +43,9 @@ struct RollbackRun {
             guard let entry = survey.entries[path], history.concernsJob(entry.id), entry.size <= left else { continue }
             left -= entry.size
             // The job is warned of the file in any case.
-            bestEffort("set a shared file aside", of: mount.journals.job) { try aside.copy(tree.open(path, id: entry.id), at: path, from: 0) }
+            bestEffort("set a shared file aside", of: mount.journals.job) {
+                try aside.copy(tree.open(path, id: entry.id), at: path, from: 0)
+            }
         }
     }
 
