@@ -56,14 +56,14 @@ struct ArchiveUploadsTests {
         #expect(living.now == 0)
     }
 
-    @Test("only so many at once")
+    @Test("concurrent uploads are limited")
     func limit() async throws {
         let uploads = uploads()
         for number in 0..<ArchiveUploads.limit { _ = try await take(uploads, at: 0, of: "upload-\(number)") }
         await #expect(throws: (any Error).self) { try await take(uploads, at: 0, of: "one-too-many") }
     }
 
-    @Test("what nobody goes on with is given up though nobody asks for anything", .timeLimit(.minutes(5)))
+    @Test("an idle upload expires without any further request", .timeLimit(.minutes(5)))
     func abandoned() async throws {
         let uploads = uploads(timeout: .milliseconds(50))
         _ = try await take(uploads, at: 0)

@@ -68,7 +68,7 @@ struct CopyKeeperTests {
         return holders
     }
 
-    @Test("a checkpoint is copied to another node, and the job goes on from it when its own is gone")
+    @Test("a checkpoint is copied to another node, and the job is restored from it when its own node is lost")
     func lostNode() async throws {
         try await ClusterBench.with(["a", "b", "c"], fencing: ClusterBench.shortFencing) { bench, agents in
             let (job, home) = try await Self.running("outlives", on: agents)
@@ -123,7 +123,7 @@ struct CopyKeeperTests {
         await bench.end()
     }
 
-    @Test("what is written of a checkpoint is taken in meanwhile, and need not come again")
+    @Test("a checkpoint is copied while it is written, and those bytes are not sent again")
     func whileItIsWritten() async throws {
         try await ClusterBench.with(["a", "b", "c"]) { _, agents in
             let (job, home) = try await Self.running("growing", replicas: 2, on: agents)
@@ -142,7 +142,7 @@ struct CopyKeeperTests {
         }
     }
 
-    @Test("what is too much to be taken in early goes at once, and comes when the checkpoint is whole")
+    @Test("an early copy that is too large is deleted, and fetched when the checkpoint is complete")
     func tooMuchEarly() async throws {
         try await ClusterBench.with(["a", "b"]) { _, agents in
             let (job, home) = try await Self.running("large", on: agents)
@@ -160,7 +160,7 @@ struct CopyKeeperTests {
         }
     }
 
-    @Test("what came early of a checkpoint that was given up, or that others keep, goes")
+    @Test("an early copy is deleted if its checkpoint is abandoned or assigned to other nodes")
     func earlyForNothing() async throws {
         try await ClusterBench.$earlyTimeout.withValue(.seconds(2)) { try await giveUpEarlyCopy() }
     }
@@ -258,7 +258,7 @@ struct CopyKeeperTests {
         }
     }
 
-    @Test("a disk that lost a byte is found out by reading it, and the copy is made anew")
+    @Test("scrubbing finds a damaged byte, and the copy is replaced")
     func scrubbed() async throws {
         try await ClusterBench.with(["a", "b", "c"]) { _, agents in
             let (job, home) = try await Self.running("scrubbed", on: agents)
@@ -292,7 +292,7 @@ struct CopyKeeperTests {
         }
     }
 
-    @Test("a copy goes on where it was interrupted, from whoever has it")
+    @Test("an interrupted copy resumes from any holder")
     func interrupted() async throws {
         try await ClusterBench.with(["a", "b", "c"]) { _, agents in
             let (job, _) = try await Self.running("interrupted", on: agents)
@@ -308,7 +308,7 @@ struct CopyKeeperTests {
         }
     }
 
-    @Test("another holder's files that are not what the catalog knows are not taken")
+    @Test("files that do not match the catalog are rejected")
     func exchanged() async throws {
         try await ClusterBench.with(["a", "b", "c"]) { _, agents in
             let (job, home) = try await Self.running("exchanged", on: agents)
@@ -381,7 +381,7 @@ struct CopyKeeperTests {
         }
     }
 
-    @Test("what is retired goes from every node")
+    @Test("a retired checkpoint is deleted on every node")
     func retired() async throws {
         try await ClusterBench.with(["a", "b"]) { _, agents in
             let (job, _) = try await Self.running("retired", on: agents)
@@ -411,7 +411,7 @@ struct CopyKeeperTests {
         }
     }
 
-    @Test("a node that keeps more than it should lets the oldest go that nobody needs")
+    @Test("a node over its limit deletes the oldest unneeded checkpoints")
     func bounded() async throws {
         try await ClusterBench.with(["a", "b"]) { _, agents in
             let (job, home) = try await Self.running("bounded", on: agents)
@@ -428,7 +428,7 @@ struct CopyKeeperTests {
         }
     }
 
-    @Test("files that nobody counts to a node are deleted there")
+    @Test("a node deletes copies that are not assigned to it")
     func strays() async throws {
         try await ClusterBench.with(["a", "b"]) { _, agents in
             let (job, home) = try await Self.running("strays", on: agents)

@@ -20,7 +20,7 @@ final class CopyRetriesTests {
         retries.mayTry(Self.key(generation), now: start + .seconds(seconds))
     }
 
-    @Test("it pauses after each try, and gives up after a while")
+    @Test("retries are delayed, and end at the timeout")
     func bounded() {
         #expect(mayTry(3, at: 0))
         for seconds in [0, 10, 20] {
@@ -30,7 +30,7 @@ final class CopyRetriesTests {
         #expect(!failed(3, at: 30))
     }
 
-    @Test("while there is no holder it waits, and begins anew with one")
+    @Test("the timeout runs only while there is a live holder")
     func withoutHolder() {
         #expect(failed(3, at: 0))
         #expect(failed(3, hasHolder: false, at: 40))
@@ -38,7 +38,7 @@ final class CopyRetriesTests {
         #expect(!failed(3, at: 80))
     }
 
-    @Test("what is wanted no more is forgotten")
+    @Test("the failures of an unwanted copy are forgotten")
     func forgotten() {
         #expect(failed(3, at: 0) && failed(4, at: 0))
         retries.keep(only: [Self.key(4)])

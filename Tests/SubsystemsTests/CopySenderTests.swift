@@ -147,7 +147,7 @@ struct CopySenderTests {
         #expect(order == [1, 2, 2, 1, 1])
     }
 
-    @Test("copies of different checkpoints share it", .timeLimit(.minutes(5)))
+    @Test("copies of different checkpoints share the bandwidth", .timeLimit(.minutes(5)))
     func sideBySide() async throws {
         let order = try await order(request(1), request(2), from: store(1, 2))
         #expect(order == [1, 1, 2, 1, 2, 2])

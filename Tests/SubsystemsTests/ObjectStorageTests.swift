@@ -1,5 +1,6 @@
 import JobModel
 import HTTPClient
+import LinuxSystem
 import Synchronization
 import Testing
 
@@ -46,6 +47,20 @@ struct ObjectStorageTests {
         let there = "PUT https://s3.eu-west-1.amazonaws.com/b/k eu-west-1:s3"
         #expect(server.seen == ["PUT https://s3.us-east-1.amazonaws.com/b/k us-east-1:s3", there, there])
         #expect(server.requests.withLock { $0.last?.source?.read(10) } == Array("abc".utf8))
+    }
+
+    @Test func `Leftovers are the objects since the first attempt that the last one did not write`() async throws {
+        let objects = ["own": 2027, "stale": 2027, "older": 2025].map {
+            "<Contents><Key>k/\($0.key)</Key><LastModified>\($0.value)-01-01T00:00:00Z</LastModified></Contents>"
+        }
+        let body = "<ListBucketResult>\(objects.joined())</ListBucketResult>"
+        let server = Server(HTTPAnswer(status: 200, body: Array(body.utf8)))
+        try FileSystem.createFolder(scratch.folder)
+        try FileSystem.replace(scratch.folder + "/own", with: "")
+        let secret = Array("AWS_ACCESS_KEY_ID=K\nAWS_SECRET_ACCESS_KEY=S".utf8)
+        let since = try #require(Timestamp(text: "2026-01-01T00:00:00Z"))
+        let listing = try BucketListing(of: place, secret: secret, named: "s3")
+        #expect(try await listing.leftovers(beside: scratch.folder, since: since, through: server) == ["/stale"])
     }
 
     @Test func `Another endpoint keeps its host`() async throws {

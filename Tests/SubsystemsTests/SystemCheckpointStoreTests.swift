@@ -16,7 +16,7 @@ struct SystemCheckpointStoreTests {
         return folder
     }
 
-    @Test("what comes early takes no more than the bound leaves, and is gone when it is given up")
+    @Test("an early copy stays within the space limit, and is deleted when it is abandoned")
     func earlyBytes() async throws {
         let state = try Self.stateFolder()
         defer { try? FileSystem.removeAll(state) }
@@ -42,7 +42,7 @@ struct SystemCheckpointStoreTests {
         for offset: UInt64 in [0, 10, 20, 30] { try await again.write(piece, at: offset << 10) }
     }
 
-    @Test("an empty folder in the place of the checkpoints' disk is told from that disk, and from a new one")
+    @Test("an unmounted checkpoint disk is distinguished from a mounted and from a new one")
     func absentDisk() async throws {
         let state = try Self.stateFolder()
         defer { try? FileSystem.removeAll(state) }

@@ -1,0 +1,133 @@
+import ClusterState
+import Containers
+import ControlMessages
+import Digests
+import FoundationEssentials
+import JobModel
+import LinuxSystem
+import Methods
+import Replication
+import SwiftProtobuf
+import TLS
+import Testing
+import Transport
+
+@testable import Agent
+@testable import AgentTestSupport
+@testable import Files
+@testable import JobRules
+@testable import Jobs
+
+@Suite(.timeLimit(.minutes(5)))
+struct FileServiceTests {
+    private let content = "0123456789"
+    private let digest: String
+    private let scratch = ScratchStore()
+
+    init() throws { digest = try RunningDigest.of(text: content) }
+
+    /// Announces `content`, and sends `text`.
+    @discardableResult
+    private func upload(
+        _ text: String,
+        to agent: ClusterAgent,
+        isInterrupted: Bool = false,
+        as peer: PeerIdentity = ClusterAgent.user
+    ) async throws -> [WireFileUploadReply] {
+        var header = WireFileUploadRequest()
+        header.sha256 = digest
+        header.sizeBytes = UInt64(content.utf8.count)
+        let requests = [header, WireFileUploadRequest.with { $0.data = Data(text.utf8) }]
+        return try await callHandler(agent.fileServices.files.receive, of: .fileUpload, with: requests, isInterrupted: isInterrupted, as: peer)
+    }
+
+    private func entry(on agent: ClusterAgent) -> FileStore.Entry {
+        agent.fileServices.files.store.entry(digest, of: ScratchStore.owner)
+    }
+
+    private func folder(_ name: String, with files: [String]) throws -> String {
+        let path = "\(scratch.folder)/\(name)"
+        try FileSystem.createFolder(path)
+        for file in files { try FileSystem.replace("\(path)/\(file)", with: content) }
+        return path
+    }
+
+    @Test func `An interrupted upload resumes, and a wrong one is refused`() async throws {
+        try await ClusterBench.withFiles { agent, _ in
+            await #expect(throws: RPCFailure.self) { try await upload("9876543210", to: agent) }
+            await #expect(throws: CancellationError.self) { try await upload("0123", to: agent, isInterrupted: true) }
+            #expect(!entry(on: agent).hasContent)
+            let replies = try await upload("456789", to: agent)
+            #expect(replies.map(\.offsetBytes) == [4, 10])
+            #expect(try FileSystem.readText(entry(on: agent).content) == content)
+        }
+    }
+
+    @Test func `Only its owner can reuse an upload by its digest`() async throws {
+        try await ClusterBench.withFiles { agent, _ in
+            try await upload(content, to: agent)
+            let replies = try await upload("", to: agent)
+            #expect(replies.map(\.isComplete) == [true])
+            await #expect(throws: RPCFailure.self) { try await upload("", to: agent, as: ClusterAgent.otherUser) }
+        }
+    }
+
+    @Test func `An upload reaches a quorum, and a node that lacks it fetches it for its job`() async throws {
+        try await ClusterBench.withFiles(["a", "b"]) { first, agents in
+            let second = agents[1]
+            try await upload(content, to: first)
+            let copy = entry(on: second).content
+            #expect(FileSystem.exists(copy))
+            try FileSystem.removeAll(copy)
+            let job = try await second.runJob(with: #""files": [{"from": "./in", "to": "/in", "sha256": "\#(digest)"}]"#)
+            let supplies = try await second.fileServices.files.supplies(of: job.id, environment: [])
+            #expect(supplies.files == [ContainerFile(.shared(copy), at: "/in")])
+            #expect(try FileSystem.readText(copy) == content)
+        }
+    }
+
+    @Test func `A template is filled from the environment of its container`() async throws {
+        try await ClusterBench.withFiles { agent, _ in
+            let job = try await agent.runJob(
+                with: #""env": {"N": "1"}, "files": [{"text": "n=${N}", "to": "/conf", "template": true}]"#
+            )
+            let supplies = try await agent.fileServices.files.supplies(of: job.id, environment: [.init(name: "N", value: "7")])
+            #expect(supplies.files == [ContainerFile(.bytes(Array("n=7".utf8), mode: 0o644), at: "/conf")])
+        }
+    }
+
+    @Test func `Kept output is hidden from other users, and a retry delivers it`() async throws {
+        try await ClusterBench.withFiles { agent, _ in
+            let destination = try folder("results", with: [])
+            let job = try await agent.runJob(with: #""output": {"to": "\#(destination)", "paths": ["/out"]}"#)
+            var kept = WireKeptOutput()
+            kept.id = "\(job.id)-\(job.incarnation)"
+            kept.job = job.id.rawValue
+            kept.incarnation = job.incarnation.rawValue
+            kept.user = job.submitter.rawValue
+            let outputs = try #require(agent.fileServices.nodeFiles).keptOutputs
+            try outputs.keep(folder("output", with: ["model"]), as: kept)
+
+            let hidden = try await agent.ask(.keptList, WireKeptOutputRequest(), as: ClusterAgent.otherUser)
+            #expect(hidden.outputs.isEmpty)
+            _ = try await agent.ask(.keptRetry, WireKeptOutputRequest.with { $0.job = job.id.rawValue })
+            #expect(try FileSystem.readText(destination + "/model") == content)
+            #expect(outputs.ids.isEmpty)
+        }
+    }
+
+    @Test func `Only a retried job warns of leftovers, which exclude the output of other gang members`() async throws {
+        try await ClusterBench.withFiles { agent, _ in
+            let destination = try folder("results", with: ["model", "stale", "member-1"])
+            let output = try folder("output", with: ["model"])
+            let files = agent.fileServices.files
+            var job = try await agent.runJob(with: #""output": {"to": "\#(destination)", "paths": ["/out"]}"#)
+            job.firstStarted = .epoch
+            #expect(await files.leftoverWarning(for: job, beside: output) == nil)
+            job.retriesUsed = 1
+            job.specification.gang = GangSettings(count: 2)
+            let warning = await files.leftoverWarning(for: job, beside: output)
+            #expect(warning?.hasSuffix("(1), such as \(destination)/stale.") == true)
+        }
+    }
+}
