@@ -2,7 +2,7 @@
 ///
 /// `..` at the root stays there, as in the kernel.
 package func absolute(_ path: String, from folder: String) -> String {
-    // By scalars: a slash with a combining mark is one character, and still a slash to the kernel.
+    // Splits by scalars, because a slash with a combining mark is one `Character` but still a slash to the kernel.
     let whole = path.unicodeScalars.first == "/" ? path : folder + "/" + path
     var parts: [String] = []
     for part in whole.unicodeScalars.split(separator: "/").map({ String($0) }) where part != "." {

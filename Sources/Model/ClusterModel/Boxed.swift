@@ -1,4 +1,4 @@
-/// A large value that its copies share, so that what holds it is cheap to copy.
+/// Stores a large value on the heap, so that the struct that contains it is cheap to copy.
 ///
 /// A change copies the whole value, and so does a read from another module than the holder's.
 @propertyWrapper @usableFromInline

@@ -1,4 +1,4 @@
-/// Something that a machine can or cannot do, what its absence costs, and what to do about it.
+/// The result of checking one prerequisite of a machine, with the consequence and remedy if it is missing.
 package struct CapabilityReport: Sendable, Codable, Equatable {
     /// Lower case with dots from the general to the special: `criu.lazyPages`, `cgroup.memory`.
     package var name: String

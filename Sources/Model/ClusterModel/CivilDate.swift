@@ -1,7 +1,7 @@
 /// A day of the proleptic Gregorian calendar (Hinnant, "chrono-compatible low-level date algorithms",
 /// `civil_from_days`).
 package struct CivilDate {
-    /// With the century.
+    /// The full year, such as 2026.
     package let year: Int64
     /// Counted from 1.
     package let month: Int64
@@ -28,7 +28,7 @@ package struct CivilDate {
         return era * 146_097 + dayOfEra + (153 * shiftedMonth + 2) / 5 - 719_468
     }
 
-    /// 0 is Sunday.
+    /// The day of the week, where 0 is Sunday.
     package static func weekday(ofDay day: Int64) -> Int64 { (day + 4).flooredRemainder(by: 7) }
 }
 

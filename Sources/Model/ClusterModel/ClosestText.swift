@@ -1,8 +1,7 @@
 /// The candidate that a mistyped text most likely meant, or nil when none is near.
 ///
-/// Near is an edit distance (insertions, deletions, substitutions, swaps of neighbours) of at most a third of the
-/// longer text, ignoring case, `-` and `_`; or the text is the beginning of the candidate, or the other way round. Ties
-/// go to the first candidate.
+/// A candidate is near if one text is a prefix of the other, or if their edit distance is at most a third of the longer
+/// one. Case, `-` and `_` are ignored, and ties go to the first candidate.
 ///
 /// Without `matchesPrefixes` only the distance counts.
 package func closestText(
@@ -15,12 +14,12 @@ package func closestText(
     for candidate in candidates {
         let other = folded(candidate)
         let bound = max(1, max(wanted.count, other.count) / 3)
-        // Three letters are enough to mean something: `mem` is `memory`, `timeout` is nearly `time`.
+        // A prefix needs three letters: `mem` matches `memory`, and `timeout` matches `time`.
         let isPrefix =
             matchesPrefixes && min(wanted.count, other.count) >= 3
             && (other.starts(with: wanted) || wanted.starts(with: other))
         guard isPrefix || abs(wanted.count - other.count) <= bound else { continue }
-        // `Node2` is node2, though node1 is no further away than something that begins alike.
+        // An exact match wins over a prefix or a typo, so `Node2` gives node2 and not node1.
         let distance = wanted == other ? 0 : isPrefix ? 1 : editDistance(wanted, other)
         guard distance <= bound, distance < best?.distance ?? .max else { continue }
         best = (distance, candidate)

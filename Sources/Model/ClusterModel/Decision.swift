@@ -1,4 +1,4 @@
-/// Something that was decided for a job, with the numbers it was decided on and a sentence for people.
+/// An entry in a job's history: a message for people, and the numbers behind it.
 package struct Decision: Sendable, Codable, Equatable {
     /// What was decided.
     package enum Kind: String, Sendable, Codable, CaseIterable {
@@ -10,11 +10,11 @@ package struct Decision: Sendable, Codable, Equatable {
         case deadlineSafe
         /// A node was chosen for the job, or the choice was taken back.
         case placed
-        /// The job runs on another node than before, from the same moment.
+        /// The job was migrated to another node.
         case migrated
-        /// The job was asked to end with a checkpoint, because another one needs its place more.
+        /// The job was asked to checkpoint and stop, to free capacity for a more urgent one.
         case preempted
-        /// Its end was told to whom the job names.
+        /// A notification about the job's end was sent.
         case notified
         /// Its files or its image came to its node, or its output left it.
         case transferred

@@ -1,16 +1,16 @@
-/// What follows from a list that seldom changes, computed again only when it has.
+/// Caches a value that is computed from a list, until the list changes.
 ///
-/// Arrays that share their storage are found equal at once, so a regular look at the nodes of an unchanged state costs
-/// as much among a thousand as among three.
+/// Arrays that share their storage compare equal in constant time, so checking an unchanged list of a thousand nodes is
+/// as cheap as checking three.
 package struct Derived<Element: Equatable & Sendable, Value: Sendable>: Sendable {
     private var known: (list: [Element], value: Value)?
 
     package init() {}
 
-    /// What `derive` makes of the list; it must depend on nothing else that changes.
+    /// The cached or newly computed value; `derive` must depend only on the list.
     package mutating func value(of list: [Element], _ derive: ([Element]) -> Value) -> Value {
         let value = if let known, known.list == list { known.value } else { derive(list) }
-        // Also an equal list is kept: it is the one that comes next time.
+        // Keeps the new list even if it is equal, because the next call will share its storage.
         known = (list, value)
         return value
     }

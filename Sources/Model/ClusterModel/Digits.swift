@@ -1,4 +1,4 @@
-/// FNV-1a: the same in every process and release, which `Hasher` is not; it protects nothing.
+/// The non-cryptographic FNV-1a hash, which unlike `Hasher` is the same in every process and release.
 package func stableHash(_ text: String) -> UInt64 {
     text.utf8.reduce(0xCBF2_9CE4_8422_2325) { ($0 ^ UInt64($1)) &* 0x0000_0100_0000_01B3 }
 }

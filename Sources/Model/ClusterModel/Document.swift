@@ -1,7 +1,6 @@
-/// A configuration or job document as a tree that remembers where each part stands.
+/// A configuration or job file as a tree, with the source position of each node.
 ///
-/// YAML and JSON are read into this by a shell (JSON is read as YAML, which contains it); the schemas that check it are
-/// pure.
+/// The YAML parser produces it for both YAML and JSON, so that the schemas that check it need no I/O.
 package struct DocumentNode: Sendable, Equatable {
     /// What the node holds.
     ///
@@ -32,7 +31,7 @@ package struct DocumentNode: Sendable, Equatable {
     }
 }
 
-/// A key of a mapping and where it stands.
+/// A key of a mapping, with its source position.
 package struct DocumentKey: Sendable, Equatable {
     /// As written, without quotes.
     package var text: String
@@ -45,7 +44,7 @@ package struct DocumentKey: Sendable, Equatable {
 
 /// Line and column, both from 1.
 package struct DocumentPlace: Sendable, Equatable {
-    /// From 1; 0 of the whole file.
+    /// Counts from 1; 0 means the whole file.
     package var line: Int
     /// In characters, from 1.
     package var column: Int
@@ -71,7 +70,7 @@ package struct DocumentProblem: Error, Sendable, Equatable, CustomStringConverti
 
     package var description: String {
         let path = path.isEmpty ? "" : "\(path): "
-        // Of the whole file.
+        // Line 0 means the whole file.
         guard place.line > 0 else { return path + message }
         return "line \(place.line), column \(place.column): \(path)\(message)"
     }
@@ -82,7 +81,6 @@ package struct DocumentProblems: Error, Sendable, Equatable, CustomStringConvert
     /// At least one, in the order of the schema.
     package var problems: [DocumentProblem]
 
-    /// Takes the problems as they are.
     package init(_ problems: [DocumentProblem]) { self.problems = problems }
 
     package var description: String { problems.map(\.description).joined(separator: "\n") }

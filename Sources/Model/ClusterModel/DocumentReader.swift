@@ -1,18 +1,17 @@
 /// Reads values out of a document and gathers every problem on the way, so that a user sees all of them at once.
 ///
-/// It knows all keys of the schema: one that stands elsewhere than it belongs is told its place, any other the closest
-/// known one.
+/// It knows the whole schema, so it can say where a misplaced key belongs, and suggest a key for a mistyped one.
 package struct DocumentReader {
     /// What was found wrong so far, in the order of the document's schema.
     package private(set) var problems: [DocumentProblem] = []
-    /// So many problems get a search for what was meant, which is slow.
+    /// Only the first problems get a suggestion, because the search is slow.
     package static let adviceLimit = 100
     private let keys: [String]
     private let otherWords: [String: String]
     private let aliases: [String: String]
     private let companion: @Sendable (_ key: String, _ value: String) -> String?
 
-    /// Has found nothing yet.
+    /// Creates a reader for a schema.
     ///
     /// `keys` are the dotted paths of all keys that the document may have, in the order in which people are told of
     /// them; `[]` stands for any entry of a list: `mounts[].source`. `otherWords` are what other systems call them:
@@ -71,7 +70,7 @@ package struct DocumentReader {
         return mapping
     }
 
-    /// What to write instead of a key that is unknown where it stands.
+    /// The message for an unknown or misplaced key.
     private func refusal(
         of key: String,
         _ value: DocumentNode,
@@ -80,13 +79,13 @@ package struct DocumentReader {
         _ neighbours: [String]
     ) -> String {
         let same = known.first { $0.lowercased() == key.lowercased() }
-        // `time` is a key somewhere, and means more where it is another system's word.
+        // Another system's word, such as `time`, wins over a key of that name at another level.
         if same == nil, otherWords[key] == nil, let home = keys.first(where: { Self.name(of: $0) == key }) {
             guard let dot = home.lastIndex(of: ".") else {
                 return "'\(key)' belongs at the top level, not under '\(path)'; move it there"
             }
             let parent = home[..<dot]
-            // Others may belong there too, and its key can be written once only.
+            // Suggests a one-line fix only if no other key belongs under that parent, which may appear only once.
             let isAlone = !neighbours.contains { $0 != key && !known.contains($0) && keys.contains("\(parent).\($0)") }
             guard path.isEmpty, isAlone, !neighbours.contains(String(parent)), !parent.contains("["),
                 case .scalar(let text, let isQuoted) = value.content
@@ -99,7 +98,7 @@ package struct DocumentReader {
                 + "\(yamlScalar(text, isQuoted: isQuoted))\(beside)}"
         }
         let here = Self.schemaPath(path)
-        // Where it belongs here, its place need not be told.
+        // A suggested key of this mapping is shown without its path.
         let word = otherWords[key.lowercased()].map { $0 == "\(here).\(Self.name(of: $0))" ? Self.name(of: $0) : $0 }
         let meant = same ?? word ?? closestText(to: key, among: known) ?? distant(key)
         let remedy = meant.map { "did you mean '\($0)'?" } ?? "known keys here: \(known.joined(separator: ", "))"
@@ -214,7 +213,7 @@ package struct DocumentReader {
         }
     }
 
-    /// Reads an amount of processor of a range.
+    /// Reads an number of vCPUs of a range.
     package mutating func vcpus(_ node: DocumentNode, path: String, in range: ClosedRange<VCPUCount>) -> VCPUCount? {
         quantity(node, path, "a number of vCPUs", range, \.rawValue.documentText) { text throws(QuantityTextError) in
             try VCPUCount(text: text)
@@ -279,7 +278,7 @@ package struct DocumentMapping {
 
     /// The value of a key, unless it is missing or empty (`key:` without a value, `null`, `~`).
     ///
-    /// The schema must have the key: nobody could write one that it does not have.
+    /// The key must be in the schema, or no valid document could contain it.
     package subscript(key: String) -> DocumentNode? {
         assert(keys.contains(key), "the schema has no key \(key) below '\(path)'")
         guard let node = values[key] else { return nil }
@@ -297,7 +296,7 @@ extension DocumentNode {
         return ["", "~", "null", "Null", "NULL"].contains(text)
     }
 
-    /// What stands here, for messages.
+    /// A description of the node for error messages.
     package var kindText: String {
         switch content {
         case .scalar(let text, _): text.isEmpty ? "nothing" : "'\(text)'"

@@ -15,7 +15,7 @@ package struct GPUDevice: Sendable, Codable, Hashable {
     package var id: String
     /// Its number on its node.
     package var index: Int
-    /// Shares may add up to its memory.
+    /// The model and memory; the shares of jobs may add up to that memory.
     package var kind: GPUKind
     /// For a MIG slice, the ID of its card.
     package var parent: String?

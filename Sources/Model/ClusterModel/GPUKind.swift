@@ -1,8 +1,8 @@
-/// What a GPU device is, or what a job wants one to be.
+/// The model and memory of a GPU, or a job's requirements for them.
 package struct GPUKind: Sendable, Codable, Hashable, CustomStringConvertible {
-    /// Of a job: words that follow each other in the device's name.
+    /// The model name; in a requirement, consecutive words of the device's name.
     package var model: String?
-    /// Of a job: the least.
+    /// The device memory; in a requirement, the minimum.
     package var memory: ByteCount?
 
     package init(model: String? = nil, memory: ByteCount? = nil) {
@@ -10,7 +10,7 @@ package struct GPUKind: Sendable, Codable, Hashable, CustomStringConvertible {
         self.memory = memory
     }
 
-    /// Whether a device is what a job wants; by whole words, so that `A10` is no `A100`.
+    /// Whether a device meets this requirement; names match by whole words, so `A10` does not match `A100`.
     package func isMet(by device: GPUKind) -> Bool {
         guard device.memory ?? .zero >= memory ?? .zero else { return false }
         let wanted = words

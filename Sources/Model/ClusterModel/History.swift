@@ -6,7 +6,6 @@ package struct NumberedDecision: Sendable, Codable, Equatable {
     package var sequence: UInt64
     package var decision: Decision
 
-    /// Joins the two.
     package init(sequence: UInt64, decision: Decision) {
         self.sequence = sequence
         self.decision = decision
@@ -26,7 +25,6 @@ package struct JobSample: Sendable, Codable, Equatable {
     package var usage: VCPUCount
     package var memory: ByteCount
 
-    /// Takes the values as they are.
     package init(
         job: JobID,
         time: Timestamp,

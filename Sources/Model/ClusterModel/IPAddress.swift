@@ -1,6 +1,6 @@
-/// An address of IPv4 or IPv6.
+/// An IPv4 or IPv6 address.
 package struct IPAddress: Sendable, Hashable, Comparable, CodedAsText {
-    /// Four or sixteen, in the order of the wire.
+    /// Four or sixteen bytes in network order.
     package let bytes: [UInt8]
 
     fileprivate init(unchecked bytes: [UInt8]) { self.bytes = bytes }
@@ -11,10 +11,9 @@ package struct IPAddress: Sendable, Hashable, Comparable, CodedAsText {
         self.bytes = bytes
     }
 
-    /// The same address.
     package init(_ address: IPv4Address) { bytes = address.bytes }
 
-    /// Reads `10.0.0.1` or `fd00::1`; nil for all else.
+    /// Reads `10.0.0.1` or `fd00::1`; nil otherwise.
     package init?(_ text: String) {
         if let address = IPv4Address(text) {
             self.init(address)
@@ -39,10 +38,10 @@ package struct IPAddress: Sendable, Hashable, Comparable, CodedAsText {
     /// Whether it has sixteen bytes.
     package var isIPv6: Bool { bytes.count == 16 }
 
-    /// Nil for one of IPv6.
+    /// The address as IPv4; nil for an IPv6 address.
     package var ipv4: IPv4Address? { isIPv6 ? nil : IPv4Address(rawValue: bytes.reduce(0) { $0 << 8 | UInt32($1) }) }
 
-    /// As RFC 5952 writes it.
+    /// The canonical text of RFC 5952.
     package var description: String {
         if let ipv4 { return ipv4.description }
         let groups = (0..<8).map { String(Int(bytes[2 * $0]) << 8 | Int(bytes[2 * $0 + 1]), radix: 16) }
@@ -59,22 +58,21 @@ package struct IPAddress: Sendable, Hashable, Comparable, CodedAsText {
     }
 }
 
-/// A network of IPv4 or IPv6, or an address within its network.
+/// An IPv4 or IPv6 prefix in CIDR notation, which may have host bits.
 package struct IPPrefix: Sendable, Hashable, Comparable, CodedAsText {
     package var address: IPAddress
-    /// Bits that all addresses of the network share.
+    /// The prefix length in bits.
     package var length: Int
 
-    /// Without a length it is that address alone.
+    /// Creates a prefix, by default for that address alone.
     package init(_ address: IPAddress, length: Int? = nil) {
         self.address = address
         self.length = length ?? address.bytes.count * 8
     }
 
-    /// The same network.
     package init(_ prefix: IPv4Prefix) { self.init(IPAddress(prefix.address), length: prefix.length) }
 
-    /// Reads `ADDRESS/LENGTH` or an address; nil for all else.
+    /// Reads `ADDRESS/LENGTH` or an address; nil otherwise.
     package init?(_ text: String) {
         let parts = text.split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false)
         guard let address = IPAddress(String(parts[0])) else { return nil }
@@ -84,23 +82,23 @@ package struct IPPrefix: Sendable, Hashable, Comparable, CodedAsText {
         length = bits
     }
 
-    /// The network that the address is in, by its first address.
+    /// The prefix without its host bits.
     package var network: IPPrefix {
         var bytes = address.bytes
         for index in bytes.indices { bytes[index] &= ~(0xFF >> max(0, length - 8 * index)) }
         return IPPrefix(IPAddress(unchecked: bytes), length: length)
     }
 
-    /// Whether an address is of this network.
+    /// Whether the network contains an address.
     package func contains(_ other: IPAddress) -> Bool { IPPrefix(other, length: length).network == network }
 
-    /// Whether all of another network is of this one.
+    /// Whether the network contains all of another.
     package func contains(_ other: IPPrefix) -> Bool { length <= other.length && contains(other.address) }
 
-    /// Whether any address is of both.
+    /// Whether the two networks share an address.
     package func overlaps(_ other: IPPrefix) -> Bool { contains(other) || other.contains(self) }
 
-    /// The address of this IPv6 network whose last 32 bits are one of IPv4.
+    /// The address in this IPv6 network whose last 32 bits are the given IPv4 address.
     package func embedding(_ other: IPv4Address) -> IPAddress {
         IPAddress(unchecked: address.bytes.dropLast(4) + other.bytes)
     }
@@ -112,7 +110,7 @@ package struct IPPrefix: Sendable, Hashable, Comparable, CodedAsText {
     }
 }
 
-/// Stored as people write it.
+/// A type that is encoded as its description.
 package protocol CodedAsText: Codable, LosslessStringConvertible {}
 
 extension CodedAsText {
@@ -128,19 +126,18 @@ extension CodedAsText {
     package func encode(to encoder: any Encoder) throws { try description.encode(to: encoder) }
 }
 
-/// What is the same for all containers of the cluster's own network, in which every packet is routed.
+/// The settings that all containers in the routed cluster network share.
 package struct RoutedNetwork: Sendable, Codable, Hashable {
     /// The bridge that the agent makes for them.
     package static let bridge = "godwit0"
-    /// Of that bridge on every node, so that a moved container has nothing to learn.
+    /// The bridge's MAC address, which is the same on every node so that a migrated container's ARP cache stays valid.
     package static let hardwareAddress: [UInt8] = [0x02, 0x67, 0, 0, 0, 1]
 
     /// The longest packet, in bytes.
     package var mtu: Int
-    /// An address of IPv6 is these 96 bits and that of IPv4.
+    /// The 96-bit prefix that forms an IPv6 address together with an IPv4 address.
     package var range6: IPPrefix
 
-    /// Takes the values as they are.
     package init(mtu: Int, range6: IPPrefix) {
         self.mtu = mtu
         self.range6 = range6

@@ -3,11 +3,9 @@ package struct IPv4Address: Sendable, Hashable, Comparable, CustomStringConverti
     /// In host order: 10.0.0.1 is 0x0A000001.
     package var rawValue: UInt32
 
-    /// Takes the number as it is.
     package init(rawValue: UInt32) { self.rawValue = rawValue }
 
-    /// Reads four decimal numbers with dots between them, without leading zeros, which some programs take as octal; nil
-    /// for all else.
+    /// Parses dotted decimal, and refuses leading zeros because some programs read them as octal.
     package init?(_ text: some StringProtocol) {
         let parts = text.split(separator: ".", omittingEmptySubsequences: false)
         guard parts.count == 4 else { return nil }
@@ -21,17 +19,17 @@ package struct IPv4Address: Sendable, Hashable, Comparable, CustomStringConverti
         rawValue = value
     }
 
-    /// The four bytes, first the one that is written first.
+    /// The four bytes in network order.
     package var bytes: [UInt8] { (0..<4).map { UInt8(truncatingIfNeeded: rawValue >> (24 - 8 * $0)) } }
 
     package var description: String { bytes.map { "\($0)" }.joined(separator: ".") }
 
     package static func < (left: Self, right: Self) -> Bool { left.rawValue < right.rawValue }
 
-    /// Of the container that has it; locally administered, for one interface (IEEE 802): `02:67:` and the four bytes.
+    /// The locally administered MAC address of a container with this address: `02:67:` and the four bytes.
     package var hardwareAddress: [UInt8] { [0x02, 0x67] + bytes }
 
-    /// Whether an interface can have it: neither 0.0.0.0/8, loopback, multicast nor what is above.
+    /// Whether a host can have this address, which excludes 0.0.0.0/8, loopback, multicast and reserved addresses.
     package var isUnicastHost: Bool { (1...223).contains(rawValue >> 24) && rawValue >> 24 != 127 }
 }
 
@@ -54,18 +52,17 @@ extension IPv4Address: Codable {
 
 /// An IPv4 address within its network: `10.42.0.7/16`.
 package struct IPv4Prefix: Sendable, Codable, Hashable, CustomStringConvertible {
-    /// Of an interface, or the first of the network.
+    /// A host address, or the network address.
     package var address: IPv4Address
-    /// Bits that all addresses of the network share, 0...32.
+    /// The prefix length, 0...32.
     package var length: Int
 
-    /// Takes the values as they are.
     package init(_ address: IPv4Address, length: Int) {
         self.address = address
         self.length = length
     }
 
-    /// Reads `ADDRESS/LENGTH`; nil for all else.
+    /// Reads `ADDRESS/LENGTH`; nil otherwise.
     package init?(_ text: some StringProtocol) {
         let parts = text.split(separator: "/", omittingEmptySubsequences: false)
         guard parts.count == 2, let address = IPv4Address(parts[0]), parts[1].utf8.count <= 2,
@@ -75,21 +72,21 @@ package struct IPv4Prefix: Sendable, Codable, Hashable, CustomStringConvertible 
         self.init(address, length: length)
     }
 
-    /// Whether a container that has it is in the cluster's own network, and not on a bridge that was made by hand.
+    /// Whether a container with this address is in the routed cluster network, and not on a manually configured bridge.
     package var isRouted: Bool { length == 32 }
 
     private var mask: UInt32 { length == 0 ? 0 : ~UInt32(0) << (32 - UInt32(length)) }
 
-    /// The network that the address is in, by its first address.
+    /// The prefix without its host bits.
     package var network: IPv4Prefix { IPv4Prefix(IPv4Address(rawValue: address.rawValue & mask), length: length) }
 
-    /// The last address, which of a network of more than two is the broadcast's.
+    /// The last address, which is the broadcast address of a network with more than two.
     package var last: IPv4Address { IPv4Address(rawValue: address.rawValue | ~mask) }
 
-    /// Whether an address is of the same network.
+    /// Whether the network contains an address.
     package func contains(_ other: IPv4Address) -> Bool { other.rawValue & mask == address.rawValue & mask }
 
-    /// Whether an address is of the same network and can be an interface's: not the network's own nor its broadcast's.
+    /// Whether an address is in the network, and is neither its network address nor its broadcast address.
     package func isAssignable(_ other: IPv4Address) -> Bool {
         contains(other) && (length > 30 || (other != network.address && other != last))
     }
@@ -103,13 +100,12 @@ package struct IPv4Range: Sendable, Codable, Hashable, CustomStringConvertible {
     /// Not below `first`.
     package var last: IPv4Address
 
-    /// Takes the values as they are.
     package init(_ first: IPv4Address, _ last: IPv4Address) {
         self.first = first
         self.last = last
     }
 
-    /// Reads `FIRST-LAST`; nil for all else, and when the last comes before the first.
+    /// Reads `FIRST-LAST`; nil otherwise, and when the last comes before the first.
     package init?(_ text: some StringProtocol) {
         let parts = text.split(separator: "-", omittingEmptySubsequences: false)
         guard parts.count == 2, let first = IPv4Address(parts[0]), let last = IPv4Address(parts[1]), first <= last
@@ -126,18 +122,17 @@ package struct IPv4Range: Sendable, Codable, Hashable, CustomStringConvertible {
     package var description: String { "\(first)-\(last)" }
 }
 
-/// What a node offers to containers with an address of their own: the network that its bridge is in.
+/// The network in which a node gives containers their own IP addresses.
 package struct NodeNetwork: Sendable, Codable, Hashable {
-    /// The network of the bridge, by its first address.
+    /// The subnet of the bridge, without host bits.
     package var subnet: IPv4Prefix
-    /// Where addresses are taken from that the cluster chooses; within the subnet.
+    /// The part of the subnet from which the cluster assigns addresses.
     package var range: IPv4Range
-    /// The way to other networks; nil means none.
+    /// The default gateway, if any.
     package var gateway: IPv4Address?
     /// True in the cluster's own network, where `subnet` is the site's.
     package var isRouted: Bool?
 
-    /// Takes the values as they are.
     package init(subnet: IPv4Prefix, range: IPv4Range, gateway: IPv4Address? = nil) {
         self.subnet = subnet
         self.range = range
@@ -149,7 +144,7 @@ package struct NodeNetwork: Sendable, Codable, Hashable {
         isRouted == true ? range.contains(address) : subnet.isAssignable(address) && address != gateway
     }
 
-    /// Whether a container can go on here with the address that it has.
+    /// Whether a restored or migrated container can keep its address on this node.
     package func keeps(_ address: IPv4Prefix) -> Bool {
         isRouted == true ? address.isRouted : subnet == address.network && isAssignable(address.address)
     }
@@ -166,26 +161,24 @@ package struct NodeNetwork: Sendable, Codable, Hashable {
     }
 }
 
-/// The network of one container: its address, and its way out.
+/// The network configuration of one container.
 package struct ContainerNetwork: Sendable, Codable, Hashable {
     /// Its address within the network of the bridge.
     package var address: IPv4Prefix
-    /// The way to other networks; nil means none.
+    /// The default gateway, if any.
     package var gateway: IPv4Address?
-    /// Nil on a bridge that was made by hand.
+    /// Nil on a bridge that was configured manually.
     package var routed: RoutedNetwork?
     /// A domain in which the container looks up short names before those of the node; nil for none.
     package var searchDomain: String?
 
-    /// Takes the values as they are.
     package init(address: IPv4Prefix, gateway: IPv4Address? = nil) {
         self.address = address
         self.gateway = gateway
     }
 
-    /// The hardware address, which follows from the address: peers on the same bridges need not learn another one after
-    /// a move.
+    /// The container's MAC address.
     ///
-    /// That of its address.
+    /// It is derived from the IP address, so the ARP caches of peers stay valid after a migration.
     package var hardwareAddress: [UInt8] { address.address.hardwareAddress }
 }

@@ -22,12 +22,12 @@ extension Identifier {
     }
 }
 
-/// A job, for ever: twelve characters of lower-case base 32, made at submission and never used again.
+/// A job's ID: twelve characters of lower-case base 32, created at submission and never reused.
 package struct JobID: Identifier {
     package let rawValue: String
     package init(rawValue: String) { self.rawValue = rawValue }
 
-    /// Draws a new identity.
+    /// Generates a random ID.
     package static func random(using generator: inout some RandomNumberGenerator) -> JobID {
         let alphabet = Array("abcdefghijklmnopqrstuvwxyz234567")
         return JobID(rawValue: String((0..<12).map { _ in alphabet[Int(generator.next() & 31)] }))
@@ -81,7 +81,7 @@ package struct CheckpointGeneration: RawRepresentable, Hashable, Comparable, Sen
     package var description: String { String(rawValue) }
 }
 
-/// A leader's reign (Raft, section 5.1).
+/// A Raft term (Raft, section 5.1).
 ///
 /// A cluster of one is in term 1 for ever.
 package struct Term: RawRepresentable, Hashable, Comparable, Sendable, Codable, CustomStringConvertible {
@@ -111,7 +111,7 @@ package func isLabel(_ text: String) -> Bool {
     }
 }
 
-/// Whom a job's use of the cluster is counted to; a DNS label.
+/// The account that a job's usage is charged to; a DNS label.
 package struct AccountID: Identifier {
     package let rawValue: String
 

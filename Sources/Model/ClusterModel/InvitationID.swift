@@ -7,7 +7,7 @@ package struct InvitationID: RawRepresentable, Sendable, Hashable, Codable, Cust
     /// The ID of the invitation whose public key has this hash.
     package init(keyHash: String) { rawValue = String(keyHash.prefix(12)) }
 
-    /// What somebody shows who has no credential and wants to log in.
+    /// The ID that a client without a credential presents to log in.
     package static let login = InvitationID(rawValue: "login")
 
     package var description: String { rawValue }

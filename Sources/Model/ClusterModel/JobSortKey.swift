@@ -1,9 +1,8 @@
-/// Where a job stands in a list by time; still a place to go on from when the job is gone.
+/// A job's position in a list sorted by time, which remains a valid cursor after the job is removed.
 package struct JobSortKey: Sendable, Comparable {
     package var time: Timestamp
     package var id: JobID
 
-    /// Takes the values as they are.
     package init(time: Timestamp, id: JobID) {
         self.time = time
         self.id = id

@@ -1,8 +1,8 @@
-/// Where a job is in its life.
+/// The lifecycle state of a job.
 ///
 /// `queued` -> `starting` -> `running` <-> `checkpointing` ... -> `completed` | `failed` | `cancelled`.
 package enum JobState: String, Sendable, Codable, CaseIterable {
-    /// Accepted; waits for room, or for its next try.
+    /// Accepted, and waiting for capacity or for a retry.
     case queued
     /// Its image is being prepared or its container created.
     case starting
@@ -15,7 +15,7 @@ package enum JobState: String, Sendable, Codable, CaseIterable {
     case migrating
     /// Checkpointed and stopped on demand; `job restore` continues it.
     case suspended
-    /// Told to end.
+    /// Its container was asked to stop.
     case stopping
     case completed
     case failed
@@ -61,7 +61,7 @@ package enum ContainerExit: Sendable, Codable, Equatable {
     package var isSuccess: Bool { self == .exited(code: 0) }
 }
 
-/// CPU time that a job has consumed over all its incarnations; counters of the kernel start anew, this does not.
+/// The CPU time of a job over all of its incarnations, whereas the kernel's counters restart with each.
 package struct CPULedger: Sendable, Codable, Equatable {
     /// Consumed by containers that have ended.
     package var settled: Duration = .zero
@@ -79,7 +79,7 @@ package struct CPULedger: Sendable, Codable, Equatable {
         if reading > current { current = reading }
     }
 
-    /// Closes the present container's account.
+    /// Adds the time of a container that has ended to the total.
     package mutating func settle() {
         settled += current
         current = .zero

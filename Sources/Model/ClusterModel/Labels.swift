@@ -10,17 +10,17 @@ package struct Label: Sendable, Codable, Hashable {
     }
 }
 
-/// A key that was to be taken away is not there.
+/// The error for removing a key that does not exist.
 package struct MissingKey: Error, Sendable, CustomStringConvertible {
     /// One line for people.
     package let description: String
 }
 
 extension [Label] {
-    /// The first text of each key.
+    /// The labels as a dictionary; the first value of a repeated key wins.
     package var byKey: [String: String] { Dictionary(map { ($0.key, $0.value) }) { first, _ in first } }
 
-    /// With more pairs and without some keys, sorted by key; `noun` is what people call a pair.
+    /// The labels after adding and removing some, sorted by key; `noun` names a label in the error message.
     package func setting(
         _ new: [String: String],
         removing keys: [String],

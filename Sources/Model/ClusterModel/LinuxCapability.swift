@@ -15,21 +15,21 @@ package enum LinuxCapability {
         "SETGID", "SETPCAP", "SETUID", "SYS_CHROOT",
     ]
 
-    /// Of the label by which a node says what it allows.
+    /// The key of the label that lists the capabilities which a node allows.
     package static let labelKey = "godwit-capabilities"
 
-    /// That label; none when the node allows nothing.
+    /// The label for these capabilities; empty if there are none.
     package static func labels(allowing names: [String]) -> [Label] {
         names.isEmpty ? [] : [.init(key: labelKey, value: names.joined(separator: ","))]
     }
 
-    /// `IPC_LOCK` of `cap_ipc_lock`; nil for what is none.
+    /// Normalises a name such as `cap_ipc_lock` to `IPC_LOCK`; nil if it is unknown.
     package static func name(_ text: String) -> String? {
         let name = String(text.uppercased().trimmingPrefix("CAP_"))
         return all.contains(name) ? name : nil
     }
 
-    /// Those of some names that not every container may have.
+    /// The names that are not in the default set.
     package static func beyondStandard(_ names: [String]) -> [String] { names.filter { !standard.contains($0) } }
 }
 
@@ -41,7 +41,7 @@ extension DocumentReader {
         var names: Set<String> = []
         for element in elements {
             let text = text(element, path: path, expected: "capabilities such as [IPC_LOCK]") ?? ""
-            // The brackets of a list that a flag or a variable holds.
+            // A list from a flag or an environment variable still has its brackets.
             for word in text.split(whereSeparator: ", []".contains).map({ $0.uppercased() }) {
                 guard let name = takesAll && word == "ALL" ? word : LinuxCapability.name(word) else {
                     let closest = closestText(to: String(word.trimmingPrefix("CAP_")), among: LinuxCapability.all)

@@ -1,7 +1,6 @@
-/// What of a machine a process may have made itself dependent on, so that its memory is of no use on one that lacks it.
+/// The properties of a node that decide whether a checkpoint can be restored there.
 ///
-/// A program looks once what the processor can do and keeps code and buffers for that; CRIU writes what its own version
-/// knows.
+/// A program detects CPU features once and then relies on them, and CRIU's image format depends on its version.
 package struct NodePlatform: Sendable, Codable, Equatable {
     /// The first two numbers of a kernel's or a program's version.
     package struct Version: Sendable, Codable, Comparable, CustomStringConvertible {
@@ -10,7 +9,6 @@ package struct NodePlatform: Sendable, Codable, Equatable {
         /// The second number.
         package var minor: Int
 
-        /// Puts a version together.
         package init(_ major: Int, _ minor: Int) {
             self.major = major
             self.minor = minor
@@ -23,9 +21,8 @@ package struct NodePlatform: Sendable, Codable, Equatable {
         package var description: String { "\(major).\(minor)" }
     }
 
-    /// As image indexes call it: `amd64`, `arm64`.
+    /// The architecture by its OCI name, such as `amd64` or `arm64`.
     package var architecture: String
-    /// What programs may execute there.
     package var features: ProcessorFeatures
     /// Bytes of the processor's state that the kernel saves with a signal frame; 0 when that is not known.
     package var stateSize: Int
@@ -34,10 +31,9 @@ package struct NodePlatform: Sendable, Codable, Equatable {
     /// The CRIU that works there; nil when there is none.
     package var criu: Version?
 
-    /// The length of a page of memory when it is not 4 KiB, which it always is on amd64.
+    /// The page size if it is not 4 KiB, which it always is on amd64.
     package var largePageBytes: Int?
 
-    /// Takes the values as they are; a page is as long as `pageBytes`.
     package init(
         architecture: String,
         features: ProcessorFeatures,
@@ -54,23 +50,21 @@ package struct NodePlatform: Sendable, Codable, Equatable {
         largePageBytes = pageBytes == 4096 ? nil : pageBytes
     }
 
-    /// The length of a page of memory under its kernel: memory can go on only where that is the same.
+    /// The page size; a checkpoint can be restored only on a node with the same one.
     package var pageBytes: Int { largePageBytes ?? 4096 }
 }
 
-/// Instruction set extensions that programs use where they find them, by number: the place of the name in a list that
-/// only grows.
+/// A set of instruction set extensions, stored as bit positions in an append-only list of names.
 ///
-/// What only the kernel uses, and what is a mere hint on processors that do not know it, is left out: it never keeps a
-/// process from going on.
+/// Features that only the kernel uses, and hints that other processors ignore, are omitted because they cannot break a
+/// restored process.
 package struct ProcessorFeatures: Sendable, Equatable {
     /// 64 features each, the first in the lowest bit; the last is not 0.
     private(set) var words: [UInt64]
 
-    /// None.
     package init() { words = [] }
 
-    /// Those of an architecture that have a number; other names are passed over.
+    /// Creates the set from feature names, ignoring unknown ones.
     package init(_ names: some Sequence<String>, architecture: String) {
         self.init()
         let all = Self.names(of: architecture)
@@ -82,12 +76,12 @@ package struct ProcessorFeatures: Sendable, Equatable {
         words[number / 64] |= 1 << UInt64(number % 64)
     }
 
-    /// Whether there are none, as on a machine that does not tell.
+    /// Whether there are none, as on a machine that does not report it.
     package var isEmpty: Bool { words.isEmpty }
     /// How many there are.
     package var count: Int { words.reduce(0) { $0 + $1.nonzeroBitCount } }
 
-    /// What of these another one lacks.
+    /// The features that the other set lacks.
     package func subtracting(_ other: ProcessorFeatures) -> ProcessorFeatures {
         var left = self
         for index in left.words.indices where index < other.words.count { left.words[index] &= ~other.words[index] }
@@ -139,7 +133,7 @@ package struct ProcessorFeatures: Sendable, Equatable {
 }
 
 extension ProcessorFeatures: Codable {
-    /// One text of hexadecimal digits: a checkpoint's record has it, and there are many.
+    /// Decodes one hexadecimal string, which is compact because every checkpoint record has one.
     package init(from decoder: any Decoder) throws {
         let container = try decoder.singleValueContainer()
         var rest = Substring(try container.decode(String.self))

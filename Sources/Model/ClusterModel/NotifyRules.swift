@@ -1,8 +1,8 @@
-/// Where administrators let notifications go; nowhere unless they say so, since agents reach places that users do not.
+/// The allowed targets of notifications; none by default, because agents can reach hosts that users cannot.
 package struct NotifyRules: Sendable, Equatable {
-    /// A URL is allowed that is one of these, or lies below it.
+    /// The allowed URL prefixes.
     package var urls: [String] = []
-    /// What may follow the `@` of an address, in small letters; `*` allows all.
+    /// The allowed mail domains in lower case; `*` allows all.
     package var mailDomains: [String] = []
 
     /// Allows nothing.
@@ -16,7 +16,7 @@ package struct NotifyRules: Sendable, Equatable {
         return !["..", "%2e", "%2f"].contains { location.contains($0) }
     }
 
-    /// Whether a text is one plain address, which neither a header nor a command line can take for more.
+    /// Whether a text is a single mail address that is safe in a header and on a command line.
     package static func isAddress(_ text: String) -> Bool {
         let parts = text.split(separator: "@", omittingEmptySubsequences: false)
         return text.utf8.count <= 254 && parts.count == 2

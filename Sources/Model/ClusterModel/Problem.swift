@@ -36,7 +36,7 @@ package struct Problem: Sendable, Hashable {
     /// Whether it is a matter of one user's work, and so does not count for the cluster's health.
     package var isOfWorkload: Bool { Self.workloadCodes.contains(reason.code.rawValue) }
 
-    /// By name, since higher layers declare some of them.
+    /// Sorted by name, since higher layers declare some of them.
     private static let workloadCodes: Set<String> = [
         "instanceUnreachable", "serviceNotReady", "serviceUpdatePaused", "functionStalled", "triggerFailing",
         "mountMissing", "callsFailed", "filesSkipped",

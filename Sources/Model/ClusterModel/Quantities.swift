@@ -34,7 +34,7 @@ package struct ByteCount: RawRepresentable, Hashable, Comparable, Sendable, Coda
     }
 }
 
-/// An amount of processor: 1.5 means one whole vCPU and half of another.
+/// A number of vCPUs, which may be fractional.
 package struct VCPUCount: RawRepresentable, Hashable, Comparable, Sendable, Codable, CustomStringConvertible,
     ExpressibleByFloatLiteral, ExpressibleByIntegerLiteral
 {
@@ -44,7 +44,7 @@ package struct VCPUCount: RawRepresentable, Hashable, Comparable, Sendable, Coda
     package init(floatLiteral value: Double) { self.rawValue = value }
     package init(integerLiteral value: Int) { self.rawValue = Double(value) }
 
-    /// No processor.
+    /// No vCPUs.
     package static let zero = VCPUCount(0)
     package static func < (left: Self, right: Self) -> Bool { left.rawValue < right.rawValue }
     package static func + (left: Self, right: Self) -> Self { VCPUCount(left.rawValue + right.rawValue) }
@@ -145,7 +145,7 @@ extension Double {
         for _ in 0..<decimals { factor *= 10 }
         let scaled = (magnitude * factor).rounded(.toNearestOrAwayFromZero)
         guard scaled < 1e15 else { return String(self) }
-        // Backwards, and in bytes: a list has several numbers for each job.
+        // Builds the digits backwards as bytes, for speed: job lists format several numbers per job.
         var rest = Int64(scaled)
         var bytes = [UInt8]()
         bytes.reserveCapacity(24)

@@ -2,7 +2,6 @@
 package struct QuantityTextError: Error, Sendable, Equatable, CustomStringConvertible {
     package var description: String
 
-    /// Takes the message.
     package init(_ description: String) { self.description = description }
 
     /// The text is a duration, but exceeds the maximum.
@@ -261,7 +260,7 @@ package func binaryBytes(_ text: String, unit: Double) -> Double? {
 // MARK: Processors
 
 extension VCPUCount {
-    /// Reads an amount of processor: `1.5`, `2`, or thousandths as in `500m`.
+    /// Reads an number of vCPUs: `1.5`, `2`, or thousandths as in `500m`.
     package init(text: String) throws(QuantityTextError) {
         let trimmed = text.trimmed
         let isMilli = trimmed.hasSuffix("m")

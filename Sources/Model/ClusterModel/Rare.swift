@@ -1,4 +1,4 @@
-/// A large optional that is mostly nil, in one word instead of the value's size.
+/// Boxes a large optional that is usually nil, so that it takes one word.
 ///
 /// It is compared and stored as the plain optional is, so a property may become rare without a new stored form.
 @propertyWrapper @usableFromInline

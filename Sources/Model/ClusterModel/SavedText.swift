@@ -1,4 +1,4 @@
-/// The text of a document as people, editors and Windows save it.
+/// Decodes a document's bytes, however an editor has saved them.
 ///
 /// Everything that reads a document reads it through this, so that a file means the same however it was saved: in UTF-8
 /// or UTF-16, with a byte-order mark or without, with the line ends of any system, and with the no-break spaces that
@@ -15,7 +15,7 @@ package enum SavedText {
         isPlain(bytes) ? String(decoding: bytes, as: UTF8.self) : plain(try decoded(bytes))
     }
 
-    /// ASCII without zeros and carriage returns; with no early end, the loop takes many bytes at once.
+    /// Whether the bytes are ASCII without NUL or CR; the loop has no early exit, so that it is vectorised.
     private static func isPlain(_ bytes: [UInt8]) -> Bool {
         bytes.reduce(0) { $0 | ($1 == 0 || $1 == UInt8(ascii: "\r") ? 0x80 : $1) } < 0x80
     }
@@ -70,12 +70,11 @@ package enum SavedText {
 
     private static func plain(_ text: String) -> String {
         var result = String.UnicodeScalarView()
-        // Whether the line's begin or a colon stands before, and but spaces since: there a space is part of the
-        // document's structure.
+        // True if only spaces have followed the start of the line or a colon; such spaces are YAML syntax.
         var isStructure = true
         var before: Unicode.Scalar = "\n"
         let isJSON = text.unicodeScalars.first { $0 != "\u{FEFF}" && !$0.properties.isWhitespace } == "{"
-        // Within a text of JSON, and there behind a backslash.
+        // Whether the position is inside a JSON string, and after a backslash there.
         var isQuoted = false
         var isEscaped = false
         for scalar in text.unicodeScalars {
@@ -92,7 +91,7 @@ package enum SavedText {
             case "\r", "\n":
                 result.append("\n")
                 isStructure = true
-                // No text of JSON goes over a line's end: what seemed to be one is a stray quotation mark.
+                // A JSON string cannot span lines, so the quotation mark was a stray one.
                 isQuoted = false
                 isEscaped = false
             case "\u{FEFF}", "\u{200B}": continue

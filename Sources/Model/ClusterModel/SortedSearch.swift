@@ -1,8 +1,8 @@
 extension RandomAccessCollection {
-    /// The first place of a sorted collection whose element belongs to its end; `endIndex` when none does.
+    /// Binary search for the first element that satisfies `belongs`; `endIndex` if none does.
     ///
-    /// The collection must be partitioned: `belongs` is false for some elements at its beginning, maybe none, and true
-    /// for all that follow. Otherwise the answer is some place of the collection, or its end. Asks O(log n) elements.
+    /// The collection must be partitioned: all elements for which `belongs` is false come first. Otherwise the result
+    /// is an arbitrary index.
     @inlinable
     package func firstSortedIndex(where belongs: (Element) -> Bool) -> Index {
         var low = startIndex

@@ -3,12 +3,12 @@
 /// RFC 3339, without the seconds and the time zone if need be; a space may stand for the `T` and before the zone. The
 /// date must exist.
 package struct WrittenMoment: Sendable, Equatable {
-    /// What a clock in Greenwich would mean by the same digits.
+    /// The written date and time, read as UTC.
     package let clock: Timestamp
-    /// Seconds east of Greenwich; nil when the text does not say.
+    /// The offset from UTC in seconds; nil if the text has none.
     package let offset: Int64?
 
-    /// The moment; nil when only a time zone can tell it.
+    /// The absolute time; nil if the text has no offset.
     package var moment: Timestamp? { offset.map { clock - .seconds($0) } }
 
     /// Date and time without a zone: `2027-12-19T18:00:00`.

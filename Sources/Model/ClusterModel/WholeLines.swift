@@ -1,8 +1,8 @@
 extension BidirectionalCollection {
-    /// The last lines; one that came in parts counts once, and comes whole.
+    /// The last `count` lines, where a line that is split into several elements counts once.
     package func suffix(wholeLines count: Int, isPartial: (Element) -> Bool) -> SubSequence {
         var start = endIndex
-        // What is written after the last line's end is a line, too.
+        // Text after the last newline counts as a line.
         var left = last.map(isPartial) ?? false ? count - 1 : count
         while start > startIndex {
             let before = index(before: start)

@@ -12,7 +12,7 @@ package struct CgroupCPUStatistics: Sendable, Equatable, Codable {
     package var periods: UInt64 = 0
     /// Of those, how many ended with the quota used up.
     package var throttledPeriods: UInt64 = 0
-    /// Sum over all processors of the time in which it was not let run because of its quota.
+    /// The time for which the quota throttled it, summed over all CPUs.
     package var throttledTime = Duration.zero
 
     /// Reads `cpu.stat`; unknown keys are skipped, since kernels add some.
@@ -70,15 +70,15 @@ package struct CgroupMemoryStatistics: Sendable, Equatable, Codable {
     }
 }
 
-/// How often the memory limit was felt: `memory.events` on v2, `memory.oom_control` on v1.
+/// Memory limit and OOM events: `memory.events` on v2, `memory.oom_control` on v1.
 package struct CgroupMemoryEvents: Sendable, Equatable, Codable {
     /// v2: the limit was reached and reclaim began.
     package var limitReached: UInt64 = 0
     /// v2: an allocation was about to fail.
     package var outOfMemory: UInt64 = 0
-    /// Processes that were killed for memory; v1 has it since Linux 4.13.
+    /// The number of OOM kills; v1 has it since Linux 4.13.
     package var kills: UInt64 = 0
-    /// v1: processes wait because nobody may be killed.
+    /// v1: processes are blocked because the OOM killer is disabled.
     package var isStuck = false
 
     /// Reads either file.

@@ -7,7 +7,7 @@ package struct CgroupSample: Sendable, Equatable, Codable {
     package var time: Timestamp
     /// CPU time of all its processes, ended ones included.
     package var cpuTime: Duration
-    /// Time in which it was not let run because of its quota, summed over processors.
+    /// The time for which the quota throttled it, summed over all CPUs.
     package var throttledTime: Duration
     /// Enforcement periods of the quota in which it had work; 0 without a quota.
     package var periods: UInt64
@@ -15,18 +15,17 @@ package struct CgroupSample: Sendable, Equatable, Codable {
     package var throttledPeriods: UInt64
     /// Memory that is charged to it, caches included.
     package var memory: ByteCount
-    /// The most it ever was; nil on v2 before Linux 5.19.
+    /// The peak memory usage; nil on v2 before Linux 5.19.
     package var memoryPeak: ByteCount?
-    /// Processes that the kernel killed for want of memory.
+    /// The number of OOM kills.
     package var memoryKills: UInt64
-    /// Whether it was the machine that had no memory left then: its own limit was never in the way.
+    /// Whether the kills happened because the machine ran out of memory, and not the cgroup.
     package var isMachineOutOfMemory: Bool
     /// Processes and threads; nil where the pids controller is missing.
     package var processes: UInt64?
-    /// Waiting for CPU; nil where the kernel does not tell (PSI off, or cgroup v1).
+    /// Waiting for CPU; nil where the kernel does not report it (PSI off, or cgroup v1).
     package var cpuPressure: PressureSample?
 
-    /// Puts a sample together.
     package init(
         time: Timestamp,
         cpuTime: Duration,
@@ -53,7 +52,7 @@ package struct CgroupSample: Sendable, Equatable, Codable {
         self.cpuPressure = cpuPressure
     }
 
-    /// CPU use between an earlier sample and this one; nil when no time passed or the counters began anew.
+    /// CPU use between an earlier sample and this one; nil when no time passed or the counters began again.
     package func usage(since earlier: CgroupSample) -> VCPUCount? {
         let passed = (time - earlier.time).inSeconds
         guard passed > 0, cpuTime >= earlier.cpuTime else { return nil }

@@ -2,21 +2,20 @@ package import ClusterModel
 
 /// One GPU and what it is doing.
 package struct DeviceSample: Sendable, Equatable, Codable {
-    /// Who makes and drives it.
+    /// The manufacturer of a GPU.
     package enum Vendor: String, Sendable, Codable { case nvidia, amd }
 
     /// One process that holds memory on the device.
     package struct Process: Sendable, Equatable, Codable {
-        /// As the machine itself numbers it, not a container.
+        /// The PID in the host's namespace.
         package var id: Int32
-        /// nil when the driver does not tell.
+        /// nil when the driver does not report it.
         package var memory: ByteCount?
-        /// Part of the last seconds in which it computed, 0...1; nil when the driver does not tell.
+        /// Part of the last seconds in which it computed, 0...1; nil when the driver does not report it.
         package var utilization: Double?
         /// Whether an MPS server computes for it.
         package var isMPSClient = false
 
-        /// Puts it together.
         package init(id: Int32, memory: ByteCount?) {
             self.id = id
             self.memory = memory
@@ -50,7 +49,7 @@ package struct DeviceSample: Sendable, Equatable, Codable {
     }
 
     package var vendor: Vendor
-    /// From 0, once on each machine: NVIDIA's by the driver's numbers, then AMD's.
+    /// The device's index on its machine: NVIDIA's devices in the driver's order, then AMD's.
     ///
     /// The MIG slices of card 0 are 100, 101 and so on, so that recutting one card renumbers no other.
     package var index: Int
@@ -62,13 +61,13 @@ package struct DeviceSample: Sendable, Equatable, Codable {
     package var minor: Int?
     /// The number in `/dev/dri/renderDN`, which programs compute with on AMD's devices; nil for NVIDIA's.
     package var renderMinor: Int?
-    /// Part of the last moment in which it computed, 0...1; nil when the driver does not tell (as on MIG).
+    /// The recent utilization, 0...1; nil if the driver does not report it, as on MIG.
     package var utilization: Double?
     package var memoryTotal: ByteCount
     package var memoryUsed: ByteCount
-    /// Of the chip; nil when the driver does not tell.
+    /// The chip's temperature; nil if the driver does not report it.
     package var temperatureCelsius: Double?
-    /// What the board draws, as the driver averages it; nil when it does not tell.
+    /// What the board draws, as the driver averages it; nil when it does not report it.
     package var powerWatts: Double?
     package var processes: [Process]
     /// A sentence with the remedy when the device cannot be used, such as one that fell off the bus; jobs must not get
@@ -76,7 +75,7 @@ package struct DeviceSample: Sendable, Equatable, Codable {
     package var problem: String?
     /// Set for a MIG slice.
     package var slice: Slice?
-    /// nil when the driver does not tell.
+    /// nil when the driver does not report it.
     package var recovery: Recovery?
     /// Whether the driver can limit the memory of a cgroup on it.
     package var hasMemoryLimits = false
@@ -86,7 +85,6 @@ package struct DeviceSample: Sendable, Equatable, Codable {
     /// The index of the card that it is, or is a slice of.
     package var card: Int { slice?.card ?? index }
 
-    /// Puts a sample together.
     package init(
         vendor: Vendor,
         index: Int,

@@ -7,7 +7,7 @@ package struct MountEntry: Sendable, Equatable {
     package var device: String
     /// The folder of the mounted file system that shows at `mountPoint`.
     package var root: String
-    /// Where it shows, from the root of the process that was asked; blanks and the like are no longer escaped.
+    /// The mount point relative to the process's root, with escapes decoded.
     package var mountPoint: String
     /// Options of this mount.
     package var options: [String]
@@ -59,7 +59,7 @@ package struct MountEntry: Sendable, Equatable {
         superOptions = Self.list(words.string(in: text) ?? "")
     }
 
-    /// By bytes, as the kernel joins them; by characters it is most of the time to read the table.
+    /// Splits by bytes; splitting by characters would dominate the time to parse the table.
     private static func list(_ text: String) -> [String] {
         Array(text.utf8).split(separator: UInt8(ascii: ",")).map { String(decoding: $0, as: UTF8.self) }
     }

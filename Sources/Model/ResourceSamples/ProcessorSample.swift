@@ -14,7 +14,6 @@ package struct ProcessorTimes: Sendable, Equatable, Codable {
     /// Taken by the hypervisor for other machines.
     package var stolen = Duration.zero
 
-    /// All zero.
     package init() {}
 
     /// Time in which work was done for this machine.

@@ -1,4 +1,4 @@
-/// A text of the kernel that does not have the form its documentation gives it.
+/// A kernel file that does not have its documented format.
 package struct SampleError: Error, Equatable, Sendable, CustomStringConvertible {
     /// The file's name as people know it: `/proc/stat`, `cpu.stat`.
     package var file: String

@@ -1,4 +1,4 @@
-/// Why bytes are not what they should be.
+/// An error in decoding binary data.
 ///
 /// Every decoder of the cluster throws this and nothing else, so that a caller can count and refuse without looking
 /// further.

@@ -2,7 +2,7 @@
 ///
 /// `proto/wire.md` holds the layouts as tables.
 package enum FrameKind: UInt8, Sendable, CaseIterable {
-    /// The first frame of each side: who speaks, which protocol versions, how large frames may be.
+    /// The first frame of each side, with its software, protocol versions and frame size limit.
     case hello = 1
     /// Opens a stream: method, time limit and request message.
     case request = 2
@@ -12,7 +12,7 @@ package enum FrameKind: UInt8, Sendable, CaseIterable {
     case trailer = 4
     /// The caller no longer wants the answer.
     case cancel = 5
-    /// Its sender takes that many more bytes on a stream.
+    /// Flow control: the sender of this frame accepts that many more bytes on a stream.
     case credit = 6
     /// The connection takes no new streams; the payload says why when that is a refusal.
     case goodbye = 7
@@ -96,7 +96,7 @@ package struct FrameHeader: Sendable, Equatable {
 }
 
 extension FrameKind {
-    /// Whether the frame speaks about the connection and not about a stream.
+    /// Whether the frame concerns the connection instead of a stream.
     package var belongsToConnection: Bool {
         switch self {
         case .hello, .goodbye, .ping, .pong: true
@@ -122,7 +122,7 @@ package struct RequestPrefix: Sendable, Equatable {
 
     /// The number of the method in `methods.proto`.
     package var method: UInt16
-    /// After so long the callee gives up and says so; 0: no limit.
+    /// The timeout of the call; 0 means none.
     package var timeoutMilliseconds: UInt32
 
     package init(method: UInt16, timeoutMilliseconds: UInt32) {

@@ -1,16 +1,19 @@
 import ClusterModel
 
-/// How fast bulk goes to one site: within the limit, and slower when it makes beats wait on the line.
+/// Paces bulk transfers to one site.
+///
+/// The rate never exceeds the administrator's limit. When heartbeats queue on the link, it falls to 70 % of the
+/// measured rate, and grows again while they do not.
 package struct BulkPacer: Sendable {
     private static let tolerableQueueing = Duration.milliseconds(50)
-    /// Bytes per second.
+    /// The bounds of the throttled rate, in bytes per second.
     private static let range = 62_500.0...2e9
-    /// What a late timer has missed may be made up for so long.
+    /// How much sending time a late timer may catch up on.
     private static let slack = Duration.milliseconds(20)
 
     /// Bytes per second that administrators allow.
     package var limit: Double?
-    /// Bytes per second of late.
+    /// The recent rate in bytes per second.
     package private(set) var flow = 0.0
     private var throttledRate: Double?
     private var uncongestedCount = 0.0
@@ -20,10 +23,10 @@ package struct BulkPacer: Sendable {
 
     package init() {}
 
-    /// Takes the next turn for some of `count` bytes: how many, and from when on they may go.
+    /// Reserves the next slot for up to `count` bytes, and returns how many may be sent and when.
     package mutating func reserve(_ count: Int, now: Duration) -> (count: Int, at: Duration) {
         let rate = min(limit ?? .infinity, throttledRate ?? .infinity)
-        // Turns of 5 ms, so that streams share the line evenly and no burst fills it.
+        // Slots of 5 ms let streams share the link evenly, without bursts.
         let count = rate.isFinite ? min(count, max(1400, Int(rate / 200))) : count
         sent += count
         let start = max(nextSlot, now - Self.slack)
@@ -31,17 +34,17 @@ package struct BulkPacer: Sendable {
         return (count, start)
     }
 
-    /// Takes in, once for each beat, how long beats wait on the line.
+    /// Adjusts the rate to the queueing delay; call it once per heartbeat.
     package mutating func beat(queueing: Duration, now: Duration) {
         flow = 0.7 * flow + 0.3 * Double(sent) / LinkHealth.period.inSeconds
         sent = 0
         if queueing <= Self.tolerableQueueing {
             uncongestedCount += 1
-            // Slowly near the rate that was too much, then ever faster.
+            // Grows slowly near the rate that caused congestion, and then faster.
             throttledRate = throttledRate.flatMap { $0 < Self.range.upperBound ? $0 * (1 + 0.002 * uncongestedCount) : nil }
         } else if flow > Self.range.lowerBound, now >= nextThrottling {
             throttledRate = max(Self.range.lowerBound, 0.7 * min(flow, throttledRate ?? flow))
-            // Until then the beats tell of the old rate.
+            // Until `nextThrottling`, heartbeats still reflect the old rate.
             uncongestedCount = 0
             nextThrottling = now + queueing + LinkHealth.period * 3
         }

@@ -1,8 +1,11 @@
 package import ClusterModel
 
-/// With whom a node wants links.
+/// Decides to which nodes a node opens links.
+///
+/// Every node dials the gateways of its site. Gateways, and the nodes of sites without one, also dial other sites. A
+/// node without a route is always tried, so sites connect whenever any chain of links is possible.
 package struct DialPlan: Sendable {
-    /// With so many links to other sites a node dials only those to whom it has no way.
+    /// With this many links to other sites, a node dials only nodes to which it has no route.
     private static let sufficientLinks = (gateway: 16, worker: 2)
 
     private let withGateway: Set<SiteID>
@@ -27,7 +30,7 @@ package struct DialPlan: Sendable {
         linked.count { $0.site != own.site } < (own.isGateway ? Self.sufficientLinks.gateway : Self.sufficientLinks.worker)
     }
 
-    /// Those whom a node should dial now.
+    /// The nodes that a node should dial now.
     package func wanted(by own: Station, linked: Set<Station>, hasRoute: (NodeID) -> Bool) -> [Station] {
         let isOutward = isOutward(own)
         let wantsMoreLinks = wantsMoreLinks(own, linked: linked)
@@ -39,7 +42,7 @@ package struct DialPlan: Sendable {
         }
     }
 
-    /// How long to wait after failures at one address: briefly while nothing else leads to its node.
+    /// The backoff after failed connections, which stays short while there is no other route to the node.
     package static func pause(afterFailures count: Int, hasRoute: Bool) -> Duration {
         Backoff(first: .milliseconds(100), maximum: .seconds(hasRoute ? 30 : 1)).delay(attempt: count + 1)
     }

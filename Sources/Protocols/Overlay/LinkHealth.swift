@@ -1,13 +1,13 @@
-/// What the beats of a link tell; all moments are of one steady clock.
+/// The round trip, queueing delay and liveness of a link, measured by heartbeats on a monotonic clock.
 package struct LinkHealth: Sendable {
-    /// Between two beats.
+    /// The heartbeat interval.
     package static let period = Duration.milliseconds(100)
-    /// Beats after which a round trip begins to be forgotten: lines change.
+    /// The window of the minimum round trip, in heartbeats; it is limited because network paths change.
     private static let memory = 300
 
     /// When something arrived last.
     package private(set) var heard: Duration
-    /// The longest silence of late that has ended; it halves in seven seconds.
+    /// The longest recent silence, which decays with a half-life of seven seconds.
     private var pause = Duration.zero
     private var latest: [Duration] = []
     private var least: (now: Duration, before: Duration)?
@@ -15,16 +15,16 @@ package struct LinkHealth: Sendable {
 
     package init(now: Duration) { heard = now }
 
-    /// Takes note that something has arrived.
+    /// Records that something has arrived.
     package mutating func hear(at now: Duration) {
 pause = max(pause, now - heard)
 heard = now
 }
 
-    /// Does not count a time for which this end stood still.
+    /// Discounts the time for which this process was stalled.
     package mutating func excuse(_ time: Duration, now: Duration) { heard = min(now, heard + time) }
 
-    /// Takes in the round trip of one beat.
+    /// Records the round trip of one heartbeat.
     package mutating func measured(_ time: Duration) {
         latest = latest.suffix(2) + [time]
         count += 1
@@ -33,15 +33,15 @@ heard = now
         least = count.isMultiple(of: Self.memory) ? (time, known.now) : (min(time, known.now), known.before)
     }
 
-    /// The round trip of the empty line; nil before the first beat is back.
+    /// The round trip without queueing; nil before the first reply.
     package var roundTrip: Duration? { least.map { min($0.now, $0.before) } }
 
-    /// How much longer all of the last three beats took.
+    /// The queueing delay: the least excess of the last three round trips.
     package var queueing: Duration { (latest.min() ?? .zero) - (roundTrip ?? .zero) }
 
     /// Whether the link answers; `silenceLimit` must leave TCP time to repeat one lost segment.
     ///
-    /// One that has paused before is given longer: new streams would only add to the load of a busy gateway.
+    /// A link that has stalled before gets more time, because reconnecting would add to the load of a busy gateway.
     package func isLive(at now: Duration, silenceLimit: Duration) -> Bool {
         latest.min().map { now - heard <= max(silenceLimit, pause * 2) + $0 } ?? false
     }

@@ -1,6 +1,6 @@
 package import ClusterModel
 
-/// Where a node stands, as its certificate says.
+/// A node of the overlay, with the site and role from its certificate.
 package struct Station: Sendable, Hashable {
     package let node: NodeID
     package let site: SiteID
@@ -16,11 +16,11 @@ package struct Station: Sendable, Hashable {
 
 /// The nodes that a stream passes, with both of its ends.
 package struct SourceRoute: Sendable, Equatable {
-    /// The most nodes on a way.
+    /// The most nodes on a route.
     package static let nodeLimit = 32
 
     package var stations: [Station]
-    /// The sum over its links.
+    /// The sum of the round trips of its links.
     package var roundTrip = Duration.zero
     var cost = Duration.zero
 
@@ -28,7 +28,7 @@ package struct SourceRoute: Sendable, Equatable {
     package var nodes: [NodeID] { stations.map(\.node) }
 }
 
-/// Who has a link with whom, by what each says of itself.
+/// The link-state database for streams between sites, built from each node's adverts.
 package struct LinkMap: Sendable {
     /// What a hop costs beside its round trip, so that noise in the measurements makes no detour.
     private static let hopCost = Duration.milliseconds(5)
@@ -43,25 +43,25 @@ package struct LinkMap: Sendable {
     /// Whether an advert with this number would replace what is known of a node.
     package func isNews(_ sequence: UInt64, of node: NodeID) -> Bool { sequence > adverts[node]?.sequence ?? 0 }
 
-    /// Takes in a node's links with their round trips, unless something newer is known.
+    /// Records a node's links with their round trips, unless something newer is known.
     package mutating func take(_ links: [NodeID: Duration], of station: Station, sequence: UInt64) {
         if isNews(sequence, of: station.node) { adverts[station.node] = (station, sequence, links) }
     }
 
-    /// Forgets what a node has said.
+    /// Removes a node's advert.
     package mutating func forget(_ node: NodeID) { adverts[node] = nil }
 
-    /// The members, and all others that have told of their links.
+    /// The members, and all other nodes that have sent an advert.
     package var stations: [Station] {
         members.merging(adverts.mapValues(\.station)) { first, _ in first }.values.sorted { $0.node < $1.node }
     }
 
-    /// A member, or one that has told of its links.
+    /// A member, or another node that has sent an advert.
     package func station(_ node: NodeID) -> Station? { members[node] ?? adverts[node]?.station }
 
-    /// The round trip of a link; nil when there is none to be believed.
+    /// The round trip of a link; nil if the adverts do not confirm the link.
     ///
-    /// Both ends must name it. Only for the workers of its own site a gateway's word is enough.
+    /// Both ends must advertise it, except that a gateway's advert is enough for the workers of its own site.
     package func roundTrip(from one: Station, to other: Station) -> Duration? {
         let there = adverts[one.node]?.links[other.node]
         let back = adverts[other.node]?.links[one.node]
@@ -72,16 +72,16 @@ package struct LinkMap: Sendable {
         return !one.isGateway && adverts[one.node] == nil ? back : nil
     }
 
-    /// Whether all links of a way are still there.
+    /// Whether all links of a route are still there.
     package func holds(_ route: SourceRoute) -> Bool {
         zip(route.stations, route.stations.dropFirst()).allSatisfy { roundTrip(from: $0, to: $1) != nil }
     }
 
-    /// The quickest way to each node that has one; it passes through `avoided` nodes only where no other does.
+    /// The quickest route to each node that has one; it passes through `avoided` nodes only where no other does.
     package func routes(from origin: Station, avoiding avoided: Set<NodeID> = []) -> [NodeID: SourceRoute] {
         var routes = [origin.node: SourceRoute(stations: [origin])]
         var waiting = [origin][...]
-        // Bellman and Ford with a queue: ways are a few hops long, so few nodes are looked at twice.
+        // Bellman-Ford with a queue; routes have few hops, so few nodes are visited twice.
         while let last = waiting.popFirst() {
             guard let route = routes[last.node], route.stations.count < SourceRoute.nodeLimit else { continue }
             let penalty = Self.hopCost + (avoided.contains(last.node) ? Self.avoidanceCost : .zero)

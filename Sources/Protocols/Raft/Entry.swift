@@ -1,6 +1,6 @@
 package import ClusterModel
 
-/// The place of an entry in the log, from 1; 0 is the place before the first (Raft, section 5.3).
+/// The index of an entry in the log, from 1; 0 is the index before the first (Raft, section 5.3).
 package typealias LogIndex = UInt64
 
 extension Term {
@@ -14,7 +14,7 @@ extension Term {
 package struct Entry: Sendable, Equatable {
     /// What an entry holds.
     package enum Payload: Sendable, Equatable {
-        /// Nothing: what a new leader appends in order to commit what its predecessors left (Raft, section 8).
+        /// The no-op that a new leader appends to commit the entries of earlier terms (Raft, section 8).
         case empty
         /// Bytes that only the state machine understands.
         case proposal([UInt8])
@@ -24,7 +24,7 @@ package struct Entry: Sendable, Equatable {
 
     /// The term of the leader that appended the entry.
     package let term: Term
-    /// The place in the log, from 1.
+    /// The index in the log, from 1.
     package let index: LogIndex
     package let payload: Payload
 
@@ -49,7 +49,7 @@ extension Entry.Payload {
     }
 }
 
-/// What must be on disk before a member may speak (Raft, figure 2, "persistent state on all servers").
+/// The state that must be durable before a member replies (Raft, figure 2, "persistent state on all servers").
 package struct HardState: Sendable, Equatable {
     package var term: Term
     package var vote: RaftMemberID?

@@ -1,6 +1,6 @@
 internal import ClusterModel
 
-/// Who votes and who only listens (thesis, chapter 4).
+/// The voters and learners of a group (thesis, chapter 4).
 ///
 /// All lists are sorted and without repetition, and no member stands in two of them, except that an outgoing voter may
 /// be an incoming one as well, or one of `nextLearners`.
@@ -20,7 +20,7 @@ package struct Membership: Sendable, Equatable {
     ///
     /// Each holds the whole log and state, and the leader sends each of them every entry.
     package static let memberLimit = 1024
-    /// Places in all lists at most, here and for decoders: while voters change, some members stand in two lists.
+    /// The limit on the total length of all lists; a joint membership has some members in two.
     package static let placeLimit = memberLimit + 32
 
     /// Sorts the lists; what stands in both `voters` and `learners` is a voter.
@@ -53,7 +53,7 @@ package struct Membership: Sendable, Equatable {
     var sizeOfLists: Int { voters.count + outgoingVoters.count + learners.count + nextLearners.count }
 }
 
-/// A change of who votes and who listens.
+/// A change of the voters and learners.
 package struct MembershipChange: Sendable, Equatable {
     /// What becomes of one member.
     package enum Step: Sendable, Equatable {
@@ -89,7 +89,7 @@ package struct MembershipChange: Sendable, Equatable {
 
 /// Why a change of the membership is refused.
 package enum MembershipError: Error, Sendable, Equatable, CustomStringConvertible {
-    /// Only the leader changes the membership; it may be this one.
+    /// This member is not the leader; the payload names the leader if it is known.
     case notLeader(RaftMemberID?)
     /// An earlier change, or the first entry of this term, is not committed yet; ask again when it is.
     case changeInProgress
@@ -120,7 +120,7 @@ package enum MembershipError: Error, Sendable, Equatable, CustomStringConvertibl
 }
 
 extension Membership {
-    /// The membership after a change (thesis, sections 4.1 and 4.3); whether it may begin now is the leader's to know.
+    /// The membership after a change (thesis, sections 4.1 and 4.3); the leader decides when it may begin.
     package func applying(_ change: MembershipChange) throws(MembershipError) -> Membership {
         let next: Membership
         switch change.transition {

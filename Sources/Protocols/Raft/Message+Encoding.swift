@@ -224,11 +224,10 @@ extension Message {
     }
 }
 
-/// Writes messages one after the other; what a leader says to many is written once.
+/// Encodes messages, and reuses the bytes when the leader sends the same one to many members.
 package struct MessageWriter {
     private var last: (message: Message, bytes: [UInt8])?
 
-    /// Has written nothing yet.
     package init() {}
 
     /// The message as bytes, the same as `Message.encoded()`.
@@ -247,7 +246,7 @@ package struct MessageWriter {
         return bytes
     }
 
-    /// After version, kind and sender.
+    /// The position of the receiver's ID, after the version, kind and sender.
     private static var receiverPlace: Range<Int> { 10..<18 }
 }
 

@@ -18,7 +18,7 @@ package struct Message: Sendable, Equatable {
         self.body = body
     }
 
-    /// What the sender says.
+    /// The type and payload of a message.
     package enum Body: Sendable, Equatable {
         /// RequestVote (Raft, figure 2).
         case voteRequest(VoteRequest)
@@ -26,15 +26,16 @@ package struct Message: Sendable, Equatable {
         /// AppendEntries (Raft, figure 2).
         case append(Append)
         case appendResponse(round: UInt64, outcome: AppendOutcome)
-        /// AppendEntries without a place: the leader lives, and the receiver has all entries up to `commit`.
-        /// Round 0 tells the commit index alone and wants no answer.
+        /// AppendEntries without entries or a log position; the receiver has all entries up to `commit`.
+        ///
+        /// Round 0 carries only the commit index, and gets no reply.
         case heartbeat(commit: LogIndex, round: UInt64)
-        /// A heartbeat after which the next one takes `RaftConfiguration.learnerHeartbeatInterval`.
+        /// The heartbeat of a quiescent leader; the next follows after `RaftConfiguration.learnerHeartbeatInterval`.
         case rest(commit: LogIndex, round: UInt64)
         case heartbeatResponse(round: UInt64)
         /// InstallSnapshot (Raft, figure 13).
         case snapshotChunk(SnapshotChunk)
-        /// So many bytes of the snapshot up to `index` are there, without a hole.
+        /// Acknowledges the first `byteCount` bytes of the snapshot at `index`.
         case snapshotResponse(index: LogIndex, byteCount: UInt64, round: UInt64)
         /// TimeoutNow: stand for election at once (thesis, section 3.10).
         case timeoutNow
@@ -45,12 +46,12 @@ package struct Message: Sendable, Equatable {
 
 /// Asks for a vote.
 package struct VoteRequest: Sendable, Equatable {
-    /// Why the candidate stands.
+    /// The type of an election.
     package enum Kind: UInt8, Sendable, CaseIterable {
         /// Would you vote for me? Nobody's term or vote changes (thesis, section 9.6).
         case preVote = 0
         case vote = 1
-        /// The leader asked the candidate to stand, so its lease is no reason to refuse (thesis, section 4.2.3).
+        /// The leader asked the candidate to campaign, so its lease is no reason to refuse (thesis, section 4.2.3).
         case transfer = 2
     }
 
@@ -77,8 +78,7 @@ package struct Append: Sendable, Equatable {
 package enum AppendOutcome: Sendable, Equatable {
     /// The follower's log is the leader's up to this entry, on disk.
     case matches(LogIndex)
-    /// The entry before the first is not there; the logs may agree at the hint, the follower's last entry whose term is
-    /// not newer.
+    /// The previous entry does not match; the hint is the follower's last entry whose term is not newer.
     case rejected(previousIndex: LogIndex, hintIndex: LogIndex, hintTerm: Term)
 }
 

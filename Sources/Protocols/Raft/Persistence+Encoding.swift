@@ -128,7 +128,7 @@ extension Membership {
         }
     }
 
-    /// From this count on a list's count is written as this byte and two more; no shorter one is.
+    /// Counts from this value on are encoded as this byte followed by a 16-bit count.
     private static var longCount: Int { 255 }
 
     static func decode(_ bytes: Span<UInt8>, at offset: inout Int) throws(DecodeError) -> Membership {
@@ -165,7 +165,7 @@ extension Membership {
         return list
     }
 
-    /// Holds what the type promises about its lists.
+    /// Checks the invariants of the lists.
     private func validate() throws(DecodeError) {
         guard sizeOfLists <= Self.placeLimit else {
             throw .tooLong(field: "membership", count: sizeOfLists, limit: Self.placeLimit)
@@ -206,7 +206,7 @@ extension Span<UInt8> {
         }
     }
 
-    /// Refuses a count that the bytes left cannot hold, before room is made for it.
+    /// Refuses a count that the remaining bytes cannot hold, before memory is allocated for it.
     func requireCount(_ number: Int, of size: Int, _ field: String, at offset: Int) throws(DecodeError) {
         guard number <= (count - offset) / size else {
             throw .tooLong(field: field, count: number, limit: (count - offset) / size)

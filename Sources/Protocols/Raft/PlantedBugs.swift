@@ -23,7 +23,7 @@ struct PlantedBugs: OptionSet, Sendable {
     static let readsBeforeFirstCommit = PlantedBugs(rawValue: 1 << 7)
     /// The lease never ends.
     static let staleLease = PlantedBugs(rawValue: 1 << 8)
-    /// The lease survives the request to another member to stand.
+    /// The lease survives the request to another member to campaign.
     static let leaseSurvivesTransfer = PlantedBugs(rawValue: 1 << 9)
     /// Only the incoming voters of a joint membership are counted.
     static let ignoresOutgoingVoters = PlantedBugs(rawValue: 1 << 11)

@@ -1,18 +1,18 @@
 internal import ClusterModel
 
-/// What a leader knows about one other member, and what is on the way to it.
+/// The leader's replication state for one follower.
 struct Progress: Sendable {
     /// How entries are sent.
     enum State: Sendable {
-        /// Where the logs agree is not known: one append at a time.
+        /// The match index is unknown, so one append is sent at a time.
         case probe(isPaused: Bool)
-        /// They agree up to `match`: appends follow each other without waiting, within the window.
+        /// The logs agree up to `match`, so appends are pipelined within the window.
         case replicate
         /// The entries that it needs were compacted.
         case snapshot(Transfer)
     }
 
-    /// A snapshot on the way.
+    /// A snapshot in flight.
     struct Transfer: Sendable {
         let snapshot: Snapshot
         /// Bytes that the follower has, without a hole.
@@ -28,8 +28,7 @@ struct Progress: Sendable {
     let id: RaftMemberID
     /// Whether its vote counts in the membership in force.
     var isVoter: Bool
-    /// Since when it counts for the quorum that the leader must hear from: one that has just been given a vote is given
-    /// time to answer.
+    /// When it began to count for check-quorum; a newly promoted voter gets a full timeout to reply.
     var countsSince: ContinuousClock.Instant
     /// The last entry that is known to be the leader's and on disk, "matchIndex".
     var match: LogIndex = 0
@@ -38,7 +37,7 @@ struct Progress: Sendable {
     /// The next entry to send, "nextIndex".
     var next: LogIndex
     var state = State.probe(isPaused: false)
-    /// Appends on the way: their last entry and their bytes.
+    /// Appends in flight: their last entry and their bytes.
     private(set) var inflight: [(lastIndex: LogIndex, byteCount: Int)] = []
     private(set) var inflightByteCount = 0
     /// The commit index that it was told.
@@ -49,17 +48,16 @@ struct Progress: Sendable {
     var roundTrip = RoundTrip()
     /// When it was last heard of.
     var contact: ContinuousClock.Instant
-    /// When the shell last said that it has asked for this leader by itself, plus the pause that it announced.
+    /// When a learner last contacted the leader outside Raft, plus the pause that it announced.
     var askedAt: ContinuousClock.Instant?
     /// From when on its silence counts.
     var heardUntil: ContinuousClock.Instant { max(contact, askedAt ?? contact) }
-    /// The newest round of heartbeats when it was last told something else than that the leader lives, and when that
-    /// was.
+    /// The heartbeat round and the time at which it was last sent more than a heartbeat.
     private(set) var newsRound: UInt64 = 0
     private(set) var newsAt: ContinuousClock.Instant
     /// An empty append is due, whose rejection shows that one before it was lost.
     var needsCheck = false
-    /// Set when it was removed by this entry: it is told so, and does not count.
+    /// The entry that removed it; it is still sent that entry, but no longer counts.
     var removedBy: LogIndex?
 
     init(id: RaftMemberID, isVoter: Bool, next: LogIndex, contact: ContinuousClock.Instant) {
@@ -81,13 +79,13 @@ struct Progress: Sendable {
         return true
     }
 
-    /// Takes note that it was told something that it must show to have heard, by answering a later round.
+    /// Records that the follower was sent an update, which it confirms by replying to a later round.
     mutating func noteNews(round: UInt64, at now: ContinuousClock.Instant) {
 newsRound = round
 newsAt = now
 }
 
-    /// Whether it has shown that it has everything up to the last entry, and knows what it was told.
+    /// Whether the follower has acknowledged the whole log and every update.
     func isSettled(at lastIndex: LogIndex) -> Bool { isReplicating && match >= lastIndex && round > newsRound }
 
     mutating func noteSent(through index: LogIndex, byteCount: Int) {
@@ -112,7 +110,7 @@ newsAt = now
         return true
     }
 
-    /// Takes back what it has acknowledged: it is not there any more.
+    /// Discards the follower's acknowledgements after it has lost entries.
     mutating func forget(next: LogIndex) {
         match = 0
         matchRound = 0
@@ -142,13 +140,13 @@ newsAt = now
     }
 }
 
-/// The shortest of the last 32 to 64 round trips: what the line takes, without the waits for disks and processors.
+/// The minimum of the last 32 to 64 round trips, which excludes waits for disks and CPUs.
 struct RoundTrip: Sendable {
     private var count = 0
     private var older: Duration?
     private var newer: Duration?
 
-    /// Nil before the third.
+    /// Nil before the third sample.
     var shortest: Duration? { count < 3 ? nil : newer.map { min($0, older ?? $0) } }
 
     mutating func add(_ time: Duration) {

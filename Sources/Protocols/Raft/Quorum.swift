@@ -1,11 +1,11 @@
-/// Where an election stands.
+/// The outcome of a vote so far.
 package enum VoteResult: Sendable, Equatable {
     case pending, won, lost
 }
 
 /// Majorities of one set of voters.
 ///
-/// No voters at all: everything is agreed, so that a joint membership without outgoing voters behaves as a simple one.
+/// An empty set agrees to everything, so that a membership without outgoing voters behaves as a simple one.
 package enum Quorum {
     /// The largest value that a majority of the voters has reached; nil when there are no voters.
     package static func agreed<Value: Comparable>(

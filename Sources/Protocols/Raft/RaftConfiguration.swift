@@ -1,40 +1,36 @@
-/// Times and bounds of one member; equal on all members, except while they are being changed.
+/// The timeouts and limits of a member, which are the same on all members except during a change.
 package struct RaftConfiguration: Sendable, Equatable {
-    /// How often a leader is heard from when it has nothing to say.
+    /// The interval between heartbeats to voters.
     ///
     /// Half of a round trip or more, and at most a third of `electionTimeout`.
     package var heartbeatInterval: Duration = .milliseconds(50)
-    /// How often a learner hears from the leader when it has everything and knows what is committed.
+    /// The interval between heartbeats to a learner that is up to date.
     ///
-    /// Entries and what is committed are told at once, and a learner that lacks something, or has not shown that it has
-    /// it, hears from the leader as often as a voter. At least `heartbeatInterval`, of which it is a multiple (rounded
-    /// down), and at most four times `electionTimeout`, so that those who look at the group see soon that a learner is
-    /// gone.
+    /// New entries and commits are sent at once, and a lagging learner gets heartbeats as often as a voter. The value
+    /// is rounded down to a multiple of `heartbeatInterval`. It is at most four times `electionTimeout`, so that a
+    /// failed learner is noticed soon.
     package var learnerHeartbeatInterval: Duration = .milliseconds(500)
-    /// After so long without a leader, at least, an election begins; each wait is drawn from this to twice this (Raft,
-    /// section 5.2).
+    /// The minimum election timeout; each wait is random between this and twice this (Raft, section 5.2).
     ///
-    /// Also: for so long after it heard from a leader a member helps nobody else to become one, and after so long
-    /// without a quorum a leader steps down (thesis, sections 4.2.3 and 6.2). Ten round trips or more, and longer than
-    /// a usual stall of a disk.
+    /// A member also refuses votes for this long after hearing from a leader, and a leader steps down after this long
+    /// without a quorum (thesis, sections 4.2.3 and 6.2). It should exceed ten round trips and a typical disk stall.
     package var electionTimeout: Duration = .milliseconds(250)
     /// By how much the lease is shorter than `electionTimeout`.
     ///
     /// Lease reads are linearizable while no two clocks drift apart by more than this within one `electionTimeout`.
     package var leaseMargin: Duration = .milliseconds(25)
-    /// A leader whose disk has not answered for so long steps down, since it cannot lead; a voter in that state does
-    /// not stand.
+    /// How long a write may take before a leader steps down and a voter stops campaigning.
     ///
     /// The only voter of a group waits 20 times as long.
     package var persistTimeout: Duration = .milliseconds(500)
-    /// A group that has had no entry and no trouble for so long rests, if ``RaftNode/mayQuiesce``.
+    /// The idle time after which the group becomes quiescent, if ``RaftNode/mayQuiesce``.
     package var quiescenceDelay: Duration = .seconds(10)
 
     /// Bytes of entries in one append; a longer entry travels alone.
     package var appendByteLimit = 256 << 10
-    /// Appends on the way to one follower.
+    /// Appends in flight to one follower.
     package var inflightLimit = 64
-    /// Bytes of entries on the way to one follower.
+    /// Bytes of entries in flight to one follower.
     package var inflightByteLimit = 4 << 20
     /// Bytes of one proposal; above `absoluteProposalByteLimit` a message could not carry it.
     package var proposalByteLimit = absoluteProposalByteLimit
@@ -46,7 +42,7 @@ package struct RaftConfiguration: Sendable, Equatable {
     package var applyByteLimit = 1 << 20
     /// Bytes of a snapshot in one message.
     package var snapshotChunkBytes = 256 << 10
-    /// Chunks of a snapshot on the way to one follower.
+    /// Chunks of a snapshot in flight to one follower.
     package var snapshotWindow = 4
     /// Learners that are being sent a snapshot at the same time; others wait, voters never do.
     package var snapshotReceiverLimit = 16
@@ -55,7 +51,7 @@ package struct RaftConfiguration: Sendable, Equatable {
     /// Bytes of log that compaction leaves for the sake of followers that are receiving a snapshot; beyond, it does not
     /// wait for them.
     package var retainedLogByteLimit = 64 << 20
-    /// Whether a follower sends proposals on to the leader, once and without a promise, instead of refusing them.
+    /// Whether a follower forwards proposals to the leader, once and best effort, instead of refusing them.
     package var forwardsProposals = false
 
     /// No configuration allows longer proposals, because the largest control frame could not carry them.
@@ -63,16 +59,16 @@ package struct RaftConfiguration: Sendable, Equatable {
 
     package init() {}
 
-    /// Without a word of the leader for so long a learner knows of none.
+    /// The silence after which a learner no longer reports a leader.
     var learnerTimeout: Duration { max(learnerHeartbeatInterval * 4, electionTimeout) }
 
-    /// A leader at rest wakes when a voter has not answered within this time.
+    /// A quiescent leader wakes when a voter has not answered within this time.
     var quiescentReplyTimeout: Duration { heartbeatInterval * 3 }
 
-    /// What all timeouts are longer by at rest: a heartbeat that is lost leaves as many chances as at other times.
+    /// The extension of all timeouts during quiescence, so that a lost heartbeat is tolerated as usual.
     var quiescenceSlack: Duration { learnerHeartbeatInterval + quiescentReplyTimeout }
 
-    /// Of so many times for heartbeats a settled learner hears at one.
+    /// An up-to-date learner gets one heartbeat in this many intervals.
     var learnerHeartbeatTurns: UInt64 { UInt64(max(1, learnerHeartbeatInterval / heartbeatInterval)) }
 
     /// What is wrong with the values, in words; empty when they can work together.

@@ -96,7 +96,7 @@ struct RaftLog: Sendable {
 persisted = min(persisted, metadata.index)
     }
 
-    /// What the shell has not been given yet.
+    /// Returns the entries that have not been handed out for persisting yet.
     mutating func takeUnhanded() -> [Entry] {
         guard handed < lastIndex else { return [] }
         let new = Array(entries[position(handed + 1)...])
@@ -104,8 +104,7 @@ persisted = min(persisted, metadata.index)
         return new
     }
 
-    /// Takes the shell's word for an entry and all before it; a word about an entry that was replaced since means
-    /// nothing.
+    /// Records that the log is durable up to an entry, unless that entry has been replaced since.
     mutating func notePersisted(_ index: LogIndex, term: Term) {
         if self.term(at: index) == term { persisted = max(persisted, index) }
     }

@@ -1,4 +1,4 @@
-/// One Raft log on one disk, for ever: drawn at random when the log is created, never used again.
+/// Identifies one Raft log on one disk; it is random, and never reused.
 ///
 /// A node that lost its disk lost its votes with it, and under the old number it could vote a second time in the same
 /// term. So it comes back as a new member, and the number belongs to the log and not to the node. Zero names nobody.

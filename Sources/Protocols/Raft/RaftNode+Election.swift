@@ -14,7 +14,7 @@ extension RaftNode {
         return true
     }
 
-    /// Asks everybody for a vote, or whether they would vote.
+    /// Requests votes or pre-votes from all voters.
     mutating func campaign(_ kind: VoteRequest.Kind) {
         // The vote for itself is counted at once. It is on disk before any request leaves, and a sole voter's first
         // entry cannot be committed before it.
@@ -49,8 +49,8 @@ extension RaftNode {
 
     /// Decides about a request whose term is ours or, for a pre-vote, newer.
     mutating func decideVote(_ request: VoteRequest, of message: Message) {
-        // Members vote whether or not their own log says that they may: the candidate's may know better (thesis,
-        // section 4.2.3).
+        // A member votes even if its own log does not list it as a voter, because the candidate's log may be newer
+        // (thesis, section 4.2.3).
         let isFree: Bool
         if request.kind == .preVote {
             isFree = message.term > term && !hearsFromLeader
@@ -72,7 +72,7 @@ extension RaftNode {
         send(.voteResponse(kind: request.kind, isGranted: isGranted), to: message.from, term: answerTerm)
     }
 
-    /// Of two that ask each other at once, the one with the longer log goes on, else the one with the lower number.
+    /// Breaks a tie between two pre-candidates: the longer log continues, or else the lower ID.
     private mutating func holdBack(for other: RaftMemberID, _ request: VoteRequest) {
         switch state {
         case .follower: restartElectionTimer()

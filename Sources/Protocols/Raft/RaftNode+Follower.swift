@@ -22,8 +22,8 @@ extension RaftNode {
 
     mutating func receiveHeartbeat(commit: LogIndex, round: UInt64, from sender: RaftMemberID) {
         guard follow(sender) else { return }
-        // The leader never names more here than what it knows to be in this log. If that is not there, the disk was set
-        // back.
+        // The leader sends only a commit index that this log has acknowledged. If the entry is missing, the disk was
+        // restored from a backup.
         guard commit <= log.lastIndex || plantedBugs.contains(.commitsUnmatched) else {
             guard round > 0 else { return }
             let outcome = AppendOutcome.rejected(
@@ -62,7 +62,7 @@ extension RaftNode {
         send(.appendResponse(round: append.round, outcome: .matches(lastNew)), to: sender)
     }
 
-    /// Whether the entries follow each other, as every member's do.
+    /// Whether the entries have consecutive indexes and valid terms.
     private func isConsistent(_ append: Append) -> Bool {
         var index = append.previousIndex
         var term = append.previousTerm

@@ -1,24 +1,24 @@
 internal import ClusterModel
 
 extension RaftNode {
-    /// What only a leader needs.
+    /// The state of a member while it leads.
     struct Leader: Sendable {
         /// Every other member, sorted, and for a while those that were removed.
         var progress: [Progress]
-        /// The first entry of this term; until it is committed nothing is known of what is (Raft, section 8).
+        /// The first entry of this term; the commit index may be stale until it is committed (Raft, section 8).
         let firstIndex: LogIndex
         var heartbeatDeadline: Instant
         var quiescence: Quiescence
-        /// How often the time for heartbeats has come; learners take turns.
+        /// The number of heartbeat intervals so far, used to stagger the learners' heartbeats.
         var heartbeats: UInt64 = 0
-        /// What was the last entry, and what was committed, when everybody was sent what there was to send.
+        /// The last index and the commit index when all followers were last served.
         var flushed: (lastIndex: LogIndex, commitIndex: LogIndex)?
-        /// Members that something has come from since; nobody else can be sent more than then.
+        /// The members that have replied since then; only they can be sent more.
         var touched: [RaftMemberID] = []
         /// The entries of the last append, and the last entry of the log then.
         var lastBatch: [Entry]?
         var lastBatchEnd: LogIndex = 0
-        /// Learners that were being sent a snapshot at the last time for heartbeats, and those that joined them.
+        /// Learners that were being sent a snapshot at the last heartbeat interval, and those that joined them.
         var snapshotReceivers = 0
         /// The newest round of heartbeats, from 1, and when this one and some before began.
         var round: UInt64 = 0
@@ -28,7 +28,7 @@ extension RaftNode {
         /// Whether a read waits for a round that has not begun.
         var needsRound = false
         var transfer: Transfer?
-        /// Set when somebody was asked to stand although this leader lives: he may be elected within the lease.
+        /// Set once TimeoutNow was sent, because its target may be elected within the lease.
         var hasForfeitedLease = false
         /// Bytes of entries of this term that are not committed.
         var uncommittedByteCount = 0
@@ -44,7 +44,7 @@ extension RaftNode {
         func progress(of id: RaftMemberID) -> Progress? { position(of: id).map { progress[$0] } }
     }
 
-    /// A hand-over in progress (thesis, section 3.10).
+    /// A leadership transfer in progress (thesis, section 3.10).
     struct Transfer: Sendable {
         let target: RaftMemberID
         let deadline: Instant
@@ -98,7 +98,7 @@ extension RaftNode {
         advanceLeaderCommit()
     }
 
-    /// Lets go of what only a leader can finish.
+    /// Fails the pending reads.
     mutating func abandonLeadership() {
         reads += asLeader.reads.map { ReadAnswer(context: $0.context, index: nil) }
         asLeader.reads = []
@@ -107,7 +107,7 @@ extension RaftNode {
     // MARK: Time
 
     mutating func tickAsLeader() {
-        // A leader that cannot persist cannot commit, and one that hears from no quorum is none (thesis, section 6.2).
+        // Steps down if the disk is stalled or no quorum replies (thesis, section 6.2).
         if isDiskStalled || quorumDeadline <= now {
             return becomeFollower(term: term, leader: nil)
         }
@@ -129,16 +129,16 @@ extension RaftNode {
         forgetRemovedMembers()
     }
 
-    /// Whether a member is to hear at this time for heartbeats.
+    /// Whether a member gets a heartbeat in this interval.
     ///
-    /// Voters always: elections and leases rest on it. A learner in its turn; and while it lacks something, or what it
-    /// was told may have been lost, for as long as it is there at all.
+    /// Voters always do, because elections and leases depend on it. Learners take turns, but a live one also gets
+    /// heartbeats while it lags or has unconfirmed updates.
     private func isHeartbeatDue(_ progress: Progress, _ turns: UInt64) -> Bool {
         if progress.isVoter { return true }
         if asLeader.quiescence.isQuiescent { return !isExcused(progress) }
         if asLeader.heartbeats % turns == progress.id.rawValue % turns { return true }
         guard isAlive(progress), !progress.isSettled(at: log.lastIndex) else { return false }
-        // What comes next may answer for it: under load nothing need be asked.
+        // Under load the reply to the next append confirms the update, so no heartbeat is needed.
         return progress.match < log.lastIndex || progress.newsAt + configuration.heartbeatInterval * 2 <= now
     }
 
@@ -155,7 +155,7 @@ extension RaftNode {
 
     // MARK: Rounds of heartbeats
 
-    /// Begins a round: whoever answers it acknowledged this leader after now.
+    /// Starts a heartbeat round; a reply to it proves that its sender accepted this leader after now.
     mutating func beginRound() {
         asLeader.round += 1
         asLeader.roundStarts.append(now)
@@ -170,7 +170,7 @@ extension RaftNode {
         let progress = asLeader.progress[position]
         let commit = plantedBugs.contains(.commitsUnmatched) ? commitIndex : min(commitIndex, progress.match)
         asLeader.progress[position].sentCommit = max(progress.sentCommit, commit)
-        // It does not show that the member knows everything that is committed.
+        // A reply to this heartbeat does not prove that the member knows the full commit index.
         if commit < commitIndex { asLeader.progress[position].noteNews(round: asLeader.round, at: progress.newsAt) }
         sendPrompt(heartbeat(commit: commit), to: progress.id)
     }
@@ -182,7 +182,7 @@ extension RaftNode {
             ? .rest(commit: commit, round: leader.round) : .heartbeat(commit: commit, round: leader.round)
     }
 
-    /// Takes note that a member answered a message of this term.
+    /// Records that a member answered a message of this term.
     mutating func noteContact(at position: Int, round: UInt64) {
         asLeader.progress[position].contact = now
         let newest = asLeader.round
@@ -210,8 +210,7 @@ extension RaftNode {
         case .rejected(let previousIndex, let hintIndex, let hintTerm):
             let progress = asLeader.progress[position]
             if previousIndex <= progress.match, round > progress.matchRound, !progress.receivesSnapshot {
-                // It was asked after it had acknowledged this entry, and has it no more: its disk was set back, as from
-                // a backup.
+                // The follower has lost an entry that it had acknowledged, so its disk was restored from a backup.
                 let agreed = log.lastIndex(upTo: min(hintIndex, previousIndex), termAtMost: hintTerm)
                 return asLeader.progress[position].forget(next: agreed + 1)
             }
@@ -255,7 +254,7 @@ extension RaftNode {
         switch progress.state {
         case .snapshot: return
         case .replicate:
-            // Not of an append that was acknowledged since; one before it was lost, so start again after what is known.
+            // Ignores a stale rejection. Otherwise an earlier append was lost, so this resumes after `match`.
             guard previousIndex > progress.match else { return }
             asLeader.progress[position].becomeProbe(next: progress.match + 1)
         case .probe:

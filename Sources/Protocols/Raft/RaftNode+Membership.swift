@@ -59,7 +59,7 @@ extension RaftNode {
         advanceLeaderCommit()
     }
 
-    /// Does what follows when the membership in force has become committed.
+    /// Leaves a joint membership, or steps down after removal, once the membership is committed.
     mutating func settleMembership() {
         guard isMembershipCommitted, asLeader.settledMembership < membershipIndex else { return }
         asLeader.settledMembership = membershipIndex
@@ -107,7 +107,7 @@ extension RaftNode {
         continueTransfer()
     }
 
-    /// Tells the target to stand as soon as it has the whole log.
+    /// Sends TimeoutNow as soon as the target has the whole log.
     mutating func continueTransfer() {
         guard let transfer = asLeader.transfer, !transfer.isTold,
             let target = asLeader.progress(of: transfer.target), target.match == log.lastIndex
@@ -121,11 +121,11 @@ extension RaftNode {
 
 /// Why leadership is not handed over.
 package enum TransferError: Error, Sendable, Equatable, CustomStringConvertible {
-    /// Only the leader has something to hand over; it may be this one.
+    /// This member is not the leader; the payload names the leader if it is known.
     case notLeader(RaftMemberID?)
     /// The target is no other voter.
     case notVoter(RaftMemberID)
-    /// A hand-over has begun already.
+    /// A leadership transfer has begun already.
     case inProgress
 
     package var description: String {

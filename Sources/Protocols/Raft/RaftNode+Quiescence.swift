@@ -1,21 +1,22 @@
 internal import ClusterModel
 
-/// A group with nothing to do speaks seldom.
+/// Quiescence: an idle group sends heartbeats less often.
 ///
-/// Rest only makes members wait longer, and the lease is as short as ever: nothing that is promised depends on it.
+/// The leader becomes quiescent when all live members are up to date and nothing has happened for a while. A new entry
+/// or a late voter wakes it. Quiescence lengthens only timeouts and never the lease, so safety does not depend on it.
 extension RaftNode {
-    /// What a leader knows of its own rest.
+    /// The leader's quiescence state.
     struct Quiescence: Sendable {
         var isQuiescent = false
         /// The end of the log at `busyAt`.
         var lastIndex: LogIndex
         /// When there was last an entry, or a reason to doubt a voter.
         var busyAt: Instant
-        /// When rest last ended; the voters' silence counts from then.
+        /// When quiescence last ended; the voters' silence counts from then.
         var wokeAt: Instant
     }
 
-    /// Whether this member leads a group that rests.
+    /// Whether this member leads a quiescent group.
     package var isQuiescent: Bool { isLeader && asLeader.quiescence.isQuiescent }
 
     // MARK: The leader
@@ -27,20 +28,20 @@ extension RaftNode {
         return since + configuration.electionTimeout
     }
 
-    /// When rest ends unless all voters have answered the newest round before.
+    /// When quiescence ends unless all voters have replied to the newest round.
     var answerDeadline: Instant? {
         let leader = asLeader
         guard leader.quiescence.isQuiescent else { return nil }
-        // Asked after each request of each learner, so it must not go through them all.
+        // This runs after every request of a learner, so it visits only the voters.
         let voters = membership.voters + membership.outgoingVoters
         let answered = voters.lazy.compactMap { leader.progress(of: $0)?.round }.min() ?? leader.round
         guard answered < leader.round else { return nil }
-        // Of the first round that is open: later ones, which reads begin, must not put it off.
+        // Counts from the oldest unanswered round, so that rounds started by reads do not postpone the deadline.
         let open = min(Int(leader.round - answered), leader.roundStarts.count)
         return leader.roundStarts[leader.roundStarts.count - open] + configuration.quiescentReplyTimeout
     }
 
-    /// Ends the rest at once, or puts it off.
+    /// Ends quiescence, or restarts the idle time before it.
     mutating func wake() {
         asLeader.quiescence.busyAt = now
         guard asLeader.quiescence.isQuiescent else { return }
@@ -57,21 +58,21 @@ asLeader.quiescence.wokeAt = now
         }
     }
 
-    /// Wakes for new entries and for a hand-over.
+    /// Wakes for new entries and for a leadership transfer.
     mutating func wakeForWork() {
         guard asLeader.quiescence.lastIndex != log.lastIndex || asLeader.transfer != nil else { return }
         asLeader.quiescence.lastIndex = log.lastIndex
         wake()
     }
 
-    /// Begins or ends the rest; at each time for heartbeats.
+    /// Enters or leaves quiescence; it is called in every heartbeat interval.
     mutating func updateQuiescence() {
         wakeForWork()
         let leader = asLeader
         guard leader.quiescence.isQuiescent || leader.quiescence.busyAt + configuration.quiescenceDelay <= now else { return }
         let isDone = leader.progress.allSatisfy { progress in
             guard progress.removedBy == nil else { return false }
-            // A learner that is gone keeps nobody awake.
+            // A failed learner does not prevent quiescence.
             guard isAlive(progress) else { return !progress.isVoter }
             return progress.isSettled(at: log.lastIndex)
         }
@@ -82,17 +83,17 @@ asLeader.quiescence.wokeAt = now
         }
     }
 
-    /// Whether a learner can do without its heartbeat, since it asks for the leader by itself.
+    /// Whether a learner needs no heartbeat, because it contacts the leader regularly itself.
     func isExcused(_ progress: Progress) -> Bool {
         guard let askedAt = progress.askedAt, progress.isSettled(at: log.lastIndex) else { return false }
         // With the wait for the next heartbeat, still within `learnerTimeout`.
         return now < askedAt + configuration.learnerHeartbeatInterval * 5 / 2
     }
 
-    /// Takes note that a learner has asked whether this member leads, and will take the answer for a heartbeat.
+    /// Records a learner's request outside Raft, whose reply serves as a heartbeat.
     ///
-    /// It counts only at rest; at other times a learner shows by its answers that the leader can reach it. It
-    /// asks again within two intervals of its heartbeats, and `pause`.
+    /// This applies only during quiescence; otherwise replies must show that the leader can reach the learner. The
+    /// learner's next request comes within two of its heartbeat intervals plus `pause`.
     package mutating func wasAsked(by learner: RaftMemberID, pause: Duration = .zero, now: Instant) {
         self.now = max(self.now, now)
         guard isQuiescent, let position = asLeader.position(of: learner) else { return }
@@ -112,7 +113,7 @@ asLeader.quiescence.wokeAt = now
         electionDeadline += configuration.quiescenceSlack
     }
 
-    /// Takes a member's answer that it leads for a heartbeat, if this member follows it and has no vote.
+    /// On a learner, treats the leader's reply to such a request as a heartbeat.
     ///
     /// `pause` is the one that it announced with the question.
     package mutating func wasAnswered(by member: RaftMemberID, pause: Duration = .zero, now: Instant) {
@@ -123,7 +124,7 @@ pauseEnd = self.now + pause
 }
     }
 
-    /// Stops waiting longer for a leader that rests, or a learner that pauses, since the connection to it has ended.
+    /// Restores the normal timeouts for a quiescent leader or a pausing learner whose connection has closed.
     package mutating func lostConnection(to member: RaftMemberID, now: Instant) {
         self.now = max(self.now, now)
         if isLeader, let position = asLeader.position(of: member) { endPause(at: position) }
@@ -132,7 +133,7 @@ pauseEnd = self.now + pause
         guard isLeaderQuiescent, let leaderContact else { return }
         isLeaderQuiescent = false
         let timeout = configuration.electionTimeout
-        // All voters see it at the same moment, and must not stand at the same one.
+        // All voters notice this at once, so jitter prevents a split vote.
         electionDeadline = min(electionDeadline, max(leaderContact + timeout, self.now) + timeout * generator.unit())
     }
 }

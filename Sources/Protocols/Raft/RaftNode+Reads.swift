@@ -1,19 +1,19 @@
 internal import ClusterModel
 
-/// How a read makes sure that it misses nothing.
+/// How a read is made linearizable.
 package enum ReadMode: Sendable, Equatable, CaseIterable {
     /// A quorum confirms after the request that this member leads (thesis, section 6.4).
     case quorum
     /// At once while the lease holds, else as `quorum` (thesis, section 6.4.1); clocks must keep
     /// `RaftConfiguration.leaseMargin`.
     case lease
-    /// As `lease`, but a group that rests is not asked before its next heartbeat.
+    /// Like `lease`, but waits for the next heartbeat of a quiescent group instead of sending one.
     case unhurried
 }
 
 /// Why a read is refused.
 package enum ReadError: Error, Sendable, Equatable, CustomStringConvertible {
-    /// Only the leader knows what is committed; it may be this one.
+    /// This member is not the leader; the payload names the leader if it is known.
     case notLeader(RaftMemberID?)
     /// `RaftConfiguration.readLimit` reads are waiting.
     case busy
@@ -28,7 +28,7 @@ package enum ReadError: Error, Sendable, Equatable, CustomStringConvertible {
 }
 
 extension RaftNode {
-    /// Asks from which entry on a state machine is fresh enough for a linearizable read; `Ready.reads` will say.
+    /// Requests the read index for a linearizable read, which arrives in `Ready.reads`.
     ///
     /// - Parameters:
     ///   - context: comes back in the answer.
@@ -59,8 +59,7 @@ extension RaftNode {
         }
     }
 
-    /// Whether nobody else can have been elected yet: a quorum promised, when a round began that it answered, to wait
-    /// for an election timeout.
+    /// Whether the leader's lease is valid: a quorum has replied to a round that began within the election timeout.
     var holdsLease: Bool {
         if plantedBugs.contains(.staleLease) { return true }
         let leader = asLeader
@@ -72,7 +71,7 @@ extension RaftNode {
             plantedBugs.contains(.countsLearners)
             ? Quorum.agreed(by: membership.members, roundStart) : membership.agreed(roundStart)
         guard let start else { return false }
-        // A voter that has just been started may not know of a longer one yet.
+        // Uses the initial timeout, because a restarted voter may not know of a longer one yet.
         return now < start + shortest.electionTimeout - configuration.leaseMargin
     }
 

@@ -1,8 +1,8 @@
 internal import ClusterModel
 
-/// The way out: what the shell must do, and what it says about it.
+/// The output of a node, and the caller's acknowledgements.
 extension RaftNode {
-    /// What is to be done now; nil when there is nothing.
+    /// The pending work; nil if there is none.
     package mutating func ready() -> Ready? {
         if isLeader { flushAppends() }
         var ready = Ready(number: lastReadyNumber + 1)
@@ -12,8 +12,8 @@ extension RaftNode {
         // The commit index alone is no reason to write: after a restart the leader tells it again.
         if isPromise || ((ready.snapshot != nil || !ready.entries.isEmpty) && hardState != handedHardState) {
             ready.hardState = hardState
-            // No further than the disk has the log already: this write may tear after its first record, and then what
-            // lies beyond is what it was to replace.
+            // Stores no commit index beyond the durable log. After a torn write it would otherwise commit the old
+            // entries that this write was to replace.
             ready.hardState?.commit = min(hardState.commit, log.persisted)
             handedHardState = hardState
         }
@@ -42,7 +42,7 @@ extension RaftNode {
         return entries
     }
 
-    /// Takes note that everything of the `Ready` of this number, and of those before, is on disk and synced.
+    /// Records that everything of the `Ready` of this number, and of those before, is on disk and synced.
     ///
     /// Not to be called when a disk fails to sync: then nothing is known of what it holds, and the member must end and
     /// start again.
@@ -57,7 +57,7 @@ extension RaftNode {
         if isLeader { advanceLeaderCommit() }
     }
 
-    /// Takes note that the state machine has taken the snapshot or the committed entries up to here.
+    /// Records that the state machine has taken the snapshot or the committed entries up to here.
     ///
     /// - Precondition: they were handed out.
     package mutating func applied(through index: LogIndex) {

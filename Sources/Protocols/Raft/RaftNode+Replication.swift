@@ -1,15 +1,15 @@
 package import ClusterModel
 
-/// The sending half of replication: what is on the way to each follower (Raft, section 5.3; thesis, section 10.2).
+/// The sending half of replication: what is in flight to each follower (Raft, section 5.3; thesis, section 10.2).
 extension RaftNode {
-    /// Sends everybody what there is to send and what the windows allow.
+    /// Sends each follower the pending entries that its window allows.
     ///
     /// Called once per `Ready`, so that everything proposed since the last one travels in one append.
     mutating func flushAppends() {
         wakeForWork()
         if asLeader.needsRound {
             beginRound()
-            // Who has no vote has no say in it.
+            // Only voters can confirm a read.
             for position in asLeader.progress.indices where asLeader.progress[position].isVoter {
                 let receiver = asLeader.progress[position].id
                 let commit = min(commitIndex, asLeader.progress[position].match)
@@ -19,7 +19,7 @@ extension RaftNode {
         let touched = asLeader.touched
         asLeader.touched.removeAll(keepingCapacity: true)
         if let flushed = asLeader.flushed, flushed == (log.lastIndex, commitIndex) {
-            // An acknowledgement of one member is no reason to look at a thousand others.
+            // Visits only the members that have replied, because there may be a thousand learners.
             for id in touched { if let position = asLeader.position(of: id) { replicate(to: position) } }
         } else {
             asLeader.flushed = (log.lastIndex, commitIndex)
@@ -48,7 +48,7 @@ extension RaftNode {
         }
     }
 
-    /// Tells a member at once what of its log is committed; with no entry to send, nothing has to be answered.
+    /// Sends a member its new commit index in a heartbeat that needs no reply.
     private mutating func tellCommit(at position: Int) {
         let progress = asLeader.progress[position]
         let commit = min(commitIndex, progress.match)
@@ -96,8 +96,8 @@ asLeader.lastBatchEnd = log.lastIndex
 
     /// Appends proposals to the log when this member leads (Raft, section 5.3).
     ///
-    /// They are committed together with whatever `committed` will hold at the returned places in the returned term;
-    /// when an entry of another term appears there, they are lost.
+    /// A proposal has succeeded when `Ready.committed` has its index with the returned term. If an entry of another
+    /// term appears there, the proposal is lost.
     ///
     /// - Throws: when nothing was appended; either all are taken or none.
     package mutating func propose(
@@ -144,15 +144,15 @@ asLeader.lastBatchEnd = log.lastIndex
 
 /// What became of proposals.
 package enum ProposalReceipt: Sendable, Equatable {
-    /// They stand in the log at these places, in this term.
+    /// The proposals were appended at these indexes in this term.
     case appended(term: Term, Range<LogIndex>)
-    /// They were sent on, without a promise.
+    /// The proposals were forwarded to the leader, and may be lost.
     case forwarded(to: RaftMemberID)
 }
 
 /// Why proposals are refused.
 package enum ProposalError: Error, Sendable, Equatable, CustomStringConvertible {
-    /// Only the leader appends; it may be this one.
+    /// This member is not the leader; the payload names the leader if it is known.
     case notLeader(RaftMemberID?)
     /// Leadership is being handed over; the next leader takes proposals in a moment.
     case transferring

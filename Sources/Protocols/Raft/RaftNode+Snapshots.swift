@@ -13,7 +13,7 @@ extension RaftNode {
 
     // MARK: On the member that has it
 
-    /// What a snapshot of the state after `index` must say about itself.
+    /// The metadata for a snapshot of the state at `index`.
     ///
     /// - Returns: nil when that entry has not been applied, or is older than the newest snapshot.
     package func snapshotMetadata(at index: LogIndex) -> SnapshotMetadata? {
@@ -39,7 +39,7 @@ extension RaftNode {
         return log.offset
     }
 
-    /// How far the log may go, for the sake of followers.
+    /// The last entry that can be compacted without hurting followers.
     private func lastForgettable(keeping byteCount: Int) -> LogIndex {
         var kept = 0
         var index = log.lastIndex
@@ -58,7 +58,7 @@ extension RaftNode {
         return index
     }
 
-    /// Whether a member was heard from lately, by the pace at which it is spoken to.
+    /// Whether a member has replied recently, relative to its heartbeat interval.
     func isAlive(_ progress: Progress) -> Bool {
         let silenceLimit = configuration.electionTimeout + (asLeader.quiescence.isQuiescent ? configuration.quiescenceSlack : .zero)
         return progress.heardUntil
@@ -67,7 +67,7 @@ extension RaftNode {
     }
 
     mutating func beginSnapshot(to position: Int) {
-        // Not to a member that is away: it would have to be sent again.
+        // Skips an unreachable member, to which the snapshot would have to be sent again.
         let progress = asLeader.progress[position]
         guard isAlive(progress) else { return }
         if !progress.isVoter {

@@ -1,14 +1,14 @@
 package import ClusterModel
 
-/// What a member can say about the group, for people and for decisions above the log.
+/// The status of the group, for display and for the layers above Raft.
 extension RaftNode {
     /// When a leader with a quorum was last known to exist; nil when that was never so since the start.
     ///
-    /// For a leader: when a quorum last answered. For others: when its word last came, which may be one election
-    /// timeout older than its quorum.
+    /// On the leader, this is the last reply of a quorum. On others it is the leader's last message, whose quorum may
+    /// be one election timeout older.
     package var lastLeaderContact: Instant? { isLeader ? quorumContact : leaderContact }
 
-    /// From when on the leader's silence counts: that, or the end of a pause that this member announced to it.
+    /// The start of the leader's silence: the last contact, or the end of a pause that this member announced.
     package var leaderHeardUntil: Instant? { lastLeaderContact.map { max($0, pauseEnd ?? $0) } }
 
     /// The term of an entry; nil when the log does not hold it.
@@ -37,7 +37,7 @@ package struct PeerStatus: Sendable, Equatable {
     package var match: LogIndex
     /// When it last answered; when it became a member or this leader's term began, if it has not since.
     package var contact: ContinuousClock.Instant
-    /// From when on its silence counts: that, or the end of a pause that it announced at rest.
+    /// The start of its silence: the last contact, or the end of a pause that it announced.
     package var heardUntil: ContinuousClock.Instant
     /// Whether it is being sent a snapshot.
     package var receivesSnapshot: Bool

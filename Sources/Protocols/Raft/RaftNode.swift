@@ -3,13 +3,13 @@ package import ClusterModel
 /// One member of a Raft group: elections, the replicated log, snapshots, membership (Ongaro and Ousterhout, "In search
 /// of an understandable consensus algorithm", 2014; Ongaro, "Consensus: bridging theory and practice", 2014).
 ///
-/// It has no clock, no disk and no network. A shell calls its verbs, carries out what `ready()` returns, and calls
-/// `tick` at `deadline`. The contract is on `Ready`.
+/// It has no clock, disk or network. Its caller, the shell, passes it events, carries out what `ready()` returns, and
+/// calls `tick` at `deadline`. `Ready` describes the contract.
 package struct RaftNode: Sendable {
     /// A moment of a clock that only goes forward, given with each call; Raft reads no clock itself.
     package typealias Instant = ContinuousClock.Instant
 
-    /// What this member is now, with what only that state needs.
+    /// The member's role, with the data of that role.
     enum State: Sendable {
         case follower(leader: RaftMemberID?)
         /// Collects votes; of the kind `.preVote` in the term before the one that it would begin.
@@ -18,16 +18,15 @@ package struct RaftNode: Sendable {
     }
 
     package let id: RaftMemberID
-    /// As ``stretch(waiting:leading:)`` has made it.
+    /// The current configuration, including the changes of ``stretch(waiting:leading:)``.
     package private(set) var configuration: RaftConfiguration
-    /// As it was given at the start: what every member keeps to at least, whatever it has applied or forgotten.
+    /// The initial configuration, whose timeouts every member observes at least, even after a restart.
     let shortest: RaftConfiguration
-    /// Whether this member holds back for one to whom it has given a pre-vote.
+    /// Whether this member delays its own campaign after it grants a pre-vote.
     ///
-    /// Between sites a round trip is a good part of the election timeout, so two often stand at once and split the
-    /// vote.
+    /// Between sites a round trip is a large part of the election timeout, so split votes would be frequent.
     package var defersToOtherCandidates = false
-    /// Whether all members understand a heartbeat of rest, so that a leader may send them.
+    /// Whether all members understand quiescent heartbeats.
     package var mayQuiesce = false
     var state = State.follower(leader: nil)
     var hardState: HardState
@@ -44,11 +43,11 @@ package struct RaftNode: Sendable {
     var electionDeadline: Instant
     /// When a leader was last heard of; a restarted member supposes that it was just now.
     var leaderContact: Instant?
-    /// Whether the leader's last word was that it rests.
+    /// Whether the leader's last message was a quiescent heartbeat.
     var isLeaderQuiescent = false
     /// The end of the pause that this learner last announced to its leader.
     var pauseEnd: Instant?
-    /// The latest term that began because a leader asked for it; only voters hear of that.
+    /// The latest term that began with a leadership transfer; only voters know it.
     package internal(set) var handedOverTerm: Term?
 
     // What was handed to the shell, and what the shell said about it.
@@ -106,7 +105,7 @@ package struct RaftNode: Sendable {
         guard appliedIndex <= log.lastIndex else {
             throw .appliedBeyondLog(applied: appliedIndex, last: log.lastIndex)
         }
-        // The stored commit index is a hint that may have been stored before the entries it speaks of.
+        // The stored commit index may be ahead of the stored entries.
         hardState.commit = min(max(hardState.commit, appliedIndex), log.lastIndex)
         handedHardState = hardState
         persistedTerm = hardState.term
@@ -114,7 +113,7 @@ package struct RaftNode: Sendable {
         generator = SeededGenerator(seed: seed)
         self.now = now
         electionDeadline = now
-        // It may have promised a leader a moment ago to elect nobody else; after a lease's time it is free of that.
+        // A leader's lease may rely on this member's last reply, so it grants no vote for one election timeout.
         leaderContact = hardState.term == .zero ? nil : now
         if !isSoleVoter { restartElectionTimer() }
     }
@@ -183,7 +182,7 @@ extension RaftNode {
         return earliest
     }
 
-    /// Whether nobody else has a say, now and before, so that no election need be waited for.
+    /// Whether this member is the only voter of a committed membership, and so can campaign at once.
     var isSoleVoter: Bool { membership.voters == [id] && !membership.isJoint && isMembershipCommitted }
 
     /// Whether this member may be elected.
@@ -196,7 +195,7 @@ extension RaftNode {
         return memberships[memberships.count - 2].membership.isVoter(id)
     }
 
-    /// Whether the disk has kept silent for so long that this member can do nothing for the others.
+    /// Whether a write has exceeded `persistTimeout`.
     var isDiskStalled: Bool {
         guard let oldest = beingPersisted.first else { return false }
         // Nobody can take over from the only voter, so it waits out a busy disk. It still gives up on a hung one.
@@ -208,7 +207,7 @@ extension RaftNode {
 // MARK: Inputs
 
 extension RaftNode {
-    /// Takes note of the time and does what is due.
+    /// Advances the time, and fires the timers that are due.
     ///
     /// - Parameter now: read after everything that happened before this call, or a lease could be thought longer than
     ///   it is; a time before the last one counts as the last one.
@@ -219,8 +218,7 @@ extension RaftNode {
         } else if self.now >= electionDeadline {
             restartElectionTimer()
             if !mayCampaign {
-                // Who cannot be elected asks for no votes, but should not name a leader either that it does not hear
-                // any more.
+                // A learner does not campaign, but forgets a leader that has fallen silent.
                 let isHeard = leaderHeardUntil.map { self.now < $0 + configuration.learnerTimeout } ?? false
                 if !isHeard { state = .follower(leader: nil) }
             } else if !isDiskStalled {
@@ -229,7 +227,7 @@ extension RaftNode {
         }
     }
 
-    /// Fits the times to long lines; none becomes shorter than it was given at the start, and the lease stays as it is.
+    /// Lengthens the timeouts for slow links; none falls below its initial value, and the lease is unchanged.
     ///
     /// - Parameters:
     ///   - waiting: this member's election timeout.
@@ -248,11 +246,11 @@ extension RaftNode {
         self.now = max(self.now, now)
         guard message.to == id, message.from != id else { return }
         if case .proposals(let proposals) = message.body {
-            // A courtesy without a promise: who proposed waits for the entry to be applied, or tries again.
+            // Forwarding is best effort: the proposer retries if its entry is not applied.
             if isLeader { _ = try? propose(proposals, now: now) }
             return
         }
-        // Somebody misses the leader.
+        // A vote request means that a member has missed the heartbeats.
         if isLeader, case .voteRequest = message.body { wake() }
         if message.term > term {
             guard followNewerTerm(of: message) else { return }
@@ -314,8 +312,7 @@ extension RaftNode {
         }
     }
 
-    /// Where this leader keeps what it knows about a member; asked apart, so that nothing else holds that when it
-    /// changes.
+    /// A member's index in `progress`; this is a separate function so that no copy of the array outlives it.
     private func leaderPosition(of member: RaftMemberID) -> Int? {
         guard case .leader(let leader) = state else { return nil }
         return leader.position(of: member)
@@ -361,12 +358,12 @@ extension RaftNode {
         electionDeadline = now + timeout + timeout * generator.unit()
     }
 
-    /// Queues a message of the current term, for after what is to be persisted.
+    /// Queues a message that is sent only after the pending writes are durable.
     mutating func send(_ body: Message.Body, to receiver: RaftMemberID, term: Term? = nil) {
         messages.append(Message(from: id, to: receiver, term: term ?? self.term, body: body))
     }
 
-    /// Queues a message of a leader that promises nothing about its disk but its term.
+    /// Queues a leader's message that may be sent at once, provided that its term is durable.
     mutating func sendPrompt(_ body: Message.Body, to receiver: RaftMemberID) {
         // A sole voter leads before its term is on disk; it must not be heard in a term that it could forget.
         guard persistedTerm == term else { return send(body, to: receiver) }

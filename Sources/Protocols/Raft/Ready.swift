@@ -6,20 +6,19 @@
 /// values meanwhile, provided that everything except `prompt` is carried out in the order in which the values came: no
 /// message, no apply and no read before what was to be persisted earlier.
 package struct Ready: Sendable, Equatable {
-    /// Counts the values of one node, from 1; `persisted` takes it back.
+    /// The sequence number from 1, which is passed to `persisted`.
     package var number: UInt64
-    /// Messages of a leader that promise nothing about its own disk: they may leave while it writes (thesis, section
-    /// 10.2.1).
+    /// The leader's messages that may be sent while it writes to its disk (thesis, section 10.2.1).
     package var prompt: [Message] = []
     /// Replaces the stored snapshot and the whole stored log.
     package var snapshot: Snapshot?
     /// Replaces the stored hard state.
     package var hardState: HardState?
-    /// Replace whatever is stored from the first one's index on.
+    /// Entries to store, which replace the stored log from the first one's index on.
     package var entries: [Entry] = []
-    /// Messages that promise what was persisted: votes, acknowledgements, requests for votes.
+    /// Messages that must wait for the writes: votes, acknowledgements and vote requests.
     package var messages: [Message] = []
-    /// Follow the last ones without a gap, or follow `snapshot`; each is handed out once.
+    /// Committed entries to apply; they follow the previous ones or `snapshot`, and each is returned once.
     package var committed: [Entry] = []
     package var reads: [ReadAnswer] = []
 
@@ -29,7 +28,7 @@ package struct Ready: Sendable, Equatable {
 
 /// The answer to `RaftNode.requestRead`.
 package struct ReadAnswer: Sendable, Equatable {
-    /// What the caller named the read.
+    /// The caller's ID for the read.
     package var context: UInt64
     /// Serve the read from a state machine that has applied this entry; nil: leadership was lost, ask the new leader.
     package var index: LogIndex?
@@ -54,7 +53,7 @@ package struct PersistedState: Sendable, Equatable {
         self.entries = entries
     }
 
-    /// The disk of a new member.
+    /// The initial state of a new member.
     ///
     /// - Parameter membership: the same voters on every founding member; empty on a member that joins later, which
     ///   learns from the log who the others are and does not stand for election before.
@@ -64,7 +63,7 @@ package struct PersistedState: Sendable, Equatable {
     }
 }
 
-/// Why a disk cannot be started from: what is on it was not written by a correct shell, or was damaged.
+/// Why a member cannot start from its persisted state.
 package enum RestartError: Error, Sendable, Equatable, CustomStringConvertible {
     /// An entry is missing between the snapshot and the log, or within the log.
     case gap(expected: LogIndex, found: LogIndex)

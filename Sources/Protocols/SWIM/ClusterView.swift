@@ -2,21 +2,21 @@ import ClusterModel
 
 /// A node of the cluster as one agent sees it, over all pools.
 package struct SeenMember: Sendable, Hashable {
-    /// As its own pool sees it.
+    /// The member as its own pool sees it.
     package var member: Member
-    /// The pool that says so.
+    /// The pool that this information comes from.
     package var pool: PoolName
     /// Whether this agent is in that pool.
     package var isDirect: Bool
-    /// Whether somebody of its pool takes part in the common pool: when nobody does, a whole site is cut off, and what
-    /// is known of its members is old.
+    /// False if no member of its pool is live in the common pool, so that the site is partitioned and the data is
+    /// stale.
     package var isReachable: Bool
 
     /// Whether nothing new should be placed there.
     package var isDoubted: Bool { !isReachable || member.status == .suspect || member.status == .dead }
 }
 
-/// All that one of a node's pools knows.
+/// The view of one of a node's gossip pools.
 package struct PoolSnapshot: Sendable {
     package var pool: PoolName
     package var members: [Member]
@@ -30,11 +30,10 @@ package struct PoolSnapshot: Sendable {
         elsewhere = membership.otherPools.reduce(into: [:]) { $0[$1] = membership.members(of: $1) }
     }
 
-    /// One line for each node that is known in any of an agent's pools, in the order of their keys.
+    /// Merges the views of an agent's pools into one entry per node, sorted by key.
     ///
-    /// Who is in two pools, as gateways are, is what its site's pool says: that one looks from near and often. What an
-    /// agent's own pool says goes before what was carried to it, and where a node has gone counts less than where it
-    /// is.
+    /// A pool that the node has not left wins. Then a site's pool wins over the common one, because it probes more
+    /// often and from nearby. Then the agent's own pool wins over relayed information.
     package static func combined(_ snapshots: [PoolSnapshot]) -> [SeenMember] {
         let home = snapshots.map(\.pool).max() ?? .common
         var best: [MemberKey: SeenMember] = [:]
@@ -64,7 +63,7 @@ package struct PoolSnapshot: Sendable {
 }
 
 extension SeenMember {
-    /// Of two things that are said about a node the one with the higher rank counts.
+    /// The precedence among several entries for one node; the highest wins.
     fileprivate var rank: Int {
         (member.status == .left ? 0 : 4) + (pool == .common ? 0 : 2) + (isDirect ? 1 : 0)
     }

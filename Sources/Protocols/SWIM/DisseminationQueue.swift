@@ -1,10 +1,11 @@
-/// News that waits to be sent, at most one piece per member: a newer one takes the place of the older.
+/// The updates that wait to be gossiped; a newer update about a member replaces the older one.
 ///
-/// What was sent least often goes first (SWIM, section 4.1), and each piece is sent a bounded number of times.
+/// The update that was sent least often goes first (SWIM, section 4.1), and each is sent a limited number of times.
+/// `levels[n]` is the queue of updates that were sent n times.
 package struct DisseminationQueue: Sendable {
     private struct Update: Sendable {
         var bytes: [UInt8]
-        /// Tells an entry of a level from those that were replaced.
+        /// Distinguishes the current entry in `levels` from replaced ones.
         var stamp: UInt64
         var sendCount: Int
     }
@@ -30,7 +31,7 @@ package struct DisseminationQueue: Sendable {
         }
     }
 
-    /// Pieces that do not fit a packet and are passed over before the packet counts as full.
+    /// How many oversized updates are skipped before a packet counts as full.
     private static let misfitLimit = 8
 
     private var updates: [MemberKey: Update] = [:]
@@ -38,20 +39,20 @@ package struct DisseminationQueue: Sendable {
     private var entryCount = 0
     private var stamp: UInt64 = 0
     private let limit: Int
-    /// Pieces that were given up because the queue was full.
+    /// The number of updates that were dropped because the queue was full.
     package private(set) var droppedCount = 0
 
     package init(limit: Int) { self.limit = limit }
 
-    /// Pieces that wait.
+    /// The number of pending updates.
     package var count: Int { updates.count }
     /// Whether nothing waits.
     package var isEmpty: Bool { updates.isEmpty }
 
-    /// Whether news of this member waits.
+    /// Whether an update about this member is pending.
     package func contains(_ key: MemberKey) -> Bool { updates[key] != nil }
 
-    /// Puts a message about a member first in line; what was said of it before is no longer sent.
+    /// Queues an update about a member, replacing any earlier one.
     package mutating func add(_ message: GossipMessage, about key: MemberKey) {
         var bytes: [UInt8] = []
         message.encode(into: &bytes)
@@ -61,7 +62,7 @@ package struct DisseminationQueue: Sendable {
         append(key, stamp: stamp, level: 0)
     }
 
-    /// Forgets news of a member.
+    /// Removes the update about a member.
     package mutating func remove(_ key: MemberKey) { updates[key] = nil }
 
     /// Appends what fits into `packet` until it holds `byteLimit` bytes, least often sent first.
@@ -106,7 +107,7 @@ package struct DisseminationQueue: Sendable {
         while levels.count <= level { levels.append(Level()) }
         levels[level].entries.append((key, stamp))
         entryCount += 1
-        // Entries of replaced news stay where they are; more than three of them per piece are not worth their memory.
+        // Replaced entries are removed lazily, once there are more than three for each pending update.
         guard entryCount > 4 * updates.count + 64 else { return }
         for index in levels.indices {
             levels[index].entries.removeSubrange(..<levels[index].head)
@@ -116,7 +117,7 @@ package struct DisseminationQueue: Sendable {
         entryCount = levels.reduce(0) { $0 + $1.entries.count }
     }
 
-    /// Gives up the piece that was sent most often: most members have heard it.
+    /// Drops the update that was sent most often, which most members already have.
     private mutating func dropOldest() {
         for level in levels.indices.reversed() {
             while let entry = levels[level].pop() {

@@ -286,7 +286,7 @@ extension Span<UInt8> {
         return (key, try readIncarnation(at: &offset))
     }
 
-    /// The last number is refused, so that there is always a higher one to refute with.
+    /// Refuses the maximum, so that a member can always refute with a higher incarnation.
     func readIncarnation(at offset: inout Int) throws(DecodeError) -> MemberIncarnation {
         let number: UInt32 = try readInteger(at: &offset)
         guard number < .max else { throw .invalid(field: "incarnation", value: UInt64(number)) }
@@ -304,7 +304,7 @@ extension Span<UInt8> {
             let high: UInt64 = try readInteger(at: &offset)
             let low: UInt64 = try readInteger(at: &offset)
             endpoint = MemberEndpoint(ipv6High: high, low: low, port: try readInteger(at: &offset))
-            // One address, one spelling: else two views that are equal could differ in their bytes.
+            // Each address must have one encoding, or equal views could have different bytes.
             guard endpoint.ipv4 == nil else { throw .invalid(field: "address family", value: 6) }
         default:
             throw .invalid(field: "address family", value: UInt64(family))

@@ -2,7 +2,7 @@ package import ClusterModel
 
 /// Bounds that are part of the layout in `proto/gossip.md`, the same in every pool.
 package enum GossipLimits {
-    /// What the first byte of every datagram and exchange says.
+    /// The protocol version, which is the first byte of every datagram and exchange.
     package static let version: UInt8 = 1
     /// The longest name of a node, a DNS label.
     package static let nameByteCount = 63
@@ -16,32 +16,30 @@ package enum GossipLimits {
     package static let digestCount = 60
     /// The largest message of a kind that is not known.
     package static let unknownByteCount = 8_192
-    /// Kinds from here on carry their length, so that a member that does not know them passes over them.
+    /// Kinds from here on carry their length, so that a member that does not know them skips them.
     package static let firstSkippableKind: UInt8 = 32
 }
 
-/// One thing that a datagram says.
+/// One message in a gossip datagram.
 package enum GossipMessage: Sendable, Hashable {
     /// Asks `target` for an ack; `target` is the lower half of its key, so that a node that took over an address does
     /// not answer for another.
     case probe(sequence: UInt32, target: UInt32)
     /// Answers a probe, directly or through the member that was asked to try.
     case ack(sequence: UInt32)
-    /// Says that the indirect probe has no answer yet, and so that the way to here works (Lifeguard, section IV-A).
+    /// Reports that an indirect probe has no reply yet, which shows that the helper is reachable (Lifeguard, IV-A).
     case nack(sequence: UInt32)
     /// Asks to probe another member on the sender's behalf (SWIM, section 3.1: ping-req).
     case indirectProbe(sequence: UInt32, target: MemberKey, endpoint: MemberEndpoint)
-    /// A member with where it is and what it says; only the member itself originates one, to introduce itself and to
-    /// refute.
+    /// Announces a member with its address and facts; only the member itself creates one, to join or to refute.
     ///
-    /// With its address also in a refutation: a node that came back elsewhere must not be taken to live at its old
-    /// place.
+    /// A refutation has the address too, because the node may have restarted at another one.
     case alive(GossipEntry)
     /// These members could not reach it; 1 to `GossipLimits.accuserCount` of them.
     case suspect(MemberKey, MemberIncarnation, accusers: [MemberKey])
     /// Nobody could reach it; `accuser` was first to say so.
     case dead(MemberKey, MemberIncarnation, accuser: MemberKey)
-    /// It goes by its own will.
+    /// The member has left voluntarily.
     case left(MemberKey, MemberIncarnation)
     /// A node's new facts.
     case facts(MemberKey, NodeFacts)
@@ -58,11 +56,11 @@ package enum GossipMessage: Sendable, Hashable {
     case poolDigest([PoolFingerprint], isWhole: Bool)
     /// The fingerprints of all 256 parts of what is known of another pool, each cut to 32 bits.
     case poolBuckets(tag: UInt32, [UInt32])
-    /// Something that a newer member says; passed over.
+    /// A message of a newer release, which is skipped.
     case unknown(kind: UInt8, [UInt8])
 }
 
-/// What is said of a member to one who may never have heard of it.
+/// The full description of a member, for receivers that may not know it.
 package struct GossipEntry: Sendable, Hashable {
     /// A DNS label.
     package var node: NodeID
@@ -82,7 +80,7 @@ package struct GossipEntry: Sendable, Hashable {
     }
 }
 
-/// What one member says to another at once.
+/// A gossip datagram with one or more messages.
 package struct GossipDatagram: Sendable, Hashable {
     package var sender: MemberKey
     /// In the order in which they are to be taken.

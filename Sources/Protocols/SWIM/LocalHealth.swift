@@ -1,7 +1,7 @@
-/// How well this node itself does: Lifeguard's local health multiplier (Lifeguard, section IV-A).
+/// Lifeguard's local health multiplier (Lifeguard, section IV-A).
 ///
-/// A node that is slow gets its answers late and takes others for dead. What tells it that the fault may be its own
-/// raises the score; a higher score makes it probe less often and wait longer.
+/// A slow node processes replies late, and would declare healthy members dead. Signs of its own slowness raise the
+/// score, which makes it probe less often and wait longer.
 package struct LocalHealth: Sendable, Equatable {
     /// From 0, healthy, to `limit`.
     package private(set) var score = 0
@@ -13,7 +13,7 @@ package struct LocalHealth: Sendable, Equatable {
     /// What intervals and timeouts are multiplied with: score + 1.
     package var multiplier: Int { score + 1 }
 
-    /// What is evidence of one's own health.
+    /// An event that changes the score.
     package enum Evidence: Sendable, Equatable {
         /// A probe was answered in time: -1.
         case probeSucceeded
@@ -23,7 +23,7 @@ package struct LocalHealth: Sendable, Equatable {
         case probeFailed(helpers: Int, nacks: Int)
         /// Somebody suspected this node, which had to refute it: +1.
         case refutedSuspicion
-        /// The node was not run when it should have been: +1.
+        /// The process was stalled: +1.
         case stoodStill
     }
 

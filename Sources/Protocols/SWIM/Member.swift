@@ -7,10 +7,10 @@ package enum MemberStatus: UInt8, Sendable, CaseIterable, CustomStringConvertibl
     case suspect = 2
     /// Nobody could reach it for the length of a suspicion; comes back only with a higher incarnation.
     case dead = 3
-    /// It said that it goes; comes back only with a higher incarnation.
+    /// It left voluntarily, and comes back only with a higher incarnation.
     case left = 4
 
-    /// Whether it takes part: it is probed, gets news and counts.
+    /// Whether the member is probed, receives gossip and is counted.
     package var isLive: Bool { self == .alive || self == .suspect }
 
     package var description: String {
@@ -23,7 +23,7 @@ package enum MemberStatus: UInt8, Sendable, CaseIterable, CustomStringConvertibl
     }
 }
 
-/// What a node tells all others about itself, as bytes whose meaning is the agent's.
+/// The metadata that a node gossips about itself, as bytes that only the agent interprets.
 package struct NodeFacts: Hashable, Sendable {
     /// Raised by the node with every change; 0 before it said anything.
     package var version: UInt32
@@ -35,7 +35,7 @@ package struct NodeFacts: Hashable, Sendable {
         self.bytes = bytes
     }
 
-    /// Nothing said yet.
+    /// The facts of a node that has published none.
     package static let none = NodeFacts(version: 0, bytes: [])
 }
 
@@ -67,7 +67,8 @@ package struct Member: Hashable, Sendable {
 
     /// What anti-entropy compares: two views are equal when their live members, incarnations and versions of facts are.
     ///
-    /// Without the dead, which nodes forget at different moments, and without suspicion, which passes.
+    /// Dead members are excluded because nodes forget them at different times, and suspicions because they are
+    /// temporary.
     var fingerprint: UInt64 {
         guard status.isLive else { return 0 }
         return mixed(key.rawValue ^ mixed(UInt64(incarnation.rawValue) << 32 | UInt64(facts.version)))

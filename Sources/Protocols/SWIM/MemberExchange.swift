@@ -1,21 +1,21 @@
 package import WireFormat
 
-/// Which of the 256 parts of the view are meant.
+/// A subset of the 256 buckets of the member table.
 package struct BucketSet: Sendable, Hashable {
     private var words: [UInt64]
 
     private init(words: [UInt64]) { self.words = words }
 
-    /// No part.
+    /// The empty set.
     package static let none = BucketSet(words: [0, 0, 0, 0])
     /// The whole view.
     package static let all = BucketSet(words: [.max, .max, .max, .max])
 
-    /// Adds a part, 0 to 255.
+    /// Adds a bucket, 0 to 255.
     package mutating func insert(_ bucket: Int) { words[bucket >> 6] |= 1 << UInt64(bucket & 63) }
-    /// Whether the part is meant.
+    /// Whether the set contains a bucket.
     package func contains(_ bucket: Int) -> Bool { words[bucket >> 6] & 1 << UInt64(bucket & 63) != 0 }
-    /// Whether no part is meant.
+    /// Whether the set is empty.
     package var isEmpty: Bool { words.allSatisfy { $0 == 0 } }
 
     fileprivate func encode(into bytes: inout [UInt8]) {
@@ -29,12 +29,12 @@ package struct BucketSet: Sendable, Hashable {
     }
 }
 
-/// What two members tell each other over a stream when their views differ, and what a joining member asks its seed.
+/// A push-pull exchange over a stream, used when views differ and when a member joins.
 ///
 /// The request holds the asker's entries of the buckets that differ, the answer those of the answerer that are newer or
 /// unknown to the asker.
 package struct MemberExchange: Sendable, Hashable {
-    /// Whose turn it is.
+    /// Whether the exchange is a request or a reply.
     package enum Part: UInt8, Sendable {
         case request = 1
         case answer = 2
@@ -49,7 +49,7 @@ package struct MemberExchange: Sendable, Hashable {
     package struct Entry: Sendable, Hashable {
         package var member: GossipEntry
         package var status: MemberStatus
-        /// For the dead and those who left: since how many seconds, so that all forget them at about the same time.
+        /// The seconds since the member died or left, so that all nodes forget it at about the same time.
         package var ageSeconds: UInt32
 
         package init(_ member: GossipEntry, status: MemberStatus, ageSeconds: UInt32 = 0) {

@@ -32,15 +32,15 @@ func mixed(_ value: UInt64) -> UInt64 {
 
 /// The number that only a member itself raises, to refute what others say about it (SWIM, section 4.2).
 ///
-/// A process starts with one that is above those of its earlier lives: seconds of wall time will do. Should the cluster
-/// remember a higher one, the member passes it while joining.
+/// A process should start above the incarnations of its earlier runs, for example with the Unix time. If the cluster
+/// remembers a higher one, the member exceeds it while joining.
 package struct MemberIncarnation: RawRepresentable, Hashable, Comparable, Sendable, CustomStringConvertible {
     package let rawValue: UInt32
     package init(rawValue: UInt32) { self.rawValue = rawValue }
     package static func < (left: Self, right: Self) -> Bool { left.rawValue < right.rawValue }
     package var description: String { String(rawValue) }
 
-    /// The next one; the last one stays, because a message from outside must never trap.
+    /// The next incarnation; it saturates, because a received message must never cause a trap.
     var next: MemberIncarnation { MemberIncarnation(rawValue: rawValue == .max ? .max : rawValue + 1) }
 }
 

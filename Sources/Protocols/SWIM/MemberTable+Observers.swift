@@ -1,8 +1,8 @@
-/// Who observes whom.
+/// Assigns observers to members.
 ///
-/// The ring of keys is the same for all who know the same members, so nobody has to say whom he observes: each member
-/// watches those that stand just before it. One ring suffices where Rapid takes one per observer, because a key is a
-/// hash: neighbours in the ring have nothing in common that could make them fail together.
+/// Each member probes its predecessors in the ring of keys. Equal views give equal rings, so this needs no
+/// coordination. Rapid uses one ring per observer, but one is enough here: keys are hashes, so neighbours are unlikely
+/// to fail together.
 extension MemberTable {
     /// Steps that a walk takes at most, so that a ring full of dead members costs no more than this.
     private static let walkLimit = 256

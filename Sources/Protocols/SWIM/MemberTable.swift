@@ -26,7 +26,7 @@ package struct MemberTable: Sendable {
     private(set) var buckets = [UInt64](repeating: 0, count: bucketCount)
     /// The exclusive or of all buckets.
     private(set) var root: UInt64 = 0
-    /// Members that came or changed since this was emptied; nil when nobody wants to know.
+    /// The members that changed since this set was cleared; nil if changes are not tracked.
     var changes: Set<MemberKey>?
 
     /// An empty table.
@@ -98,7 +98,7 @@ package struct MemberTable: Sendable {
     /// Forgets a member.
     mutating func remove(_ key: MemberKey) {
         guard let slot = slots[key] else { return }
-        // Takes it out of what is counted of the living and the dead.
+        // Removes the member from the live and dead counts.
         update(key) { $0.status = .left }
         Self.remove(key, from: &leftKeys)
         slots[key] = nil

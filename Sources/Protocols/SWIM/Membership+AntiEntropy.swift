@@ -10,12 +10,12 @@ struct Exchange: Sendable {
     var tag: UInt32?
 }
 
-/// What gossip missed is found by comparing fingerprints, and repaired over a stream.
+/// Anti-entropy: members compare fingerprints of their views, and repair differences over a stream.
 ///
 /// SWIM has nothing of the kind, and memberlist sends the whole table both ways. Here equal views cost two small
 /// datagrams; views that differ cost one of a kilobyte and the entries of those 256ths of the key space that differ.
 extension Membership {
-    /// Comparisons in a row that find no difference before the slow pace is taken up again.
+    /// The number of consecutive equal comparisons after which the slow interval applies again.
     private static let settledCount = 3
 
     // MARK: Comparing
@@ -25,7 +25,7 @@ extension Membership {
         let isSettled = equalViewsInRow >= Self.settledCount
         let period = isSettled ? timings.antiEntropyPeriod : timings.settlingPeriod
         after(period / 2 + random(period), .compareViews(generation: generation))
-        // While news is under way views differ for a moment; that need not be found out.
+        // Views are expected to differ while updates are spreading, so the comparison is deferred.
         if !memberNews.isEmpty || !factNews.isEmpty, deferredComparisons < 3 {
             deferredComparisons += 1
             return
@@ -56,7 +56,7 @@ extension Membership {
         settle()
     }
 
-    /// Takes up the fast pace.
+    /// Switches to the fast comparison interval.
     mutating func settle() {
         equalViewsInRow = 0
         compareGeneration &+= 1
@@ -105,7 +105,7 @@ extension Membership {
         )
     }
 
-    /// This node first, then its entries of these buckets that tell the other side something.
+    /// This node's entry, followed by the entries of these buckets that are new to the peer.
     private func entries(
         in buckets: BucketSet,
         unknownTo peer: [MemberKey: MemberExchange.Entry]
@@ -195,17 +195,17 @@ extension Membership {
         for entry in exchange.entries {
             let target = MemberKey(entry.member.node)
             switch entry.status {
-            // A suspicion passes or becomes a verdict where it began; it is not carried on by this way.
+            // Exchanges do not spread suspicions; the members that raised them resolve them.
             case .alive, .suspect: hearAlive(entry.member, isNews: isNews)
             case .dead, .left: mergeEnded(entry, key: target, from: exchange.sender)
             }
         }
     }
 
-    /// Somebody holds a member for dead or gone.
+    /// Merges a peer's entry for a member that it considers dead or left.
     ///
-    /// That the view of one other member says so is no verdict: after a healed partition half of it would be wrong. It
-    /// is a suspicion with enough confirmations, which the member can refute.
+    /// One peer's view is not trusted, because after a partition each side considers the other dead. The death becomes
+    /// a confirmed suspicion, which the member can refute.
     private mutating func mergeEnded(_ entry: MemberExchange.Entry, key target: MemberKey, from sender: MemberKey) {
         let incarnation = entry.member.incarnation
         if target == key { return hearAccusation(incarnation) }
@@ -219,12 +219,11 @@ extension Membership {
         }
     }
 
-    /// Keeps the death of a member that was never known here, so that its old introductions do not bring it back.
+    /// Stores a tombstone for an unknown member, so that old `alive` messages cannot revive it.
     private mutating func remember(_ entry: MemberExchange.Entry) {
         let age = Int64(entry.ageSeconds) * 1_000_000_000
         let rest = configuration.deadRetention.wholeNanoseconds - age
-        // What is to be forgotten soon is not worth a place, and would wander on for ever between those who just forgot
-        // it.
+        // Skips old tombstones, which would otherwise circulate for ever among nodes that have just dropped them.
         guard rest > configuration.deadRetention.wholeNanoseconds / 2, members.count < configuration.memberLimit
         else { return }
         var member = Member(
@@ -247,7 +246,7 @@ extension Membership {
         after(timings.reconnectPeriod / 2 + random(timings.reconnectPeriod), .reconnect)
     }
 
-    /// Tells one of the dead that it is held for dead; if it lives, it refutes that and compares views.
+    /// Contacts a random dead member; if it is alive, it refutes its death and compares views.
     mutating func reconnect() {
         reconnectIsSet = false
         guard state != .left, state != .leaving, !members.deadKeys.isEmpty else { return }

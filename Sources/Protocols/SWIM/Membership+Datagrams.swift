@@ -1,13 +1,13 @@
-/// What goes out and what comes in.
+/// Receiving and sending datagrams.
 extension Membership {
-    /// What is said in return to one datagram.
+    /// The reply that is collected while one datagram is processed.
     struct Reply {
         let source: MemberEndpoint
         let sender: MemberKey
         var messages: [GossipMessage] = []
         /// Whether the sender believes something false about this node.
         var mustRefute = false
-        /// Whether the sender asked for something, and so shows that it takes itself for a member.
+        /// Whether the sender made a request, and so considers itself a member.
         var sawRequest = false
     }
 
@@ -57,10 +57,10 @@ extension Membership {
         }
     }
 
-    /// Sends what is to be said, and with it what the sender must know first.
+    /// Sends the reply, with any refutation and accusation.
     ///
-    /// A sender that this node holds for suspect, dead or gone is told so (the buddy system of Lifeguard, section IV-C,
-    /// in both directions): it may not have heard, and only it can refute.
+    /// A sender that this node considers suspect, dead or left is told so, because only it can refute that. This is
+    /// Lifeguard's buddy system (section IV-C), applied in both directions.
     mutating func answer(_ reply: inout Reply) {
         if reply.mustRefute, state != .leaving, state != .left {
             reply.messages.insert(.alive(refutation), at: 0)
@@ -72,13 +72,13 @@ extension Membership {
         send(reply.messages, to: reply.source)
     }
 
-    /// This node as it is, without its facts, which the receiver has or will miss when views are compared.
+    /// This node's entry without its facts, which anti-entropy delivers if the receiver lacks them.
     private var refutation: GossipEntry {
         let own = own
         return GossipEntry(node: own.node, endpoint: own.endpoint, incarnation: own.incarnation)
     }
 
-    /// What is held against a member, in the words in which it can refute it.
+    /// The message that declares a member suspect, dead or left; nil if it is alive.
     func accusation(of key: MemberKey) -> GossipMessage? {
         guard let member = members[key] else { return nil }
         return switch member.status {
@@ -89,7 +89,7 @@ extension Membership {
         }
     }
 
-    /// Sends messages, and news in the room that is left.
+    /// Sends messages, and piggybacks updates in the remaining space.
     mutating func send(_ messages: [GossipMessage], to endpoint: MemberEndpoint) {
         var bytes = GossipDatagram.header(sender: key)
         for message in messages { message.encode(into: &bytes) }
@@ -97,14 +97,14 @@ extension Membership {
         emit(bytes, to: endpoint)
     }
 
-    /// Sends a message about other pools, with nothing beside it: who knows of no pools drops the whole datagram.
+    /// Sends a message about other pools in its own datagram, because older releases drop the whole datagram.
     mutating func sendAlone(_ message: GossipMessage, to endpoint: MemberEndpoint) {
         emit(GossipDatagram(sender: key, messages: [message]).encoded(), to: endpoint)
     }
 
-    /// Adds news up to the datagram's limit (SWIM, section 4.1: piggybacking).
+    /// Piggybacks updates up to the datagram's limit (SWIM, section 4.1).
     ///
-    /// Where both wait, a quarter of the room is kept for facts, so that a wave of joins does not silence them.
+    /// A quarter of the space is reserved for pending facts, so that a wave of joins cannot starve them.
     @discardableResult
     mutating func fill(_ bytes: inout [UInt8]) -> Int {
         guard !memberNews.isEmpty || !factNews.isEmpty else { return 0 }
@@ -122,8 +122,7 @@ extension Membership {
         effects.append(.send(bytes, to: endpoint))
     }
 
-    /// From the size of the pool now and not when the news came: early news of a growing pool would otherwise stop too
-    /// soon.
+    /// How often an update is sent; it uses the current pool size, so that a growing pool's early updates last.
     var transmitLimit: Int {
         Scaling.transmitLimit(
             memberCount: members.liveCount,
@@ -134,7 +133,7 @@ extension Membership {
 
     // MARK: Gossip
 
-    /// Puts news in line and sees to it that it goes out soon.
+    /// Queues an update and schedules a gossip round.
     mutating func spread(_ message: GossipMessage, about key: MemberKey) {
         switch message {
         case .facts: factNews.add(message, about: key)
@@ -147,11 +146,11 @@ extension Membership {
         after(timings.gossipDelay / 2 + random(timings.gossipDelay / 2 + 1), .gossip)
     }
 
-    /// Sends news to a few members drawn at random; silent when there is none.
+    /// Sends the pending updates, if any, to a few random members.
     mutating func gossip() {
         gossipIsDue = false
         var chosen = [key]
-        // Chance alone leaves somebody out once in a hundred times; along the ring a verdict passes everybody.
+        // Random gossip misses a member about once in a hundred times, so a death is also passed along the ring.
         var neighbour = hasNewVerdict ? subjects.compactMap { members[$0] }.first { $0.status == .alive } : nil
         hasNewVerdict = false
         for _ in 0..<configuration.gossipFanout {

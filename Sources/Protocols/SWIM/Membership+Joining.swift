@@ -1,9 +1,9 @@
-/// How a member comes and how it goes.
+/// Joining and leaving a pool.
 extension Membership {
     /// Seeds that are asked at once.
     private static let seedsAtOnce = 3
 
-    /// Looks for a pool at these addresses; this node's own among them is passed over.
+    /// Looks for a pool at these addresses; this node's own among them is skipped.
     ///
     /// Asks up to three seeds at a time over streams and takes the whole view from whoever answers. Reports
     /// `joinSucceeded`, or, after the configured attempts, `joinFailed`. Without any other seed this node is a pool of
@@ -27,7 +27,7 @@ extension Membership {
     mutating func tryToJoin(generation: UInt32) {
         guard generation == joinGeneration, case .joining(let attempt) = state else { return }
         guard attempt < configuration.joinAttemptLimit else {
-            // Who looked for more members of a pool that it is in stays in it.
+            // A node that already has peers stays in its pool.
             state = members.liveCount > 1 ? .running : .idle
             return report(.joinFailed(attempts: attempt))
         }
@@ -56,7 +56,7 @@ extension Membership {
         settle()
     }
 
-    /// Says goodbye to all members; `leaveFinished` is reported when the word is spread or the time for it is over.
+    /// Announces that this node leaves; `leaveFinished` is reported once that has spread or timed out.
     package mutating func leave(now: ContinuousClock.Instant) {
         advance(to: now)
         guard state != .leaving, state != .left else { return }

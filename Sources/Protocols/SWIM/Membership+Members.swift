@@ -1,11 +1,10 @@
 import ClusterModel
 
-/// What members say about themselves: that they are there, and their facts.
+/// Handling `alive` messages and the facts of members.
 extension Membership {
-    /// A member introduces itself, or somebody passes its introduction on.
+    /// Handles an `alive` message.
     ///
-    /// `isNews` says whether others should hear of it from here. Not what a seed told a joining node: that node would
-    /// tell the whole pool to the pool.
+    /// With `isNews` it is gossiped on. That is false for a seed's reply, which the whole pool already knows.
     mutating func hearAlive(_ entry: GossipEntry, isNews: Bool = true) {
         let target = MemberKey(entry.node)
         guard entry.facts.bytes.count <= configuration.factsByteLimit else { return }
@@ -18,8 +17,8 @@ extension Membership {
             return
         }
         if member.endpoint != entry.endpoint, member.status.isLive {
-            // A copy of a node must not push the one out that lives and answers. If that one is gone, its observers
-            // find out in seconds, and then the newcomer, which goes on comparing views, gets in.
+            // A clone must not displace a live member. If that member is gone, its observers notice within seconds, and
+            // the newcomer gets in at a later comparison.
             report(.nameConflict(member, claimant: entry.endpoint))
             return
         }
@@ -51,15 +50,14 @@ extension Membership {
         if isNews { spread(.alive(entry), about: member.key) }
     }
 
-    /// Takes in a member that is not there yet, without telling others.
+    /// Records a member that is not there yet, without telling others.
     mutating func insert(_ member: Member) {
         members.insert(member)
         if let slot = members.slot(of: member.key) { probeOrder.insert(slot, using: &generator) }
         if member.status.isLive { noteRingChange(at: member.key) }
     }
 
-    /// Of a few that left or, if none did, are dead the one that is gone longest; drawn at random, so that a full table
-    /// costs no walk.
+    /// The oldest among a random sample of left, or else dead, members; sampling avoids a scan of the full table.
     private mutating func oldestGone() -> Member? {
         let gone = members.leftKeys.isEmpty ? members.deadKeys : members.leftKeys
         guard !gone.isEmpty else { return nil }
@@ -73,7 +71,7 @@ extension Membership {
         return oldest
     }
 
-    /// Others remember this node from an earlier life, or another node has its name.
+    /// Handles an entry with this node's name, from an earlier run or from a conflicting node.
     private mutating func hearOfSelf(_ entry: GossipEntry) {
         let own = own
         guard state != .leaving, state != .left, entry.node == own.node else { return }
@@ -107,8 +105,7 @@ extension Membership {
 
     /// Tells all members these facts about this node.
     ///
-    /// Facts that come too fast for the size of the pool replace each other here until the time has come: what all
-    /// nodes say must fit what each can hear.
+    /// Publishing is rate-limited by the size of the pool, and newer facts replace pending ones.
     /// - Returns: false, and nothing is changed, if they are larger than `factsByteLimit`.
     @discardableResult
     package mutating func publish(facts: [UInt8], now: ContinuousClock.Instant) -> Bool {
@@ -126,7 +123,7 @@ extension Membership {
         return true
     }
 
-    /// The configured one, longer in pools of more than 100.
+    /// The minimum interval between publications, which grows in pools of more than 100 members.
     var factsPeriod: Int64 {
         configuration.factsPeriod.wholeNanoseconds * Int64(max(100, members.liveCount)) / 100
     }

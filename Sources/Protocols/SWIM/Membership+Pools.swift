@@ -1,16 +1,16 @@
 import ClusterModel
 
-/// What the members of a pool know of other pools.
+/// Bridging: sharing membership between pools.
 ///
-/// Each pool judges its own members. A node that is in two pools carries what changed in one into the other, where it
-/// goes on as news and is compared by fingerprints, as everything is. Claims about a member have an order, so it does
-/// not matter by how many ways they come: the higher incarnation counts, and within one the later status.
+/// Each pool detects the failures of its own members. A node in two pools copies changes from one into the other, where
+/// gossip and anti-entropy spread them. Entries are ordered by incarnation and then by status, so the result does not
+/// depend on their route or order.
 extension Membership {
     /// Comparisons of one other pool that a single fingerprint can lead to.
     private static let differingLimit = 3
     /// Exchanges about other pools at once.
     private static let exchangeLimit = 4
-    /// Changes that are told at once as news; when more come, as when two pools first meet, comparing brings them.
+    /// The most changes that are gossiped at once; larger batches, as when two pools meet, are left to anti-entropy.
     private static let newsLimit = 256
 
     /// Takes up other settings, such as those for wide-area networks after a second site came.
@@ -42,7 +42,7 @@ extension Membership {
     /// Members of other pools that are known, of every status.
     package var elsewhereCount: Int { elsewhere.values.reduce(0) { $0 + $1.count } }
 
-    /// Forgets all other pools but these: they are no more.
+    /// Removes all other pools except these.
     package mutating func keep(pools: Set<PoolName>) {
         elsewhere = elsewhere.filter { pools.contains($0.key) }
         elsewhereChanges = elsewhereChanges.filter { pools.contains($0.key) }
@@ -50,8 +50,7 @@ extension Membership {
 
     // MARK: Between two pools of one node
 
-    /// Whether this node carries what is known here into another pool; from the moment at which it begins to, all of
-    /// it.
+    /// Starts or stops bridging to another pool; at the start, all known members count as changed.
     package mutating func setBridging(_ isBridging: Bool) {
         guard isBridging != self.isBridging else { return }
         self.isBridging = isBridging
@@ -80,7 +79,7 @@ extension Membership {
         return found
     }
 
-    /// Takes what the node's other pool knows, and tells this one.
+    /// Applies entries from the node's other pool, and gossips them in this one.
     package mutating func tell(_ entries: [PoolEntry], now: ContinuousClock.Instant) {
         advance(to: now)
         for entry in entries { hear(entry, isNews: entries.count <= Self.newsLimit, ofSameFacts: false) }
@@ -90,9 +89,8 @@ extension Membership {
 
     /// Takes a claim about a member of another pool.
     ///
-    /// `ofSameFacts` says whether a higher version of facts that say the same counts. Between members it does, so that
-    /// views become equal; from the own other pool it does not, since a load is not told elsewhere and yet raises the
-    /// version.
+    /// `ofSameFacts` accepts a higher version of identical facts. Members of one pool need that for their views to
+    /// converge. A bridge ignores it, because load changes raise the version but are not sent to other pools.
     mutating func hear(_ claim: PoolEntry, isNews: Bool = true, ofSameFacts: Bool = true) {
         guard claim.pool != pool, state != .left else { return }
         let news = claim.entry.member
@@ -158,14 +156,14 @@ extension Membership {
     private mutating func note(_ key: MemberKey, of pool: PoolName, isNews: Bool) {
         if isBridging { elsewhereChanges[pool, default: []].insert(key) }
         guard isNews, let member = elsewhere[pool]?[key] else { return }
-        // One line of news for each member and pool, so both are in its key.
+        // The key combines member and pool, so that each pair has its own pending update.
         spread(
             .poolEntry(PoolEntry(pool: pool, entry: entry(member))),
             about: MemberKey(rawValue: mixed(key.rawValue ^ pool.hash))
         )
     }
 
-    /// Forgets who is dead or gone elsewhere for long enough.
+    /// Removes the expired tombstones of other pools.
     mutating func sweepElsewhere() {
         let retention = configuration.deadRetention.wholeNanoseconds
         for (pool, table) in elsewhere {
@@ -193,7 +191,7 @@ extension Membership {
         )
     }
 
-    /// Says what is known here of a few of the pools of which the sender knows something else.
+    /// Replies with the bucket fingerprints of a few pools on which the sender differs.
     mutating func compare(_ fingerprints: [PoolFingerprint], isWhole: Bool, reply: inout Reply) {
         var differing: [(tag: UInt32, buckets: [UInt64])] = []
         let none = [UInt64](repeating: 0, count: MemberTable.bucketCount)
@@ -210,7 +208,7 @@ extension Membership {
         }
         guard !differing.isEmpty else { return }
         statistics.differences += 1
-        // Another one each time, so that one that cannot be repaired does not keep the others back.
+        // Starts at a random pool, so that one that cannot be repaired does not starve the others.
         let start = Int(random(Int64(differing.count)))
         for offset in 0..<min(differing.count, Self.differingLimit) {
             let (tag, buckets) = differing[(start + offset) % differing.count]

@@ -4,7 +4,7 @@ import ClusterModel
 struct Probe: Sendable {
     let sequence: UInt32
     let target: MemberKey
-    /// Those who were asked to try as well.
+    /// The members that were asked for an indirect probe.
     var helpers: [MemberKey] = []
     var nacks: [MemberKey] = []
 }
@@ -56,7 +56,7 @@ extension Membership {
         alertUntil = clock + Self.alertPeriods * timings.protocolPeriod
     }
 
-    /// Probes one of all members; the nearest subject is probed anyway, and passed over.
+    /// Probes one of all members; the nearest subject is probed anyway, and skipped.
     mutating func probeNextInOrder(repeats: Bool = true) {
         guard state != .left else { return }
         if repeats {
@@ -64,7 +64,7 @@ extension Membership {
             // Without observers the protocol period does this already.
             guard configuration.observerCount > 0 else { return }
         }
-        // A few dead in a row are passed over; more cost a period.
+        // Skips a few dead members; after more, the probe waits for the next period.
         for _ in 0..<min(16, probeOrder.count) {
             guard let slot = probeOrder.next(using: &generator) else { return }
             guard let member = members.member(inSlot: slot), member.status.isLive, member.key != subjects.first
@@ -78,7 +78,7 @@ extension Membership {
         probe(key)
     }
 
-    /// Finds out anew whom this node observes, after `changed` came, went or changed its health.
+    /// Recomputes the observed members after `changed` has joined, left or changed its status.
     mutating func noteRingChange(at changed: MemberKey) {
         guard configuration.observerCount > 0, state != .left else { return }
         // Only what lies between the farthest observed member and this node matters.
@@ -126,7 +126,7 @@ extension Membership {
         send(messages, to: member.endpoint)
     }
 
-    /// No answer in time: others try, a stream tries, and the datagram is sent once more.
+    /// Handles a probe timeout with indirect probes, a stream probe and a second datagram.
     mutating func askOthers(sequence: UInt32) {
         guard let index = probes.firstIndex(where: { $0.sequence == sequence }) else { return }
         guard let target = members[probes[index].target], target.status.isLive else {
@@ -154,7 +154,7 @@ extension Membership {
         after(timings.indirectProbeTimeout * Int64(health.multiplier), .giveUpProbe(sequence: sequence))
     }
 
-    /// Nobody could reach it.
+    /// Suspects the target after all probes have failed.
     mutating func giveUpProbe(sequence: UInt32) {
         guard let index = probes.firstIndex(where: { $0.sequence == sequence }) else { return }
         let probe = probes.remove(at: index)

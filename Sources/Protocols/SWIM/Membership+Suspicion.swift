@@ -1,6 +1,9 @@
 import ClusterModel
 
-/// From the first doubt to the verdict, and back (SWIM, section 4.2; Lifeguard, sections IV-B and IV-C).
+/// Suspicion and refutation (SWIM, section 4.2; Lifeguard, sections IV-B and IV-C).
+///
+/// A failed probe makes a member suspect, and confirmations by other observers shorten the timeout. The member is then
+/// declared dead, unless it has refuted the suspicion with a higher incarnation.
 extension Membership {
     /// Reminders within the shortest suspicion; later ones come ever more rarely.
     private static let remindersInMinimum: Int64 = 8
@@ -8,7 +11,7 @@ extension Membership {
 
     // MARK: Suspecting
 
-    /// This node could not reach the member.
+    /// Suspects a member that this node could not reach.
     mutating func accuse(_ target: MemberKey) {
         guard let member = members[target], member.status.isLive else { return }
         let isNew = suspicions[target]?.isOurs != true
@@ -17,7 +20,7 @@ extension Membership {
         suspicions[target]?.isOurs = true
         scheduleEnd(of: target)
         if let stamp = suspicions[target]?.stamp { remindSuspect(target, stamp: stamp) }
-        // The other observers need not wait for gossip: with their word the suspicion is as short as it may be.
+        // Tells the other observers directly, so that their confirmations shorten the suspicion sooner.
         guard let message = accusation(of: target) else { return }
         for observer in members.observers(of: target, count: configuration.observerCount) where observer.key != key {
             send([message], to: observer.endpoint)
@@ -58,18 +61,17 @@ extension Membership {
         if let accusation = accusation(of: target) { spread(accusation, about: target) }
     }
 
-    /// Sets the timer for the end as it is now; earlier timers find that it is not over yet, or that it is.
+    /// Schedules the current end of a suspicion; outdated timers are harmless, because each checks the time again.
     private mutating func scheduleEnd(of target: MemberKey) {
         guard let suspicion = suspicions[target] else { return }
         timers.add(.suspicionEnds(target, stamp: suspicion.stamp), at: max(clock, end(of: suspicion)))
     }
 
-    /// When a suspicion becomes a verdict.
+    /// The time at which a suspect is declared dead.
     ///
-    /// Two things differ from Lifeguard. A node of poor local health whose word stands alone waits longer: the longest
-    /// suspicion grows with its multiplier, while others' confirmations shorten it as ever. And a node that only heard
-    /// of the suspicion leaves the verdict to those who could not reach the member: they hear the refutation first. It
-    /// speaks itself only if they have fallen silent, after the time that news needs to reach everybody.
+    /// This differs from Lifeguard in two ways. The maximum timeout grows with the local health multiplier, so an
+    /// unhealthy node waits longer unless others confirm. And a node that only heard of the suspicion adds the time
+    /// that gossip needs, which leaves the decision to the accusers, who hear a refutation first.
     func end(of suspicion: Suspicion) -> Int64 {
         let minimum = suspicionMinimum
         let others = members.liveCount - 2
@@ -126,7 +128,7 @@ extension Membership {
     mutating func hearDeath(of target: MemberKey, _ incarnation: MemberIncarnation, accuser: MemberKey) {
         guard let member = members[target], incarnation >= member.incarnation else { return }
         guard member.status.isLive else {
-            // Died again, and the life between was missed here: only what is above the last one may bring it back.
+            // The member revived and died again unnoticed; only a still higher incarnation may revive it.
             guard incarnation > member.incarnation else { return }
             return members.update(target) { $0.incarnation = incarnation }
         }
@@ -141,13 +143,13 @@ extension Membership {
 
     mutating func hearLeave(of target: MemberKey, _ incarnation: MemberIncarnation, age: Int64 = 0) {
         guard let member = members[target], incarnation >= member.incarnation, member.status != .left else { return }
-        // Who is already held for dead with this very incarnation is gone either way.
+        // A member that is already dead in this incarnation stays dead.
         guard member.status.isLive || incarnation > member.incarnation else { return }
         end(target, incarnation, as: .left, age: age)
         spread(.left(target, incarnation), about: target)
     }
 
-    /// Takes a member out of the living.
+    /// Marks a member as dead or left.
     mutating func end(_ target: MemberKey, _ incarnation: MemberIncarnation, as status: MemberStatus, age: Int64) {
         suspicions[target] = nil
         probes.removeAll { $0.target == target }
@@ -159,7 +161,7 @@ extension Membership {
         scheduleReconnect()
     }
 
-    /// Forgets who is dead or gone for long enough; looks 64 times within the retention.
+    /// Removes expired tombstones; it runs 64 times per retention period.
     mutating func sweep() {
         let retention = configuration.deadRetention.wholeNanoseconds
         after(retention / 64, .sweep)
@@ -193,7 +195,7 @@ extension Membership {
         spread(.alive(GossipEntry(self.own)), about: key)
     }
 
-    /// Holds a member for alive in a higher incarnation.
+    /// Marks a member as alive with a higher incarnation.
     mutating func revive(_ member: Member, _ incarnation: MemberIncarnation) {
         suspicions[member.key] = nil
         let what: MemberChange? =

@@ -1,21 +1,21 @@
 package import ClusterModel
 package import WireFormat
 
-/// One node's part in a pool: who is a member, who lives, and what the nodes say about themselves.
+/// One node's state in a gossip pool: the members, their health and their facts.
 ///
 /// SWIM (Das, Gupta, Motivala, 2002) with Lifeguard (Dadgar, Phillips, Currey, 2018), several fixed observers for each
 /// member, and anti-entropy by fingerprints. Decides only: the shell brings datagrams and answers, calls `tick` at
 /// `deadline`, and carries out the effects after every call. A node that is in two pools has two of these. Equal seeds
 /// and equal calls give equal effects.
 package struct Membership: Sendable {
-    /// Where a member is in its own life.
+    /// The lifecycle state of this node in the pool.
     package enum State: Sendable, Equatable {
-        /// It answers, but has asked nobody yet.
+        /// It replies to others, but has not joined yet.
         case idle
         /// It looks for a seed that answers.
         case joining(attempt: Int)
         case running
-        /// It spreads the word that it goes.
+        /// It is announcing that it leaves.
         case leaving
         /// It has gone; only answers to probes are left.
         case left
@@ -56,9 +56,9 @@ package struct Membership: Sendable {
     package internal(set) var health: LocalHealth
     package internal(set) var statistics = MembershipStatistics()
 
-    /// The instance's own time in nanoseconds: it stands still while the process does.
+    /// The local time in nanoseconds, which does not advance while the process is stalled.
     var clock: Int64 = 0
-    /// How long the process stood still, in all.
+    /// The total time for which the process was stalled.
     var standstill: Int64 = 0
     var timers = TimerQueue<Timer>()
     var generator: SeededGenerator
@@ -78,11 +78,10 @@ package struct Membership: Sendable {
 
     var memberNews: DisseminationQueue
     var factNews: DisseminationQueue
-    /// What members of other pools are said to be; never in one datagram with the rest, so that a member that does not
-    /// know of pools loses nothing else.
+    /// Updates about other pools, which are sent separately because older releases drop such datagrams.
     var poolNews: DisseminationQueue
     var gossipIsDue = false
-    /// Whether a verdict has come since the last round of gossip.
+    /// Whether a member was declared dead since the last gossip round.
     var hasNewVerdict = false
 
     var compareGeneration: UInt32 = 0
@@ -91,7 +90,7 @@ package struct Membership: Sendable {
     var reconnectIsSet = false
     var exchanges: [Exchange] = []
 
-    /// What other pools think of their members.
+    /// The member tables of other pools.
     var elsewhere: [PoolName: MemberTable] = [:]
     var elsewhereChanges: [PoolName: Set<MemberKey>] = [:]
     var isBridging = false
@@ -147,7 +146,7 @@ package struct Membership: Sendable {
         startTimers()
     }
 
-    /// What is to be done now; each effect is handed out once.
+    /// Returns and clears the pending effects.
     package mutating func drainEffects() -> [MembershipEffect] {
         defer { effects.removeAll(keepingCapacity: true) }
         return effects
@@ -170,7 +169,7 @@ package struct Membership: Sendable {
     /// Members of one status, in constant time.
     package func count(of status: MemberStatus) -> Int { members.count(of: status) }
 
-    /// Timers, probes, relays, suspicions and news that wait: what grows under load, and what the bounds hold.
+    /// The number of pending timers, probes, relays, suspicions and updates, all of which are bounded.
     package var pendingCount: Int {
         timers.count + probes.count + relays.count + suspicions.count + memberNews.count + factNews.count
             + poolNews.count
@@ -182,17 +181,17 @@ package struct Membership: Sendable {
     /// All members, in the order of their keys.
     package func allMembers() -> [Member] { members.ring.compactMap { members[$0] } }
 
-    /// Acts on what is due.
+    /// Fires the timers that are due.
     package mutating func tick(now: ContinuousClock.Instant) {
         advance(to: now)
         while let timer = timers.popDue(at: clock) { fire(timer) }
-        // Nearly every probe is answered, and nobody should be woken to see that.
+        // Drops the timeouts of answered probes, to avoid needless wake-ups.
         while case .askOthers(let sequence)? = timers.next, !probes.contains(where: { $0.sequence == sequence }) {
             _ = timers.popDue(at: .max)
         }
     }
 
-    /// Takes a datagram whose seal was good.
+    /// Handles an authenticated datagram.
     ///
     /// Answers go to `source`, where it came from.
     /// - Throws: `DecodeError`, after nothing was changed, for bytes that no correct member writes.
@@ -209,7 +208,7 @@ package struct Membership: Sendable {
         answer(&reply)
     }
 
-    /// Brings the own time up to date; time in which the process was not run does not count.
+    /// Advances the local time, without the time for which the process was stalled.
     ///
     /// A process that was stopped or starved finds its timers long overdue. The answers that it missed meanwhile are
     /// its own fault, so its time stands still from the moment that the first timer should have fired.
@@ -248,7 +247,7 @@ package struct Membership: Sendable {
         }
     }
 
-    /// From the first moment, so that a node that remembers a pool takes part in it at once.
+    /// Starts the timers before any join, so that a node that remembers a pool takes part at once.
     private mutating func startTimers() {
         refreshSubjects()
         timers.add(.observe, at: random(timings.protocolPeriod))

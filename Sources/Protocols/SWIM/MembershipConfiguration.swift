@@ -1,4 +1,4 @@
-/// How one pool of members finds out who lives, and how it tells.
+/// The settings of failure detection and gossip for one pool.
 ///
 /// The same in all members of a pool. `validate` names every value's range.
 package struct MembershipConfiguration: Sendable, Equatable {
@@ -11,15 +11,14 @@ package struct MembershipConfiguration: Sendable, Equatable {
     package var probeTimeout: Duration
     /// How long the others' and the stream's answers may take after that; 50 ms to 60 s.
     package var indirectProbeTimeout: Duration
-    /// Members that are asked to try: the paper's k; 0 to 8.
+    /// The number of indirect probes, the paper's k; 0 to 8.
     package var indirectProbeCount = 3
     /// Members that watch each member; 0 to 8.
     ///
     /// With 0 it is SWIM as published: everybody probes everybody in random order, and suspicions last longer in larger
     /// pools.
     package var observerCount = 3
-    /// How often one of all members is probed beside the observed ones, so that nobody depends on his observers alone;
-    /// 100 ms to 10 min.
+    /// The interval of additional round-robin probes, which cover failed observers; 100 ms to 10 min.
     package var roundRobinPeriod: Duration
     /// Lifeguard's S; 0 (local health plays no part) to 16.
     package var localHealthLimit = 8
@@ -30,22 +29,22 @@ package struct MembershipConfiguration: Sendable, Equatable {
     package var suspicionMultiplier: Double
     /// The longest one, as a multiple of the shortest: Lifeguard's β; 1 to 20.
     package var suspicionMaximumMultiplier = 6.0
-    /// Others that must say the same before a suspicion is as short as it may be: Lifeguard's K; 0 to 7.
+    /// The confirmations that shorten a suspicion to its minimum, Lifeguard's K; 0 to 7.
     package var suspicionConfirmationCount = 2
 
     // MARK: Dissemination
 
-    /// How often a member that has news sends it on; 10 ms to 10 s.
+    /// The gossip interval while updates are pending; 10 ms to 10 s.
     package var gossipPeriod: Duration
-    /// How long news waits for company before it is sent for the first time; at most the gossip period.
+    /// The batching delay before an update is first sent; at most the gossip period.
     package var gossipDelay: Duration
-    /// Members that get it each time; 1 to 8.
+    /// The number of members that receive each gossip round; 1 to 8.
     package var gossipFanout = 3
-    /// λ of the number of times that each member sends a piece of news, see `Scaling.transmitLimit`; 0 to 10.
+    /// λ of the number of times that each member sends an update, see `Scaling.transmitLimit`; 0 to 10.
     package var retransmitMultiplier = 1.0
     /// What is added to λ ln(n + 1); 0 to 10.
     package var retransmitMargin = 4.5
-    /// News of one kind that wait to be sent; 64 to 1,000,000.
+    /// The most pending updates of one kind; 64 to 1,000,000.
     ///
     /// What does not fit is left to anti-entropy.
     package var pendingUpdateLimit = 4_096
@@ -54,10 +53,9 @@ package struct MembershipConfiguration: Sendable, Equatable {
 
     /// How often the view is compared with that of a random member; 1 s to 10 min.
     package var antiEntropyPeriod: Duration
-    /// The same while joining and after a difference was found; at most the former.
+    /// The comparison interval while joining and after a difference; at most `antiEntropyPeriod`.
     package var settlingPeriod: Duration
-    /// How often one of the dead is told that it is held for dead, in case it lives beyond a healed partition; 1 s to
-    /// 10 min.
+    /// How often a dead member is contacted, in case a partition has healed; 1 s to 10 min.
     package var reconnectPeriod: Duration
     /// How long an exchange of entries over a stream may take; 100 ms to 60 s.
     package var exchangeTimeout: Duration = .seconds(10)
@@ -72,24 +70,23 @@ package struct MembershipConfiguration: Sendable, Equatable {
     package var joinBackoff: Duration = .milliseconds(250)
     /// The longest pause between two attempts; at least the first, at most 10 min.
     package var joinBackoffLimit: Duration = .seconds(5)
-    /// How long a leaving member waits for its word to be spread; 100 ms to 60 s.
+    /// How long a leaving member waits for its announcement to spread; 100 ms to 60 s.
     package var leaveTimeout: Duration
     /// How long the dead are remembered; 1 min to 30 days.
     package var deadRetention: Duration = .seconds(24 * 3_600)
 
     // MARK: Bounds
 
-    /// The largest datagram, before it is sealed; 768 to 8,192 bytes.
+    /// The largest datagram, before it is encrypted; 768 to 8,192 bytes.
     ///
     /// 1,200 leaves room within 1,280 bytes, the least that an IPv6 path must carry, for IPv4 and UDP (28) and a seal
     /// of up to 52; over IPv6 for a seal of up to 32.
     package var datagramByteLimit = 1_200
     /// The largest facts of a node; 0 to 512 bytes.
     package var factsByteLimit = 512
-    /// How often a node may change its facts, at most, in a pool of up to 100; in a larger one that much rarer; 10 ms
-    /// to 10 min.
+    /// The minimum interval between changes of a node's facts, scaled up above 100 members; 10 ms to 10 min.
     package var factsPeriod: Duration = .seconds(1)
-    /// Members of every status; 2 to 100,000.
+    /// The most members of any status; 2 to 100,000.
     ///
     /// When more come, those that left or are dead are forgotten first.
     package var memberLimit = 20_000

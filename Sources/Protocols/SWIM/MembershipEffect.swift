@@ -1,15 +1,15 @@
 package import ClusterModel
 
-/// What a membership asks its shell to do, in any order; none of it needs an answer in order to go on.
+/// An action for the caller; effects may be performed in any order, and none blocks the protocol.
 package enum MembershipEffect: Sendable, Equatable {
-    /// Seal the bytes and send them as one datagram. May get lost.
+    /// Encrypt the bytes and send them as one datagram, which may be lost.
     case send([UInt8], to: MemberEndpoint)
     /// Probe over a stream, for nodes whose datagrams are dropped on the way. Call `streamProbeSucceeded` if the node
     /// answers in time.
     case probeStream(UInt32, node: NodeID, endpoint: MemberEndpoint)
     /// Send the request over a stream and bring the answer to `exchangeSucceeded`, or call `exchangeFailed`.
     case exchange(UInt32, request: [UInt8], endpoint: MemberEndpoint)
-    /// Tell whoever wants to know.
+    /// Publish an event.
     case report(MembershipEvent)
 }
 
@@ -23,23 +23,23 @@ package enum MemberChange: Sendable, Hashable {
     case refuted
     /// Nobody could reach it.
     case died
-    /// It went by its own will.
+    /// It left voluntarily.
     case left
     /// It was dead or had left, and is back.
     case returned
     /// It has new facts.
     case factsChanged
-    /// It was dead or gone for so long, or others needed the room so much, that it was forgotten.
+    /// Its tombstone has expired, or was evicted from a full table.
     case forgotten
 }
 
-/// What the agent should know.
+/// An event that the membership reports to the agent.
 package enum MembershipEvent: Sendable, Equatable {
     /// A member after the change.
     case changed(Member, MemberChange)
     /// A member of another pool, after the change that its own pool saw.
     case changedElsewhere(PoolName, Member, MemberChange)
-    /// `claimant` says that it is the node of this name, which lives elsewhere and answers.
+    /// Another address claims the name of a live member.
     case nameConflict(Member, claimant: MemberEndpoint)
     /// A member's key belongs to another name already. It cannot take part under this name.
     case keyConflict(Member, refused: NodeID)
@@ -49,19 +49,19 @@ package enum MembershipEvent: Sendable, Equatable {
     case joinSucceeded(memberCount: Int)
     /// No seed answered in any attempt. `join` may be called again.
     case joinFailed(attempts: Int)
-    /// All that can be done to say goodbye is done.
+    /// The announcement of this node's leave has spread or timed out.
     case leaveFinished
     /// This node was accused and answers with a higher incarnation.
     case refutedAccusation(MemberIncarnation)
-    /// This node was not run for so long; it does not hold that against others.
+    /// This process was stalled for this long, which does not count against other members.
     case stoodStill(Duration)
 }
 
-/// Numbers that only grow, for telemetry.
+/// Monotonic counters for telemetry.
 package struct MembershipStatistics: Sendable, Equatable {
     /// Datagrams that were handed to the shell.
     package var datagramsSent: UInt64 = 0
-    /// Their bytes, before they were sealed.
+    /// Their bytes, before they were encrypted.
     package var bytesSent: UInt64 = 0
     /// Direct probes that were begun.
     package var probes: UInt64 = 0

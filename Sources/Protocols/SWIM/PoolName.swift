@@ -23,7 +23,7 @@ package struct PoolName: Hashable, Comparable, Sendable, CustomStringConvertible
 
     private init() { rawValue = "" }
 
-    /// That of the gateways, and of all whose site has no gateway; in a cluster without gateways that of all.
+    /// The pool of all gateways, and of the nodes whose site has no gateway.
     package static let common = PoolName()
 
     /// Four bytes that stand for the name in datagrams; 0 for the common pool, never 0 for another.
@@ -41,11 +41,10 @@ package struct PoolName: Hashable, Comparable, Sendable, CustomStringConvertible
 
 /// One member as its own pool sees it, on its way through other pools.
 package struct PoolEntry: Sendable, Hashable {
-    /// The pool that judges the member.
+    /// The pool that detects the member's failure.
     package var pool: PoolName
     package var entry: MemberExchange.Entry
 
-    /// Puts it together.
     package init(pool: PoolName, entry: MemberExchange.Entry) {
         self.pool = pool
         self.entry = entry
@@ -59,7 +58,6 @@ package struct PoolFingerprint: Sendable, Hashable {
     /// The exclusive or of the fingerprints of its live members.
     package var root: UInt64
 
-    /// Puts it together.
     package init(tag: UInt32, root: UInt64) {
         self.tag = tag
         self.root = root

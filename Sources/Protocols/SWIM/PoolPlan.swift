@@ -2,10 +2,9 @@ package import ClusterModel
 
 /// Which pools a node takes part in: of its site, of the gateways, or of all.
 ///
-/// A site that has a gateway, in a cluster of more than one site, gossips in a pool of its own, so that what it notices
-/// about its members does not depend on the ways between sites. The common pool holds the gateways of such sites and
-/// everybody else: a cluster without gateways, or of one site, is one pool. Who is in both carries what each knows into
-/// the other. All nodes that have the same list of nodes come to the same plan.
+/// With several sites, each site with a gateway has its own pool, so that its failure detection does not depend on WAN
+/// links. The common pool has those gateways and all remaining nodes. A node in two pools bridges them. The same list
+/// of nodes gives the same plan on every node.
 package struct PoolPlan: Sendable, Equatable {
     /// A node of the cluster; its site and role are those of its certificate.
     package struct Node: Sendable, Hashable {
@@ -14,7 +13,6 @@ package struct PoolPlan: Sendable, Equatable {
         /// Whether its role is `gateway`.
         package var isGateway: Bool
 
-        /// Puts it together.
         package init(node: NodeID, site: SiteID, isGateway: Bool) {
             self.node = node
             self.site = site
@@ -22,7 +20,7 @@ package struct PoolPlan: Sendable, Equatable {
         }
     }
 
-    /// The pool that judges this node.
+    /// The pool that detects this node's failure.
     package let home: PoolName
     /// Whether it is a gateway whose home is not the common pool, and so is in both.
     package let isGateway: Bool
@@ -51,10 +49,9 @@ package struct PoolPlan: Sendable, Equatable {
         commonSpansSites = commonSites.count > 1
     }
 
-    /// Whether this node must stand in for its site's gateways, none of which lives.
+    /// Whether this node must bridge in place of its site's gateways, because none of them is alive.
     ///
-    /// Then the first of the others that live, in the order of their keys, is in the common pool as well; `view` is
-    /// what is known of the home pool.
+    /// The alive member with the lowest key then joins the common pool. `view` has the members of the home pool.
     package func mustStandIn(own: MemberKey, view: [Member], gateways: Set<NodeID>) -> Bool {
         guard home != .common, !isGateway else { return false }
         let living = view.filter { $0.status == .alive }

@@ -2,7 +2,7 @@ package import ClusterModel
 
 /// The order in which all members are probed: round-robin over a shuffled list (SWIM, section 4.3).
 ///
-/// So a member is probed at the latest in period 2n - 1 after the last time, not only on average in period n.
+/// This bounds the time between two probes of a member to 2n - 1 periods.
 package struct ProbeOrder: Sendable {
     private var slots: [UInt32]
     private var position = 0

@@ -1,6 +1,6 @@
 /// The rules of the papers that grow with the size of the cluster.
 package enum Scaling {
-    /// How often a member sends one piece of news: λ ln(n + 1) + margin, rounded up (SWIM, section 4.1).
+    /// How often a member sends an update: λ ln(n + 1) + margin, rounded up (SWIM, section 4.1).
     ///
     /// When each of n members sends it L times to members drawn at random, n e^-L of them never hear it. The paper's λ
     /// log n keeps that small for large n only; the margin keeps it at e^-margin for every n, with fewer sends for

@@ -1,15 +1,15 @@
-/// One suspected member, as this node sees the case.
+/// This node's suspicion of one member.
 struct Suspicion: Sendable {
     let incarnation: MemberIncarnation
     /// In nanoseconds of the instance's own time.
     let startedAt: Int64
     /// Tells this suspicion's timers from those of an earlier one.
     let stamp: UInt32
-    /// Who could not reach it, at most K + 1: more would not shorten the time.
+    /// The members that could not reach it; at most K + 1, because more would not shorten the timeout.
     private(set) var accusers: [MemberKey] = []
     /// Whether this node itself could not reach it.
     var isOurs = false
-    /// Whether somebody holds it for dead already: that stands for all confirmations.
+    /// Whether a peer already considers it dead, which counts as all confirmations.
     var isReportedDead = false
     /// Times that the suspect was told.
     var noticeCount = 0
@@ -20,7 +20,7 @@ struct Suspicion: Sendable {
         self.stamp = stamp
     }
 
-    /// Adds those who are not there yet, up to `limit`.
+    /// Adds new accusers, up to `limit`.
     ///
     /// - Returns: whether somebody was added. Only that is worth telling others (Lifeguard, section IV-B: the first K
     ///   independent suspicions).

@@ -1,7 +1,6 @@
-/// What happens at a later moment; equal moments in the order in which they were set.
+/// A min-heap of timers; those with the same time fire in the order in which they were added.
 ///
-/// Nothing is ever taken back: what a timer belongs to carries a number, and a timer whose number no longer fits does
-/// nothing.
+/// Timers cannot be cancelled. Each carries a generation number, and its owner ignores an outdated one.
 package struct TimerQueue<Element: Sendable>: Sendable {
     private struct Entry: Sendable {
         var at: Int64
@@ -14,9 +13,9 @@ package struct TimerQueue<Element: Sendable>: Sendable {
     private var heap: [Entry] = []
     private var order: UInt64 = 0
 
-    /// The next moment, in nanoseconds.
+    /// The time of the next timer, in nanoseconds.
     package var first: Int64? { heap.first?.at }
-    /// What happens then.
+    /// The next timer.
     var next: Element? { heap.first?.element }
     /// Timers that are set.
     package var count: Int { heap.count }
@@ -37,7 +36,7 @@ package struct TimerQueue<Element: Sendable>: Sendable {
         }
     }
 
-    /// Takes the next one out if its moment has come.
+    /// Removes and returns the next timer if it is due.
     package mutating func popDue(at now: Int64) -> Element? {
         guard let first = heap.first, first.at <= now else { return nil }
         let last = heap.removeLast()

@@ -33,7 +33,7 @@ package enum AccessCommand: SubsystemCommand {
     case setWorkspaceTemplate(WorkspaceTemplate, by: UserID, time: Timestamp)
     case removeWorkspaceTemplate(name: String, by: UserID, time: Timestamp)
 
-    /// The names in the stored form.
+    /// The stored names of the commands.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case setRecordRetention, setOwnerRule, setWorkspaceTemplate, removeWorkspaceTemplate
         case setGates, allowPath, withdrawPath, setAccount, setAddress, allowVoters, setScripts, setClaim

@@ -70,7 +70,7 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
 
     /// The most entries in each list.
     package static let entryLimit = 2048
-    /// Most bytes of a path.
+    /// The most bytes of a path.
     package static let pathLimit = 1024
 
     /// Allows what earlier releases allowed.
@@ -116,7 +116,7 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
         return policy
     }
 
-    /// Carries a command out, or refuses it and changes nothing.
+    /// Applies a command, or refuses it and changes nothing.
     package mutating func apply(_ command: AccessCommand, audit: inout AuditLog) throws(Refusal) -> Acceptance {
         switch command {
         case .setGates(let settings, let closed, let user, let time, let startsPrivate):

@@ -9,7 +9,7 @@ package struct AllowedPath: Sendable, Codable, Hashable {
     /// The user whose jobs may use it; nil means every user who has a Unix user.
     package let user: UserID?
 
-    /// Takes the values as they are; the policy checks them.
+    /// Does not validate the values; the policy does.
     package init(_ path: String, isWritable: Bool = false, user: UserID? = nil) {
         self.path = path
         self.isWritable = isWritable

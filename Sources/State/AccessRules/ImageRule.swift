@@ -10,7 +10,7 @@ package struct ImageRule: Sendable, Codable, Hashable {
     /// The URL below which OpenPGP signatures are published; nil leaves that to the nodes' `registries.d`.
     package let signatures: String?
 
-    /// Takes the values as they are; the policy checks them.
+    /// Does not validate the values; the policy does.
     package init(_ scope: String, key: String? = nil, signatures: String? = nil) {
         self.scope = scope
         self.key = key

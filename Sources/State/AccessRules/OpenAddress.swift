@@ -1,6 +1,6 @@
 package import JobModel
 
-/// A TCP port in the nodes' networks to which users who are no administrators may forward connections.
+/// A TCP port in the nodes' networks to which users who are not administrators may forward connections.
 package struct OpenAddress: Sendable, Codable, Hashable, CustomStringConvertible {
     /// The network, without host bits.
     package let network: IPv4Prefix

@@ -14,7 +14,7 @@ package struct RouteClaim: Sendable, Codable, Equatable, CustomStringConvertible
     /// Nil allows every user.
     package var user: UserID?
 
-    /// Takes the values as they are; the policy checks them.
+    /// Does not validate the values; the policy does.
     package init(_ target: Target, user: UserID?) {
         self.target = target
         self.user = user
@@ -52,7 +52,7 @@ package struct RouteClaim: Sendable, Codable, Equatable, CustomStringConvertible
 }
 
 extension AccessPolicy {
-    /// Why a user who is no administrator may not have these routes; nil when all are allowed.
+    /// Why a user who is not an administrator may not have these routes; nil when all are allowed.
     package func refusal(of routes: [ServiceRoute], for user: UserID) -> String? {
         let denied = routes.first { route in !routeClaims.contains { $0.allows(route, to: user) } }
         switch denied {

@@ -1,6 +1,6 @@
 package import JobModel
 
-// What can be read of arrays and schedules.
+// Queries about arrays and schedules.
 extension ClusterState {
     /// The tasks without a record that may start now, in their order; a command that names one gives it its record.
     package func upcomingTasks(of array: JobID, limit: Int) -> [JobID] {

@@ -1,6 +1,6 @@
 package import JobModel
 
-// What can be read of functions.
+// Queries about functions.
 extension ClusterState {
     /// A user's function of this name, unless it has ended.
     package func function(named name: String, of owner: UserID) -> JobRecord? {

@@ -1,6 +1,6 @@
 package import JobModel
 
-// What can be read of jobs on several nodes.
+// Queries about jobs on several nodes.
 extension ClusterState {
     /// The members of a gang by number; empty before its first placement, and for other jobs.
     package func members(of gang: JobID) -> [JobRecord] { jobTable.members(of: gang) }

@@ -1,6 +1,6 @@
 package import JobModel
 
-// What can be read of jobs.
+// Queries about jobs.
 extension ClusterState {
     var context: JobContext {
         JobContext(

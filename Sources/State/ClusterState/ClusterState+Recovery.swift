@@ -10,7 +10,6 @@ package struct Recovery: Sendable, Codable, Equatable {
     /// The Raft member IDs of the other live nodes, sorted; they are never accepted again.
     package internal(set) var formerMembers: [UInt64] = []
 
-    /// Takes the values as they are.
     package init(lineage: UInt64, node: NodeID, time: Timestamp) {
         self.lineage = lineage
         self.node = node

@@ -8,10 +8,10 @@ package enum SealingCommand: SubsystemCommand {
     case addSealedKey(number: UInt64, shares: [KeyShare], gossipKey: UInt16, time: Timestamp)
     /// Replaces the set of voters that can decrypt a checkpoint key.
     case shareKey(number: UInt64, shares: [KeyShare])
-    /// Replaces the values of a job's environment, plain or sealed.
+    /// Replaces the values of a job's environment, plain or encrypted.
     case sealEnvironment(job: JobID, environment: SealedEnvironment)
 
-    /// The names in the stored form.
+    /// The stored names of the commands.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case publishSealingKey, addSealedKey, shareKey, sealEnvironment
     }
@@ -86,7 +86,7 @@ extension ClusterState {
         max(sealing.erasureForAll, sealing.recipients.first { $0.node == node }?.erasure ?? 0)
     }
 
-    /// Jobs with an environment that is not sealed under a key, by identity.
+    /// Jobs with an environment that is not encrypted with a key, by identity.
     package func jobs(notSealedUnder key: UInt64) -> [JobRecord] { jobTable.jobs(notSealedUnder: key) }
 
     mutating func accept(_ command: SealingCommand) throws(Refusal) -> Acceptance {

@@ -1,6 +1,6 @@
 package import JobModel
 
-// What can be read of services.
+// Queries about services.
 extension ClusterState {
     /// The live services, oldest first.
     package var services: [ServiceView] { jobTable.services }

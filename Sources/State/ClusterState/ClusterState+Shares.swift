@@ -26,7 +26,7 @@ extension ClusterState {
         return acceptance
     }
 
-    /// Writes a node's labels and queues into its record; says whether that is news.
+    /// Writes a node's labels and queues into its record, and returns whether anything changed.
     mutating func bind(_ node: NodeID, to supposed: ClassSettings? = nil) -> Bool {
         let settings = supposed ?? machines.settings(of: node)
         let ofClass = settings.map { $0.labels + [.init(key: MachineTable.classLabel, value: $0.name)] } ?? []

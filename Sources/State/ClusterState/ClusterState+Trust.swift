@@ -1,6 +1,6 @@
 package import JobModel
 
-// What can be read of trust, keys and the audit.
+// Queries about trust, keys and the audit.
 extension ClusterState {
     /// The cluster's name; nil until it is given one.
     package var clusterID: ClusterID? { trustRecords.clusterID }

@@ -50,7 +50,6 @@ package struct ClusterState: Sendable, Equatable {
     /// The last recovery from a lost quorum; nil if there was none.
     package internal(set) var recovery: Recovery?
 
-    /// Knows no job.
     package init() {}
 
     /// Applies a command and all of its consequences, or refuses it and changes nothing.

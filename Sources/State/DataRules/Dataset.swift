@@ -8,7 +8,7 @@ package struct Dataset: Sendable, Codable, Equatable {
     package static let replicaRange = 1...9
     /// The replicas of a data set whose creator names no number.
     package static let defaultReplicas = 2
-    /// Most grants of one data set.
+    /// The most grants of one data set.
     package static let grantLimit = 256
 
     package let name: DatasetID
@@ -20,7 +20,7 @@ package struct Dataset: Sendable, Codable, Equatable {
     package let replicas: Int
     /// At most one for each grantee.
     package internal(set) var grants: [DatasetGrant] = []
-    /// By rising number, including withdrawn and removed ones.
+    /// Sorted by rising number, including withdrawn and removed ones.
     package internal(set) var versions: [DatasetVersion] = []
     /// The greatest number that a version has had.
     package internal(set) var lastNumber = 0

@@ -26,7 +26,7 @@ package indirect enum DatasetCommand: SubsystemCommand {
     /// Makes a record for a version that nodes have found on their disks. Version 11.
     case adoptDatasetVersion(DatasetNote, holders: [NodeID], by: UserID, time: Timestamp)
 
-    /// The names in the stored form.
+    /// The stored names of the commands.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case createDataset, addDatasetVersion, addDatasetOutput, manageDataset, readDataset, expireDatasetGrants
         case placeDataset, holdDataset, reportImage, finishWithdrawalMail, adoptDatasetVersion

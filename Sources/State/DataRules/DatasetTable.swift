@@ -3,9 +3,9 @@ package import StateCore
 
 /// All data sets, including removed ones.
 package struct DatasetTable: Sendable, Codable, Equatable {
-    /// Most data sets of one owner, and of the cluster.
+    /// The most data sets of one owner, and of the cluster.
     package static let datasetLimits = (owner: 1000, cluster: 10_000)
-    /// Most versions of one owner, and of the cluster.
+    /// The most versions of one owner, and of the cluster.
     package static let versionLimits = (owner: 10_000, cluster: 50_000)
 
     /// Sorted by name.
@@ -13,7 +13,6 @@ package struct DatasetTable: Sendable, Codable, Equatable {
     /// At most one for each user, oldest first.
     package var pendingMails: [WithdrawalMail] = []
 
-    /// Has no data set.
     package init() {}
 
     /// The data set of a name, even if it was removed.

@@ -3,7 +3,7 @@ package import StateCore
 
 /// What a data set remembers of its withdrawn files, so that an update cannot bring them back unnoticed.
 package struct WithdrawnFiles: Sendable, Codable, Equatable {
-    /// Most fingerprints of one withdrawal, which must fit a message; of one owner; and of the cluster.
+    /// The most fingerprints of one withdrawal, which must fit a message; of one owner; and of the cluster.
     package static let limits = (withdrawal: 40_000, owner: 200_000, cluster: 1_000_000)
 
     /// The first 64 bits of the SHA-256 of each file's content.

@@ -65,7 +65,6 @@ package struct ClassSettings: Sendable, Codable, Equatable {
     /// Whether automatic scaling is paused.
     package internal(set) var isPaused = false
 
-    /// Has no machine yet.
     package init(name: String, site: SiteID) {
         self.name = name
         self.site = site

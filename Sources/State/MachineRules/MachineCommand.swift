@@ -18,7 +18,7 @@ package enum MachineCommand: SubsystemCommand {
     /// Decides on a deadline that was left open at submission; with an `end` it is admitted, and waits for a machine.
     case admitDeadline(job: JobID, sentence: String, end: Timestamp?, time: Timestamp)
 
-    /// The names in the stored form.
+    /// The stored names of the commands.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case setClass, removeClass, scale, decideMachines, enrol, reclaim, withdrawPromise, admitDeadline
     }

@@ -18,16 +18,15 @@ package struct MachineTable: Sendable, Codable, Equatable {
     package private(set) var cluster = ClusterID(rawValue: "")
     /// Rises with each change.
     package private(set) var revision: UInt64 = 0
-    /// By name.
+    /// Sorted by name.
     package private(set) var classes: [ClassSettings] = []
     /// By class.
     package private(set) var histories: [String: ClassHistory] = [:]
-    /// By name; a machine that never was on has none.
+    /// Sorted by name; a machine that never was on has none.
     package private(set) var all: [MachineRecord] = []
     /// Oldest first.
     private var keepers: [OutputKeeper] = []
 
-    /// Has no class.
     package init() {}
 
     /// The record of a machine.
@@ -325,7 +324,7 @@ package struct MachineTable: Sendable, Codable, Equatable {
         revision += 1
     }
 
-    /// Binds a machine that boots to the key with which it asks; says whether that is news.
+    /// Binds a machine that boots to the key with which it asks, and returns whether anything changed.
     package mutating func enrol(_ name: NodeID, token: String, key: String) throws(Refusal) -> Bool {
         guard var record = self[name], record.power == .booting, record.token == token else {
             throw Refusal(.conflict, "The cluster does not expect this machine \(name). Stop it.")
@@ -340,7 +339,7 @@ package struct MachineTable: Sendable, Codable, Equatable {
         return true
     }
 
-    /// Takes note that a provider takes a machine back; says whether that is news.
+    /// Records that a provider takes a machine back, and returns whether anything changed.
     package mutating func reclaim(_ name: NodeID, at time: Timestamp) -> Bool {
         guard var record = self[name], [.on, .draining].contains(record.power), record.reclaimed == nil else {
             return false

@@ -83,7 +83,7 @@ package struct FirewallRule: Sendable, Codable, Equatable {
     /// Whether the rule denies instead of allowing.
     package let denies: Bool
 
-    /// Takes the values as they are; they are checked when the rule is added.
+    /// The values are checked when the rule is added.
     package init(from: Party, to: Party, ports: [Port] = [], denies: Bool = false) {
         self.from = from
         self.to = to

@@ -19,7 +19,6 @@ package struct GatewayElection: Sendable {
         /// Whether the sender has the addresses.
         package var holds: Bool
 
-        /// Takes the values as they are.
         package init(sender: IPv4Address, rank: UInt8, holds: Bool) {
             self.sender = sender
             self.rank = rank
@@ -45,7 +44,7 @@ package struct GatewayElection: Sendable {
     private let began: ContinuousClock.Instant
     private var ticked: ContinuousClock.Instant?
     private var announced: ContinuousClock.Instant?
-    /// Announcements may be lost, so the first are repeated with every beat.
+    /// Announcements may be lost, so the first are repeated with every heartbeat.
     private var repeats = 0
 
     /// `holds`: whether the machine still has the addresses from an earlier run.
@@ -57,7 +56,7 @@ package struct GatewayElection: Sendable {
     /// Whether another gateway is heard.
     package var hearsOtherGateway: Bool { !heard.isEmpty }
 
-    /// Takes in the beat of another gateway.
+    /// Records the heartbeat of another gateway.
     package mutating func receive(_ heartbeat: Heartbeat, now: ContinuousClock.Instant) {
         heard[heartbeat.sender] = (heartbeat, now)
         // After a conflict, the remaining holder must announce the addresses last.

@@ -10,7 +10,7 @@ package enum NetworkCommand: SubsystemCommand {
     /// A node's first report gives it an address, and its site a subnet.
     case reportNetwork(NetworkReport)
 
-    /// The names in the stored form.
+    /// The stored names of the commands.
     package enum CodingKeys: String, CodingKey, CaseIterable { case setNetwork, setSiteNetwork, reportNetwork }
 
     package var requiredVersion: Int { 9 }
@@ -40,9 +40,8 @@ package struct NetworkContext: Sendable {
     package var sites: Set<SiteID> = []
     /// The addresses that jobs have in the network, with their names.
     package var jobs: [(address: IPv4Address, name: String)] = []
-    /// The machines' own addresses, and the networks of bridges that were made by hand.
+    /// The machines' own addresses, and the networks of bridges that were configured manually.
     package var machines: [(prefix: IPPrefix, owner: String)] = []
 
-    /// Nothing is known.
     package init() {}
 }

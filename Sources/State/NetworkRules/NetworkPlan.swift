@@ -58,7 +58,7 @@ package struct PlacedAddress: Sendable, Hashable {
 /// The input from which one node's interfaces and routes are computed.
 package struct NetworkPlan: Sendable, Equatable {
     package var settings: NetworkSettings
-    /// By name.
+    /// Sorted by name.
     package var sites: [SiteNetwork]
     /// The nodes of all sites, sorted by name.
     package var members: [NetworkMember]
@@ -88,7 +88,8 @@ package struct NetworkPlan: Sendable, Equatable {
     /// The gateways of a site.
     package func gateways(of site: SiteID) -> [NetworkMember] { members(of: site).filter(\.isGateway) }
 
-    /// What is reached through a site's gateways: its subnet, LANs and guests, and containers that have moved there.
+    /// What is reached through a site's gateways: its subnet, LANs and VPN clients, and containers that have moved
+    /// there.
     package func prefixes(of name: SiteID) -> [IPPrefix] {
         guard let site = site(name) else { return [] }
         let nodes = Set(members(of: name).map(\.node))

@@ -1,7 +1,7 @@
 package import ClusterModel
 package import StateCore
 
-/// Changes the rules and the guests of the cluster's network.
+/// Changes the rules and the VPN clients of the cluster's network.
 package enum NetworkPolicyCommand: SubsystemCommand {
     case addSiteRule(FirewallRule, by: UserID, time: Timestamp)
     case removeSiteRule(number: Int, by: UserID, time: Timestamp)
@@ -12,7 +12,7 @@ package enum NetworkPolicyCommand: SubsystemCommand {
     /// A gateway reports its VPN endpoint.
     case reportEntrance(VPNEndpoint)
 
-    /// The names in the stored form.
+    /// The stored names of the commands.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case addSiteRule, removeSiteRule, addGuest, removeGuest, expireGuests, reportEntrance
     }
@@ -40,7 +40,6 @@ package struct VPNEndpoint: Sendable, Codable, Equatable {
     /// The UDP port.
     package let port: UInt16
 
-    /// Takes the values as they are.
     package init(node: NodeID, key: [UInt8], address: IPAddress, port: UInt16) {
         self.node = node
         self.key = key
@@ -75,9 +74,9 @@ package struct NetworkPolicy: Sendable, Codable, Equatable {
 
     /// The rules, newest first; the first match decides.
     package private(set) var rules: [FirewallRule] = []
-    /// By name.
+    /// Sorted by name.
     package private(set) var guests: [VPNClient] = []
-    /// By node.
+    /// Sorted by node.
     package private(set) var entrances: [VPNEndpoint] = []
     private var lastRule = 0
     /// Addresses are assigned round-robin, so that a new client does not inherit the access of a removed one.
@@ -88,7 +87,7 @@ package struct NetworkPolicy: Sendable, Codable, Equatable {
     /// Nil until the gateway has reported.
     package func entrance(at node: NodeID) -> VPNEndpoint? { entrances.first { $0.node == node } }
 
-    /// Carries a command out, or refuses it and changes nothing.
+    /// Applies a command, or refuses it and changes nothing.
     package mutating func apply(
         _ command: NetworkPolicyCommand,
         in network: NetworkTable,

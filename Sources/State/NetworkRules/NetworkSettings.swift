@@ -12,7 +12,6 @@ package struct NetworkSettings: Sendable, Codable, Equatable {
     /// The MTU of containers and tunnels; the default fits WireGuard over IPv6 on a link with an MTU of 1500.
     package var mtu = 1420
 
-    /// The defaults.
     package init() {
         guard let prefix = IPPrefix("fd67:6f64:7769::/96") else { preconditionFailure("the default is a prefix") }
         range6 = prefix

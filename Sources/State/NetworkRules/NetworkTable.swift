@@ -5,9 +5,9 @@ package import StateCore
 package struct NetworkTable: Sendable, Codable, Equatable {
     /// Nil while the network is disabled.
     package private(set) var settings: NetworkSettings?
-    /// By name.
+    /// Sorted by name.
     package private(set) var sites: [SiteNetwork] = []
-    /// By the names of their nodes.
+    /// Sorted by the names of their nodes.
     package private(set) var attachments: [NetworkAttachment] = []
 
     package init() {}
@@ -31,7 +31,7 @@ package struct NetworkTable: Sendable, Codable, Equatable {
         return offer
     }
 
-    /// Carries a command out, or refuses it and changes nothing.
+    /// Applies a command, or refuses it and changes nothing.
     package mutating func apply(
         _ command: NetworkCommand,
         in cluster: () -> NetworkContext,

@@ -15,13 +15,13 @@ package enum NodeCommand: SubsystemCommand {
     case cordon(node: NodeID, by: UserID, time: Timestamp)
     /// Gives a node no new jobs, takes back those that have not begun, and lets the others end.
     ///
-    /// `restartsJobs` does not wait: jobs whose `checkpoint.recovery` allows a new start are stopped and begun anew
+    /// `restartsJobs` does not wait: jobs whose `checkpoint.recovery` allows a new start are stopped and begun again
     /// elsewhere.
     case drain(node: NodeID, restartsJobs: Bool, by: UserID, time: Timestamp)
     /// Ends both `cordon` and `drain`.
     case undrain(node: NodeID, by: UserID, time: Timestamp)
 
-    /// The names in the stored form.
+    /// The stored names of the commands.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case registerNode, nodeLeft, nodeLost, cordon, drain, undrain, renameNode
     }
@@ -94,7 +94,7 @@ package struct NodeRegistration: Sendable, Codable, Equatable {
     package var isReady: Bool
     package var time: Timestamp
 
-    /// Takes the values as they are; `apply(_:)` checks them.
+    /// Does not validate the values; `apply(_:)` does.
     package init(
         node: NodeID,
         member: UInt64,
@@ -154,7 +154,6 @@ package struct NodeDeparture: Sendable, Codable, Equatable {
     package var abandonsCheckpoints: Bool
     package var time: Timestamp
 
-    /// Takes the values as they are.
     package init(node: NodeID, by: UserID? = nil, abandonsCheckpoints: Bool = false, time: Timestamp) {
         self.node = node
         self.by = by

@@ -102,12 +102,12 @@ package struct NodeLease: Sendable, Equatable {
     /// When the newest request that counts was sent.
     private var newestSent: Instant?
     private var appliedIndex: UInt64 = 0
-    /// By rising index.
+    /// Sorted by rising index.
     private var pending: [Grant] = []
-    /// When the authority ends; nil: there is none, and has not been since the start or the last withdrawal.
+    /// When the lease ends; nil: there is none, and has not been since the start or the last withdrawal.
     package private(set) var deadline: Instant?
 
-    /// A node without authority.
+    /// A node without a lease.
     package init(configuration: FencingConfiguration) {
         partitionTimeout = configuration.partitionTimeout
         siteTimeout = configuration.partitionTimeout
@@ -153,7 +153,7 @@ package struct NodeLease: Sendable, Equatable {
         pending.insert(grant, at: place)
     }
 
-    /// Takes note that this node's state machine has applied the entries up to here.
+    /// Records that this node's state machine has applied the entries up to here.
     package mutating func applied(through index: UInt64) {
         appliedIndex = max(appliedIndex, index)
         while let first = pending.first, first.index <= appliedIndex {
@@ -162,7 +162,7 @@ package struct NodeLease: Sendable, Equatable {
         }
     }
 
-    /// Ends the authority at once: this node was declared lost, left, or was told to stop.
+    /// Ends the lease at once: this node was declared lost, left, or was told to stop.
     ///
     /// Answers to later requests bring it back.
     package mutating func withdraw() {

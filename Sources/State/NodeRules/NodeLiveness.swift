@@ -8,7 +8,7 @@ package struct NodeLiveness: Sendable, Equatable {
     /// A moment of the leader's own clock.
     package typealias Instant = ContinuousClock.Instant
 
-    /// The reign that this value belongs to.
+    /// The term that this value belongs to.
     package let term: Term
     /// The cluster's timeouts; a site may have a longer partition timeout.
     package let configuration: FencingConfiguration
@@ -17,7 +17,7 @@ package struct NodeLiveness: Sendable, Equatable {
     private var pauses: [NodeID: Duration] = [:]
     private var revisions: [NodeID: UInt64] = [:]
 
-    /// Knows of no contact yet: each node counts as heard from when the reign began.
+    /// Knows of no contact yet: each node counts as heard from when the term began.
     ///
     /// - Parameters:
     ///   - configuration: the same as the nodes'.
@@ -29,7 +29,7 @@ package struct NodeLiveness: Sendable, Equatable {
         self.leadingSince = leadingSince
     }
 
-    /// Takes note of a node's request, before it is answered.
+    /// Records a node's request, before it is answered.
     ///
     /// - Parameters:
     ///   - node: who asked.
@@ -47,10 +47,10 @@ package struct NodeLiveness: Sendable, Equatable {
         contacts[node] = max(contacts[node] ?? leadingSince, now)
     }
 
-    /// Whether a node has asked in this reign.
+    /// Whether a node has asked in this term.
     package func hasHeard(_ node: NodeID) -> Bool { contacts[node] != nil }
 
-    /// The newest revision of the sites' times that a node has confirmed in this reign.
+    /// The newest revision of the sites' timeouts that a node has confirmed in this term.
     package func revision(of node: NodeID) -> UInt64 { revisions[node] ?? 0 }
 
     /// Since when a node has not been heard from.
@@ -63,13 +63,13 @@ package struct NodeLiveness: Sendable, Equatable {
 
     /// The earliest time at which a silent node may be declared lost.
     ///
-    /// By then its authority is over and its containers are frozen, whatever it is doing and whatever happened to any
+    /// By then its lease is over and its containers are frozen, whatever it is doing and whatever happened to any
     /// message.
     package func lossDeadline(of node: NodeID, siteTimeout: Duration) -> Instant {
         lastContact(with: node) + configuration.raised(to: siteTimeout).lossDelay
     }
 
-    /// Whether the node may be declared lost now; the proposal must be made in this reign.
+    /// Whether the node may be declared lost now; the proposal must be made in this term.
     package func mayBeDeclaredLost(_ node: NodeID, siteTimeout: Duration, at now: Instant) -> Bool {
         now >= lossDeadline(of: node, siteTimeout: siteTimeout)
     }

@@ -2,24 +2,24 @@ package import ClusterModel
 
 // Properties that an agent reports as labels, which older agents store without having to know them.
 extension NodeRecord {
-    /// Of an agent that signs certificates.
+    /// The label of an agent that signs certificates.
     package static let issuerLabel = Label(key: "godwit-issuer", value: "yes")
 
-    /// Of an agent that submits mirrored jobs to a batch system.
+    /// The label of an agent that submits mirrored jobs to a batch system.
     package static let mirrorLabel = Label(key: "godwit-mirror", value: "yes")
 
     /// Whether its agent submits mirrored jobs to a batch system.
     package var takesMirroredJobs: Bool { labels.contains(Self.mirrorLabel) }
 
-    /// Of an agent that runs a proxy for the routes of services.
+    /// The label of an agent that runs a proxy for the routes of services.
     package static let ingressLabel = Label(key: "godwit-ingress", value: "yes")
 
     /// Whether its agent runs a proxy for the routes of services.
     package var isIngress: Bool { labels.contains(Self.ingressLabel) }
 
-    /// Of an agent with output of jobs that could not be stored.
+    /// The label of an agent with output of jobs that could not be stored.
     package static let keptOutputLabel = Label(key: "godwit-output", value: "kept")
-    /// Of an agent that can call a provider.
+    /// The label of an agent that can call a provider.
     package static func label(provider: String) -> Label {
         .init(key: "godwit-provider-\(provider)", value: "yes")
     }

@@ -11,7 +11,7 @@ package struct NodeRecord: Sendable, Codable, Equatable {
         case active
         /// Its lease has expired, so none of its containers runs; it may come back.
         case lost
-        /// Gone for good; the name is free.
+        /// Gone permanently; the name is free.
         case left
 
         /// Whether the node is neither lost nor removed.

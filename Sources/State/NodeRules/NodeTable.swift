@@ -194,7 +194,8 @@ extension NodeTable {
         return sentence
     }
 
-    /// Sets what a node offers of the cluster's network, unless it has a bridge of its own; says whether that is news.
+    /// Sets what a node offers of the cluster's network, unless it has a bridge of its own, and returns whether
+    /// anything changed.
     package mutating func offer(_ network: NodeNetwork?, on node: NodeID) -> Bool {
         guard let record = self[node], record.network != network,
             record.network == nil || record.network?.isRouted == true
@@ -203,10 +204,10 @@ extension NodeTable {
         return true
     }
 
-    /// Gives a node no new jobs; says whether that is news.
+    /// Gives a node no new jobs, and returns whether anything changed.
     package mutating func cordon(_ node: NodeID) throws(Refusal) -> Bool { try change(node) { $0.isCordoned = true } }
 
-    /// Begins or ends a drain, and with it the cordon; says whether that is news.
+    /// Begins or ends a drain, and with it the cordon, and returns whether anything changed.
     package mutating func setDraining(_ node: NodeID, _ drains: Bool) throws(Refusal) -> Bool {
         try change(node) {
 $0.isCordoned = drains
@@ -222,7 +223,7 @@ $0.isDraining = drains
         return true
     }
 
-    /// Takes note of the labels that administrators gave a node, and of its queues; says whether that is news.
+    /// Records the labels that administrators gave a node, and of its queues, and returns whether anything changed.
     package mutating func bind(_ node: NodeID, labels: [Label], queues: [QueueID], rank: Int?) -> Bool {
         let isChanged = try? change(node) {
             $0.machineRank = rank

@@ -13,7 +13,7 @@ package enum ShareCommand: SubsystemCommand {
     /// All labels that the node has beside those that its agent gives it, sorted by key.
     case labelNode(NodeID, labels: [Label], by: UserID, time: Timestamp)
 
-    /// The names in the stored form.
+    /// The stored names of the commands.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case setAccountShare, removeAccountShare, setHalfLife, setQueue, removeQueue, reserve, unreserve, labelNode
     }

@@ -3,16 +3,15 @@ package import StateCore
 
 /// Accounts, queues, reservations, and the labels that administrators gave to nodes.
 package struct ShareTable: Sendable, Codable, Equatable {
-    /// By name.
+    /// Sorted by name.
     package private(set) var accounts: [ShareAccount] = []
-    /// By name.
+    /// Sorted by name.
     package private(set) var queues: [JobQueue] = []
     /// Sorted by name; ended reservations stay until they are pruned.
     package private(set) var reservations: [Reservation] = []
     /// By the node's name; they outlast its record.
     private var labels: [String: [Label]] = [:]
 
-    /// Nothing is set.
     package init() {}
 
     /// An account that administrators have set.
@@ -85,7 +84,7 @@ package struct ShareTable: Sendable, Codable, Equatable {
     /// Forgets the labels of a node that has left.
     package mutating func forget(_ node: NodeID) { labels[node.rawValue] = nil }
 
-    /// Carries a command out, or refuses it and changes nothing.
+    /// Applies a command, or refuses it and changes nothing.
     package mutating func apply(
         _ command: ShareCommand,
         usage: inout UsageLedger,

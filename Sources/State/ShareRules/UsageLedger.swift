@@ -17,7 +17,6 @@ package struct UsageLedger: Sendable, Codable, Equatable {
     /// By the account's name.
     private var entries: [String: Entry] = [:]
 
-    /// Nothing was used.
     package init(halfLife: Duration = .seconds(7 * 86400)) { self.halfLife = halfLife }
 
     /// The accounts that have any usage, sorted by name.

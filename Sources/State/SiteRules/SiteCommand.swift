@@ -14,7 +14,7 @@ package enum SiteCommand: SubsystemCommand {
     /// Marks a site as partitioned since a time, or as reachable again with nil.
     case setCutOff(site: SiteID, since: Timestamp?, time: Timestamp)
 
-    /// The names in the stored form.
+    /// The stored names of the commands.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case setSite, settlePartitionTimeout, setElectionTimeout, settleElectionTimeout, setCutOff
     }
@@ -43,7 +43,7 @@ package struct SiteChange: Sendable, Codable, Equatable {
     package var by: UserID
     package var time: Timestamp
 
-    /// Takes the values as they are; they are checked when they are applied.
+    /// The values are checked when they are applied.
     package init(site: SiteID, partitionTimeout: Duration? = nil, link: LinkLimit? = nil, by: UserID, time: Timestamp) {
         self.site = site
         self.partitionTimeout = partitionTimeout

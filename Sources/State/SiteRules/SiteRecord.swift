@@ -4,7 +4,7 @@ import StateCore
 /// The settings and reachability of a site.
 package struct SiteRecord: Sendable, Codable, Equatable {
     package let site: SiteID
-    /// How long its jobs go on without a leader, where that is longer than `cluster.partitionTimeout`.
+    /// How long its jobs keep running without a leader, where that is longer than `cluster.partitionTimeout`.
     package internal(set) var partitionTimeout = TwoPhaseTimeout()
     /// The last contact with a partitioned site; nil while the site is reachable.
     package internal(set) var cutOffSince: Timestamp?

@@ -10,7 +10,7 @@ package struct SiteTable: Sendable, Codable, Equatable {
 
     /// The sites that differ from the defaults, sorted by name.
     package private(set) var records: [SiteRecord] = []
-    /// By the names of their sites.
+    /// Sorted by the names of their sites.
     package private(set) var links: [LinkLimit] = []
     /// How long voters wait for a leader, where that is longer than the built-in time.
     package private(set) var electionTimeout = TwoPhaseTimeout()
@@ -22,7 +22,6 @@ package struct SiteTable: Sendable, Codable, Equatable {
     /// Earlier releases kept copies at their site, and did not record whether a job had asked for that.
     package private(set) var firstJoined: Timestamp?
 
-    /// Nothing is set.
     package init() {}
 
     /// The record of a site; an empty one when nothing is known.
@@ -38,7 +37,7 @@ package struct SiteTable: Sendable, Codable, Equatable {
         }
     }
 
-    /// How long the jobs of a site go on when it is cut off now; `least` is `cluster.partitionTimeout`.
+    /// How long the jobs of a site keep running when it is cut off now; `least` is `cluster.partitionTimeout`.
     package func partitionTimeout(of site: SiteID, atLeast least: Duration) -> Duration {
         max(least, self[site].partitionTimeout.shorter)
     }
@@ -53,7 +52,7 @@ package struct SiteTable: Sendable, Codable, Equatable {
         return place < links.count && (links[place].first, links[place].second) == ends ? links[place].megabits : nil
     }
 
-    /// Carries a command out, or refuses it and changes nothing; `known` are the sites that have nodes.
+    /// Applies a command, or refuses it and changes nothing; `known` are the sites that have nodes.
     package mutating func apply(
         _ command: SiteCommand,
         known: Set<SiteID>,
@@ -88,7 +87,7 @@ package struct SiteTable: Sendable, Codable, Equatable {
         self[site].addOutage(from: start, to: end)
     }
 
-    /// Takes note that the first node of a further site has joined.
+    /// Records that the first node of a further site has joined.
     package mutating func noteFurtherSite(at time: Timestamp) { firstJoined = firstJoined ?? time }
 
     /// Forgets the sites whose last node has left, except for their policies: autoscaled machines may come back.

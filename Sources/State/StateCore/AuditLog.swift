@@ -35,10 +35,9 @@ package struct AuditLog: Sendable, Codable, Equatable {
     /// The number of the newest entry.
     package private(set) var last: UInt64 = 0
 
-    /// Has no entry.
     package init() {}
 
-    /// The entries behind a number, oldest first.
+    /// The entries after a sequence number, oldest first.
     package func entries(after sequence: UInt64) -> [AuditEntry] {
         guard sequence < last else { return [] }
         let pages = [[entries], clusterActs?.pages ?? [], jobActs?.pages ?? []].flatMap { pages in
@@ -91,14 +90,14 @@ package struct AuditLog: Sendable, Codable, Equatable {
         }
     }
 
-    /// Removes the reasons of the entries behind a number, since the stored form before version 10 has none.
+    /// Removes the reasons of the entries after a sequence number, since the stored form before version 10 has none.
     package mutating func removeReasons(after sequence: UInt64) {
         for index in entries.firstSortedIndex(where: { $0.sequence > sequence })..<entries.count {
             entries[index].reason = nil
         }
     }
 
-    /// Gives a code to the entries behind a number that have only the general one.
+    /// Gives a code to the entries after a sequence number that have only the general one.
     package mutating func classify(after sequence: UInt64, as code: Reason.Code) {
         for index in entries.firstSortedIndex(where: { $0.sequence > sequence })..<entries.count
         where entries[index].reason?.code == .clusterChanged {

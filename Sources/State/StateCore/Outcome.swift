@@ -33,7 +33,6 @@ package struct Acceptance: Sendable, Equatable {
     /// Whether the cluster's name, keyring, trusted authorities or revocations changed.
     package var changedTrust = false
 
-    /// Nothing changed.
     package init() {}
 
     /// Adds the effects of a later step of the same command.
@@ -58,7 +57,6 @@ package struct ArchivedRecord: Sendable, Equatable {
     /// The job's record, whose type is declared in a higher module.
     package var record: any Sendable
 
-    /// Takes the values as they are.
     package init(number: UInt64, record: any Sendable) {
         self.number = number
         self.record = record
@@ -83,7 +81,6 @@ package struct Refusal: Error, Sendable, Equatable, CustomStringConvertible {
     @Rare package var reason: Reason?
     package var description: String { message }
 
-    /// Takes the values as they are.
     package init(_ code: Code, _ message: String, reason: Reason? = nil) {
         self.code = code
         self.message = message

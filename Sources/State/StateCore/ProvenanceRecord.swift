@@ -2,7 +2,7 @@ package import ClusterModel
 
 /// What a job that read or wrote data sets has done; agents keep it for ever.
 package struct ProvenanceRecord: Sendable, Codable, Equatable {
-    /// Most bytes of ``command``.
+    /// The most bytes of ``command``.
     package static let commandLimit = 16 << 10
 
     package var job: JobID

@@ -10,7 +10,6 @@ package struct ReplayCache: Sendable, Codable, Equatable {
     /// By user, then by time.
     private var stamps: [String: [RequestStamp]] = [:]
 
-    /// Knows none.
     package init() {}
 
     /// Whether a signed request was already applied.

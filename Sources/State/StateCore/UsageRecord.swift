@@ -53,7 +53,6 @@ package struct UsageAmounts: Sendable, Codable, Equatable {
     /// Those of them that missed it.
     package var deadlinesMissed = 0.0
 
-    /// Nothing was used.
     package init() {}
 
     /// Takes each figure by its position in ``figures``.

@@ -15,7 +15,7 @@ package struct CheckpointKey: Sendable, Codable, Equatable {
     /// Whether each job uses its own key that is derived from this one; nil means false, as before version 8.
     package var isPerJob: Bool?
 
-    /// Takes the values as they are; `apply(_:)` checks them.
+    /// Does not validate the values; `apply(_:)` does.
     package init(number: UInt64, secret: SecretBytes, gossipKey: UInt16, time: Timestamp) {
         self.number = number
         self.secret = secret

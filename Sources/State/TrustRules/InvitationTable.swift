@@ -9,7 +9,7 @@ package enum InvitationCommand: SubsystemCommand {
     case redeemInvitation(id: InvitationID, use: Invitation.Use)
     case revokeInvitation(id: InvitationID, by: UserID, time: Timestamp)
 
-    /// The names in the stored form.
+    /// The stored names of the commands.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case createInvitation, redeemInvitation, revokeInvitation
     }
@@ -49,7 +49,6 @@ package struct Invitation: Sendable, Codable, Equatable {
         package var address: String
         package var time: Timestamp
 
-        /// Takes the values as they are.
         package init(name: String, key: String, address: String, time: Timestamp) {
             self.name = name
             self.key = key
@@ -75,7 +74,7 @@ package struct Invitation: Sendable, Codable, Equatable {
     /// The names of the tokens, certificate and CA that it was made with, whose revocation ends it; version 11.
     package var origins: [String]?
 
-    /// Takes the values as they are; the table checks them.
+    /// Does not validate the values; the table does.
     package init(
         keyHash: String,
         cluster: ClusterID,
@@ -116,7 +115,6 @@ package struct InvitationTable: Sendable, Codable, Equatable {
 
     package private(set) var all: [Invitation] = []
 
-    /// Has no invitation.
     package init() {}
 
     /// The invitation with an ID; nil when there is none.

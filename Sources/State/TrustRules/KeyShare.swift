@@ -8,7 +8,6 @@ package struct KeyShare: Sendable, Codable, Equatable {
     /// The ciphertext in base64.
     package var box: String
 
-    /// Takes the values as they are.
     package init(recipient: String, box: String) {
         self.recipient = recipient
         self.box = box
@@ -16,12 +15,12 @@ package struct KeyShare: Sendable, Codable, Equatable {
 }
 
 extension CheckpointKey {
-    /// The public keys that it is sealed for.
+    /// The public keys that it is encrypted for.
     package var recipients: Set<String> { Set((shares ?? []).map(\.recipient)) }
 }
 
 extension CheckpointKeys {
-    /// Whether the newest key is sealed for the voters; all later ones are, then.
+    /// Whether the newest key is encrypted for the voters; all later ones are, then.
     package var areSealed: Bool { all.last?.shares != nil }
 
     /// Adds a key whose secret never appears in the log in plaintext.

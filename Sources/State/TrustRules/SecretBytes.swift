@@ -7,7 +7,6 @@ package struct SecretBytes: Sendable, Codable, Equatable, CustomStringConvertibl
     /// The secret itself: only for whoever uses it, never for a message.
     package var bytes: [UInt8]
 
-    /// Takes the bytes as they are.
     package init(_ bytes: [UInt8]) { self.bytes = bytes }
 
     package var description: String { "<\(bytes.count) secret bytes>" }

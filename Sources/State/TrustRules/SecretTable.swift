@@ -30,7 +30,7 @@ package enum SecretCommand: SubsystemCommand {
     /// Re-encrypts a secret with a newer key, unless it has changed since it was read.
     case resealSecret(StoredSecret)
 
-    /// The names in the stored form.
+    /// The stored names of the commands.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case setSecret, removeSecret, resealSecret
     }
@@ -51,10 +51,9 @@ package struct SecretTable: Sendable, Codable, Equatable {
     /// Limits on the count and encrypted size per user and per cluster, because every snapshot holds all secrets.
     private static let limits = (ofUser: (count: 500, bytes: 2 << 20), all: (count: 20_000, bytes: 32 << 20))
 
-    /// By owner, then by name.
+    /// Sorted by owner, then by name.
     package private(set) var all: [StoredSecret] = []
 
-    /// Has none.
     package init() {}
 
     /// One secret of a user.
@@ -72,7 +71,7 @@ package struct SecretTable: Sendable, Codable, Equatable {
         "\(owner) has no secret '\(name)'; store it with `godwit secret set \(name)`"
     }
 
-    /// Carries a command out, or refuses it and changes nothing.
+    /// Applies a command, or refuses it and changes nothing.
     package mutating func apply(
         _ command: SecretCommand,
         keys: CheckpointKeys,

@@ -17,7 +17,7 @@ package enum TrustCommand: SubsystemCommand {
     /// Records an event outside the state in the audit log, in at most 512 characters. Version 3.
     case auditEntry(by: String, what: String, time: Timestamp, reason: Reason? = nil)
 
-    /// The names in the stored form.
+    /// The stored names of the commands.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case nameCluster, revoke, setKeyring, addCheckpointKey, dropCheckpointKeys, trust, distrust, auditEntry
     }
@@ -51,7 +51,6 @@ package struct StoredKeyring: Sendable, Codable, Equatable {
     package var by: UserID?
     package var time: Timestamp
 
-    /// Takes the values as they are.
     package init(version: UInt64, secret: SecretBytes, by: UserID? = nil, time: Timestamp) {
         self.version = version
         self.secret = secret
@@ -92,7 +91,6 @@ package struct Revocation: Sendable, Codable, Equatable {
     /// When the last certificate that this is about expires, and it can be forgotten; nil keeps it for ever.
     package var expires: Timestamp?
 
-    /// Takes the values as they are.
     package init(
         _ subject: Subject,
         by: UserID,
@@ -119,7 +117,7 @@ package struct TrustedAuthority: Sendable, Codable, Equatable {
     package var by: UserID
     package var time: Timestamp
 
-    /// Takes the values as they are; `apply(_:)` checks them.
+    /// Does not validate the values; `apply(_:)` does.
     package init(site: SiteID?, fingerprint: String, pem: String, by: UserID, time: Timestamp) {
         self.site = site
         self.fingerprint = fingerprint

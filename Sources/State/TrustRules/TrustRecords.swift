@@ -9,7 +9,6 @@ package struct TrustRecords: Sendable, Codable, Equatable {
     package private(set) var authorities: [TrustedAuthority] = []
     package private(set) var revocations = RevocationTable()
 
-    /// Has no name and no secret.
     package init() {}
 
     /// The records for a user's owned node: no keyring, no revocations of other users, and no authors or reasons.
@@ -52,7 +51,7 @@ package struct RevocationTable: Sendable, Codable, Equatable {
         subjects.contains(subject) ? all.first { $0.subject == subject } : nil
     }
 
-    /// Adds a revocation, or puts it in the place of an older one about the same subject, at the end.
+    /// Adds a revocation, or puts it in place of an older one about the same subject, at the end.
     mutating func set(_ revocation: Revocation) {
         if !subjects.insert(revocation.subject).inserted { all.removeAll { $0.subject == revocation.subject } }
         all.append(revocation)
@@ -76,9 +75,9 @@ extension TrustRecords {
     /// Bytes of a stored keyring.
     package static let keyringByteLimit = 65_536
 
-    /// Carries a command out, or refuses it and changes nothing.
+    /// Applies a command, or refuses it and changes nothing.
     ///
-    /// `neededKeys` are the numbers of those `keys` that some checkpoint is sealed under.
+    /// `neededKeys` are the numbers of those `keys` that some checkpoint is encrypted with.
     package mutating func apply(
         _ command: TrustCommand,
         keys: inout CheckpointKeys,

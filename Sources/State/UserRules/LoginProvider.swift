@@ -30,7 +30,6 @@ package struct LoginProvider: Sendable, Codable, Equatable {
         /// The administrator as whom it is submitted.
         package var owner: UserID
 
-        /// Takes the values as they are.
         package init(text: String, owner: UserID) {
             self.text = text
             self.owner = owner

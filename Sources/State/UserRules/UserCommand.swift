@@ -25,7 +25,7 @@ package enum UserCommand: SubsystemCommand {
     /// Adds requests that changed nothing to the audit log, as reported by the agent that was asked; version 11.
     case recordRequests([RequestNote], node: NodeID)
 
-    /// The names in the stored form.
+    /// The stored names of the commands.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case createKey, revokeKey, openSession, setLoginProvider, removeLoginProvider, logIn, lapseMemberships
         case disableUser, finishSetup, transferData, removeUser, recordRequests
@@ -105,7 +105,6 @@ package struct Login: Sendable, Codable, Equatable {
     package var address = ""
     package var time: Timestamp
 
-    /// Takes the values as they are.
     package init(
         issuer: String,
         subject: String,

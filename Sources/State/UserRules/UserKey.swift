@@ -80,7 +80,7 @@ package struct UserKey: Sendable, Codable, Equatable {
     /// When the certificate or login behind this key was issued; only set from version 11.
     package var authenticated: Timestamp?
 
-    /// Takes the values as they are; the table checks them.
+    /// Does not validate the values; the table does.
     package init(hash: String, kind: Kind, user: UserID, role: UserRole, created: Timestamp, expires: Timestamp) {
         self.hash = hash
         self.kind = kind

@@ -16,7 +16,6 @@ package struct UserRecord: Sendable, Codable, Equatable {
     /// The record of a removed user only keeps that person out, and the name from being used again; version 11.
     package var isRemoved: Bool?
 
-    /// Has no membership.
     package init(name: UserID) { self.name = name }
 
     /// Forgets all but the name, the Unix ID and who the person is at the provider.

@@ -36,7 +36,6 @@ package struct UserTable: Sendable, Codable, Equatable {
     /// The CA that was removed last, for requests that were checked just before; version 11.
     package var removedAuthority: RemovedUserAuthority?
 
-    /// Has no provider, user or key.
     package init() {}
 
     // MARK: Users

@@ -1,17 +1,18 @@
 import ClusterModel
 
-// What a gateway does with messages that follow a path.
+// Relaying. A tunnel's receiver sends a claim along its chosen path, and each gateway forwards that tunnel's packets to
+// the gateway from which the claim came. An older claim never replaces a newer one, so packets cannot loop.
 
 extension Gateway {
     struct Grant {
         let claim: PathMessage.Claim
-        /// From whom the claim came, and to whom its packets go.
+        /// The gateway that sent the claim, which is the next hop for the tunnel's packets.
         let next: NodeID
         let until: Duration
     }
 
     private static let grantLimit = 65_536
-    /// Longer than any datagram is under way, so no older claim can follow one that is forgotten.
+    /// Exceeds the lifetime of any datagram, so an older claim cannot arrive after a newer one has expired.
     private static let grantLife = Duration.seconds(20)
 
     mutating func send(_ message: PathMessage, to other: NodeID) {
@@ -56,13 +57,13 @@ extension Gateway {
             path.first == id.near.node, path.last == id.far.node, path.allSatisfy({ $0 == node || peerIndices[$0] != nil }),
             old != nil || grants.count < Self.grantLimit, claim.indices.allSatisfy({ owners[$0] ?? id == id })
         else { return }
-        // So a packet only ever goes to one who has a later claim, or has had the same one earlier.
+        // This prevents loops: the next hop always has a newer claim, or received the same one earlier.
         guard claim.version >= old?.claim.version ?? 0 else { return }
         grants[id] = Grant(claim: claim, next: sender, until: now + Self.grantLife)
         if old?.claim.version != claim.version { steer(claim.indices, of: id, .onward(hop), for: old?.claim.indices) }
         guard id.far.node == node else { return send(.claim(claim), to: path[position + 1]) }
         if old?.claim.path != path { chooseAt = .zero }
-        // Without an answer it comes again, until this end has learnt of the key.
+        // An unanswered claim is repeated until this end knows the tunnel's key.
         guard let isNew = tunnels[id.reversed]?.accepts(claim.handshake, leads: node < id.near.node, now: now) else {
             return
         }
@@ -70,7 +71,7 @@ extension Gateway {
         send(.granted(.init(tunnel: id, version: claim.version, path: path)), to: sender)
     }
 
-    /// Gives a tunnel new indices in the place of `old` ones.
+    /// Gives a tunnel new indices in place of `old` ones.
     mutating func steer(_ indices: [UInt32], of id: TunnelID, _ steering: Steering?, for old: [UInt32]?) {
         for index in old ?? [] where !indices.contains(index) && owners[index] == id {
             owners[index] = nil

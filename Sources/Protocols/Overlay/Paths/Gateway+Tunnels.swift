@@ -3,14 +3,14 @@ package import ClusterModel
 // The tunnels that end at a gateway, their paths, and which of them a site's packets take.
 
 extension Gateway {
-    /// Where the packets for a site leave the tunnel.
+    /// The tunnel that currently carries the packets for a site.
     struct Exit {
         var tunnel: TunnelID?
         var hysteresis = Hysteresis()
-        /// From here to there; empty without a tunnel.
+        /// The path from this gateway to the site; empty without a tunnel.
         var path: [NodeID] = []
         var since: Duration
-        /// The first path is no change.
+        /// Starts at -1, because the first path does not count as a change.
         var changeCount = -1
     }
 
@@ -32,7 +32,7 @@ extension Gateway {
         chooseAt = .zero
     }
 
-    /// Takes a handshake of this end's WireGuard to the far end.
+    /// Sends a local WireGuard handshake to the far end.
     package mutating func carry(_ handshake: [UInt8], through id: TunnelID, now: Duration) {
         guard let position = peerIndices[id.far.node], tunnels[id]?.send(handshake, now: now) == true else { return }
         renewClaim(id)
@@ -56,13 +56,13 @@ extension Gateway {
         tunnels[id] = tunnel
     }
 
-    /// Sends a message the way that packets for a site go; each gateway that it meets answers.
+    /// Traces the path of a site's packets, like traceroute.
     package mutating func trace(to site: SiteID, number: UInt64) {
         guard let id = exits[site]?.tunnel, let next = grants[id.reversed]?.next else { return }
         send(.trace(id, number: number, path: [node]), to: next)
     }
 
-    /// Whether all who use this gateway's older key have had time to change to the newer.
+    /// Whether all peers have had time to switch to this gateway's new key.
     package func hasChangedOver(now: Duration) -> Bool {
         peers.allSatisfy { peer in
             guard let id = readyTunnel(to: peer), let since = tunnels[id]?.readySince else { return true }
@@ -91,10 +91,10 @@ extension Gateway {
         tunnels[id] = tunnel
     }
 
-    /// Gives a tunnel a fresh chance, on a new path.
+    /// Resets a tunnel's claim and echo counters for a new path.
     private mutating func restart(_ id: TunnelID, now: Duration) {
         renewClaim(id)
-        // The first echo makes WireGuard shake hands, which one end should begin.
+        // The first echo triggers a WireGuard handshake, which only one end should initiate.
         let waits = node > id.far.node && tunnels[id]?.sessions.isEmpty == true
         tunnels[id]?.echoAt = waits ? now + .seconds(2) : now
         tunnels[id]?.unanswered = (0, 0)
@@ -117,7 +117,7 @@ extension Gateway {
             if !tunnel.sessions.isEmpty { tunnel.unanswered.small += 1 }
             let count = tunnel.unanswered.small
             tunnel.echoAt = now + time / 2 + .milliseconds(count > Tunnel.muteCount ? 250 : 50)
-            // A relay may have started anew.
+            // A relay may have restarted and lost the claim.
             if count == 4 { tunnel.claimAt = now }
             if count == Tunnel.muteCount {
                 tunnel.readySince = nil
@@ -165,14 +165,15 @@ exit.changeCount += 1
         if after != before { effects.append(.route(after)) }
     }
 
-    /// Returns false if the path that the peer had has broken.
+    /// Updates the path to a peer, and returns false if its previous path has failed.
     private mutating func choosePath(to position: Int, now: Duration) -> Bool {
         var peer = peers[position]
         defer { peers[position] = peer }
         if now > peer.shunned.until { peer.shunned.links = [] }
         if isMute(peer) {
             let links = zip(peer.path, peer.path.dropFirst()).map { [$0, $1] }
-            // A firewall that was reloaded is soon forgiven; to try a lasting fault again costs a second each time.
+            // Backs off exponentially: a firewall reload is over soon, but each retry of a lasting fault costs a
+            // second.
             if peer.shunned.links.isEmpty {
                 let isAgain = now - peer.shunned.until < .seconds(60)
                 peer.shunTime = min(max(.seconds(15), isAgain ? peer.shunTime * 4 : .zero), .seconds(900))
@@ -186,7 +187,7 @@ exit.changeCount += 1
         guard peer.hysteresis.yields(present, to: map.cost(best, shunning: shunned) ?? 0, now: now), best != peer.path
         else { return true }
         let hasBroken = present == nil && !peer.path.isEmpty
-        // If it has died, the news of its other links is still under way.
+        // If the peer has died, the adverts about its other links may not have arrived yet.
         if hasBroken { peer.penalizedUntil = now + .seconds(1) }
         peer.path = best
         for id in peer.tunnels {

@@ -1,22 +1,22 @@
 package import ClusterModel
 
-// What people are shown and told.
+// Routes and problems, as the CLI shows them.
 
 extension Gateway {
     /// How packets go to a site.
     package struct SiteRoute: Sendable {
-        /// Empty when they do not.
+        /// The gateways on the path; empty if the site is unreachable.
         package let path: [NodeID]
         package let roundTrip: Duration
         /// Nil when there never was a path.
         package let since: Duration?
-        /// Of the path, since the start.
+        /// The number of path changes since the agent started.
         package let changeCount: Int
-        /// For people; with the remedy if there is no path.
+        /// The reason for the path, or the remedy if there is none.
         package let why: String
     }
 
-    /// What lasts less long is no problem yet.
+    /// How long a fault must last before it is reported.
     package static let grace = Duration.seconds(3)
 
     /// This end of the link to each other gateway.
@@ -91,7 +91,7 @@ extension Gateway {
             let link = peer.link
             let age = now - peer.link.since
             var lines: [String] = []
-            // Without any path, that is told with its cause.
+            // If the site has no path at all, `route(to:)` reports the cause.
             if exits[peer.site]?.tunnel != nil || peer.site == site {
                 if link.state == .oneWay, age > Self.grace { lines.append(oneWay(peer)) }
                 if isMute(peer) { lines.append(packetLossMessage(peer)) }

@@ -1,6 +1,9 @@
 package import ClusterModel
 
-/// All that a gateway decides about the packets between sites: it measures links, chooses paths, and relays.
+/// A gateway's routing of packets between sites, without any I/O.
+///
+/// It probes its links and advertises them, computes shortest paths from the adverts of all gateways, and sets each
+/// WireGuard tunnel up along its path.
 package struct Gateway: Sendable {
     /// Where WireGuard's packets with one receiver index go.
     package enum Steering: Sendable, Equatable {
@@ -8,9 +11,9 @@ package struct Gateway: Sendable {
         case here(TunnelID)
     }
 
-    /// What the shell has to do.
+    /// An action for the caller to perform.
     ///
-    /// All steering comes before anything is sent: that keeps paths free of loops.
+    /// All `steer` effects must be applied before anything is sent, which keeps paths free of loops.
     package enum Effect: Sendable, Equatable {
         case steer(UInt32, Steering?)
         case send(PathMessage, to: NodeID, over: Hop)
@@ -44,7 +47,7 @@ package struct Gateway: Sendable {
 
     package let node: NodeID
     package let site: SiteID
-    /// What it has last told.
+    /// This gateway's latest advert.
     package private(set) var advert: GatewayAdvert
     /// In the order of their names.
     var peers: [Peer] = []
@@ -61,7 +64,7 @@ package struct Gateway: Sendable {
     var effects: [Effect] = []
     var chooseAt = Duration.zero
 
-    /// The places of the peers that are heard or have tunnels; the others need no look at each tick.
+    /// The indices of the peers that are heard or have tunnels; only these are checked at each tick.
     var watched: [Int] = []
     private var tickedAt: Duration?
     private var probeAt = Duration.zero
@@ -75,10 +78,10 @@ package struct Gateway: Sendable {
         self.advert = advert
     }
 
-    /// What is to be done since the last call.
+    /// Returns and clears the pending effects.
     package mutating func drainEffects() -> [Effect] { exchange(&effects, with: []) }
 
-    /// Changes what it tells of itself.
+    /// Updates this gateway's advert.
     package mutating func set(keys: [[UInt8]], isDraining: Bool) {
         guard keys != advert.keys || isDraining != advert.isDraining else { return }
         advert.keys = keys
@@ -86,7 +89,7 @@ package struct Gateway: Sendable {
         isAdvertDue = true
     }
 
-    /// Takes in what another gateway has signed.
+    /// Applies another gateway's verified advert.
     package mutating func take(_ advert: GatewayAdvert, of other: NodeID, site: SiteID, now: Duration) {
         guard other != node else { return }
         if let position = peerIndices[other], peers[position].site == site {
@@ -106,7 +109,7 @@ package struct Gateway: Sendable {
         updateMap(advert, of: other)
     }
 
-    /// Has nothing more to do with a gateway, and relays nothing more for it.
+    /// Removes a gateway, with its tunnels and all that is relayed for it.
     package mutating func forget(_ other: NodeID) {
         guard let position = peerIndices[other] else { return }
         for id in peers[position].tunnels { close(id) }
@@ -132,7 +135,7 @@ package struct Gateway: Sendable {
         chooseAt = .zero
     }
 
-    /// Takes a message that `sender` has sealed, later than all that came from it before.
+    /// Handles an authenticated message, which must be newer than all earlier ones from `sender`.
     package mutating func receive(_ message: PathMessage, from sender: NodeID, over hop: Hop, now: Duration) {
         guard let position = peerIndices[sender] else { return }
         guard case .probe(let probe) = message else { return pass(message, from: sender, now: now) }
@@ -147,7 +150,7 @@ package struct Gateway: Sendable {
         }
     }
 
-    /// Lets time pass.
+    /// Sends the probes, adverts and claims that are due.
     package mutating func tick(now: Duration) {
         let standstill = max(.zero, now - (tickedAt ?? now) - Self.period * 2)
         tickedAt = now
@@ -159,7 +162,7 @@ package struct Gateway: Sendable {
             peers[position].link.tick(now: now, standstill: standstill)
             let link = peers[position].link
             if wasUp, link.state != .up { isAdvertDue = true }
-            // For a while after the silence too: the other end may hear that it is not heard.
+            // Keeps probing a silent link for a while, so that the other end learns that it is not heard.
             guard isDue, let hop = link.hop, link.state != .silent || now - link.since < .seconds(3) else { continue }
             probe(position, over: [hop], now: now)
         }
@@ -185,9 +188,9 @@ package struct Gateway: Sendable {
         for hop in hops { effects.append(.send(probe, to: peers[position].node, over: hop)) }
     }
 
-    /// Tries all addresses of those to whom there is no link.
+    /// Probes every known address of the peers that have no link.
     ///
-    /// They do the same, which opens most NATs.
+    /// The peers do the same, which punches through most NATs.
     private mutating func search(now: Duration) {
         searchAt = now + .milliseconds(200)
         watched = []

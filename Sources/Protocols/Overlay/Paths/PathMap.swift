@@ -6,17 +6,17 @@ import ClusterModel
 struct PathMap: Sendable {
     /// What a hop costs beside its round trip, so that noise makes no detour.
     static let hopCost = 3000
-    /// For what is taken only where nothing else leads.
+    /// The penalty for a link that is used only if there is no other path.
     static let lastResort = 600_000_000
-    /// Loss up to this costs nothing: chance alone would make one line look better than its like.
+    /// Loss up to this level is free, because chance alone would make one of two equal links look better.
     static let toleratedPerMille = 50
 
     private var links: [NodeID: [NodeID: GatewayAdvert.Link]] = [:]
-    /// Of the links that both ends name.
+    /// The costs of the links that both ends advertise.
     private var costs: [NodeID: [NodeID: Int]] = [:]
     private var draining: Set<NodeID> = []
 
-    /// Takes in what a gateway says; nil forgets it.
+    /// Applies a gateway's advert; nil removes the gateway.
     mutating func take(_ advert: GatewayAdvert?, of node: NodeID) {
         for (other, _) in costs.removeValue(forKey: node) ?? [:] { costs[other]?[node] = nil }
         links[node] = nil
@@ -31,7 +31,7 @@ struct PathMap: Sendable {
         }
     }
 
-    /// Where others hear a gateway from.
+    /// The addresses from which other gateways hear a gateway.
     func endpoints(of node: NodeID) -> [UDPEndpoint] {
         costs[node]?.keys.sorted().compactMap { links[$0]?[node]?.endpoint } ?? []
     }
@@ -46,7 +46,7 @@ struct PathMap: Sendable {
         }
     }
 
-    /// Nil when a link of it is missing.
+    /// The cost of a path; nil if one of its links is missing.
     func cost(_ path: [NodeID], shunning shunned: Set<[NodeID]> = []) -> Int? {
         guard path.count > 1 else { return nil }
         var sum = 0
@@ -84,7 +84,7 @@ struct PathMap: Sendable {
 struct Hysteresis: Sendable {
     private var betterSince: Duration?
 
-    /// Whether to give up what costs `present`; nil is what no longer works.
+    /// Whether to switch from the current choice, whose cost is nil if it no longer works.
     mutating func yields(_ present: Int?, to best: Int, now: Duration) -> Bool {
         let since = betterSince.take() ?? now
         guard let present, present - best < PathMap.lastResort / 2 else { return true }

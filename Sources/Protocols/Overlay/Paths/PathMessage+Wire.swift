@@ -4,7 +4,7 @@ import WireFormat
 // The bytes of proto/paths.md.
 
 extension PathMessage {
-    /// The message before it is sealed.
+    /// The message before it is encrypted.
     package var bytes: [UInt8] {
         var bytes: [UInt8] = []
         switch self {

@@ -30,12 +30,12 @@ extension TunnelID.End {
 
 /// What a gateway tells all others, signed with its certificate.
 package struct GatewayAdvert: Sendable, Equatable {
-    /// A link that carries both ways.
+    /// A link that works in both directions.
     package struct Link: Sendable, Equatable {
         package var node: NodeID
         /// Its round trip.
         package var microseconds: UInt32
-        /// Of what the other end sends.
+        /// The loss rate of the other end's probes.
         package var lostPerMille: UInt16
         /// Where the other end is heard from: behind NAT, a third gateway may get through there too.
         package var endpoint: UDPEndpoint
@@ -73,7 +73,7 @@ package enum PathMessage: Sendable, Equatable {
         var echo: UInt64
     }
 
-    /// Asks all on a path to send WireGuard's packets with some receiver indices back along it.
+    /// Asks each gateway on a path to forward WireGuard packets with these receiver indices back along it.
     package struct Claim: Sendable, Equatable {
         var tunnel: TunnelID
         var version: UInt64

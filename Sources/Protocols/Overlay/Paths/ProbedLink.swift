@@ -1,8 +1,8 @@
 import ClusterModel
 
-/// One end of a link over UDP: whether it carries, its round trip and its loss.
+/// One end of a UDP link between gateways, with its state, round trip and loss.
 package struct ProbedLink: Sendable {
-    /// What gets through.
+    /// The directions in which probes arrive.
     package enum State: String, Sendable {
         case silent
         /// This end hears the other, but is not heard.
@@ -17,9 +17,9 @@ package struct ProbedLink: Sendable {
     private static let window = Duration.seconds(5)
 
     package private(set) var state = State.silent
-    /// When it came up or ceased to be.
+    /// When the link last went up or down.
     package private(set) var since: Duration
-    /// How the other end was last heard.
+    /// The addresses over which the other end was last heard.
     package private(set) var hop: Hop?
     /// The share of the other end's probes that does not arrive.
     package private(set) var loss = 0.0
@@ -34,7 +34,7 @@ package struct ProbedLink: Sendable {
 
     init(now: Duration) { since = now }
 
-    /// The least of the last seconds: the length of the line, without the queues that would follow traffic around.
+    /// The minimum recent round trip, which excludes queueing so that load does not change paths.
     package var roundTrip: Duration? { least.map { min($0.present, $0.before) } }
 
     mutating func makeProbe(periodMilliseconds: UInt8, now: Duration) -> PathMessage {
@@ -47,7 +47,7 @@ package struct ProbedLink: Sendable {
         return .probe(.init(number: number, periodMilliseconds: periodMilliseconds, sent: sent, echo: echo))
     }
 
-    /// Of several addresses that work, the end that `leads` stays with one, and the other answers there.
+    /// Handles a probe; if several addresses work, the end that `leads` keeps one and the other end follows.
     mutating func receive(_ probe: PathMessage.Probe, over way: Hop, leads: Bool, now: Duration) {
         let period = Duration.milliseconds(Int(probe.periodMilliseconds))
         if hop == way || !leads || state == .silent || now - hopHeardAt > period * 3 {
@@ -59,7 +59,7 @@ package struct ProbedLink: Sendable {
                 for _ in 1..<min(32, probe.number &- last.probe.number) { loss += (1 - loss) / Self.memory }
                 loss -= loss / Self.memory
             }
-            // A line or machine that stalls will do so again.
+            // A link or machine that has stalled is likely to stall again, so the timeout grows.
             let gap = now - last.at
             if gap < .milliseconds(500), gap > pause.length || now > pause.until { pause = (gap, now + .seconds(60)) }
         }
@@ -75,11 +75,11 @@ package struct ProbedLink: Sendable {
         }
     }
 
-    /// While this end stood still it could hear nothing.
+    /// Checks the timeout, not counting the time for which this process was stalled.
     mutating func tick(now: Duration, standstill: Duration) {
         guard state != .silent else { return }
         deadline += standstill
-        // Who hears nothing sends only a probe a second.
+        // A peer that hears nothing sends only one probe per second.
         if now >= deadline, state == .up || now >= deadline + .seconds(3) { enter(.silent, now: now) }
     }
 

@@ -4,7 +4,7 @@ import ClusterModel
 struct Tunnel: Sendable {
     /// WireGuard keeps three sessions, and may be asking for a fourth.
     static let indexLimit = 4
-    /// After so many echoes without an answer it does not carry.
+    /// The number of unanswered echoes after which the tunnel counts as down.
     static let muteCount = 20
     /// WireGuard has given up a handshake by then (whitepaper, section 6.1).
     static let handshakeLife = Duration.milliseconds(5500)
@@ -17,7 +17,7 @@ struct Tunnel: Sendable {
     private(set) var sessions: [UInt32] = []
     private var initiation: (index: UInt32, at: Duration)?
     private var delivered: [UInt8] = []
-    /// What the far end has yet to get.
+    /// The handshake that the far end has not confirmed yet.
     var handshake: (bytes: [UInt8], at: Duration)?
 
     /// The indices in the last claim.
@@ -35,7 +35,7 @@ struct Tunnel: Sendable {
     /// The receiver indices of the packets that it takes.
     var indices: [UInt32] { sessions + (initiation.map { [$0.index] } ?? []) }
 
-    /// Initiation, response and cookie reply (whitepaper, section 5.4).
+    /// Whether the bytes have the type and length of a WireGuard handshake message.
     private static func isHandshake(_ bytes: [UInt8]) -> Bool {
         [148: initiationType, 92: responseType, 64: cookieReplyType][bytes.count] == bytes.first ?? 0
     }
@@ -56,7 +56,7 @@ struct Tunnel: Sendable {
         guard Self.isHandshake(bytes), exchange(&delivered, with: bytes) != bytes else { return false }
         guard let initiation else { return true }
         if bytes[0] == Self.responseType, Self.index(bytes[8..<12]) == initiation.index { begin(initiation.index) }
-        // Initiations that cross undo each other, which costs five seconds.
+        // Simultaneous initiations cancel each other and cost five seconds, so the leading end ignores the other's.
         return bytes[0] != Self.initiationType || !leads || now - initiation.at > Self.handshakeLife
     }
 

@@ -18,15 +18,15 @@ package struct UDPEndpoint: Sendable, Hashable, CustomStringConvertible {
         self.init(address, port: port)
     }
 
-    /// A port of this machine that no other reaches.
+    /// A port on the loopback address.
     package static func loopback(_ port: UInt16) -> Self { Self(IPv4Address(rawValue: 0x7f00_0001), port: port) }
 
     package var description: String { "\(address):\(port)" }
 }
 
-/// Both ends of a datagram: a NAT lets an answer in only from the address that was asked.
+/// The source and destination of a datagram; a NAT accepts a reply only from the address that was contacted.
 package struct Hop: Sendable, Hashable {
-    /// All zeros leave it to the kernel.
+    /// With 0.0.0.0 the kernel chooses the source.
     package var source: IPv4Address
     package var endpoint: UDPEndpoint
 

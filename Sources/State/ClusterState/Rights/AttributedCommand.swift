@@ -9,7 +9,7 @@ package indirect enum AttributedCommand: SubsystemCommand {
     /// A report of a non-voting node; it applies only to the jobs that the state assigns to that node.
     case ofNode(node: NodeID, command: Command)
 
-    /// The names in the stored form.
+    /// The stored names of the commands.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case ofUser, handedOn, ofNode
     }

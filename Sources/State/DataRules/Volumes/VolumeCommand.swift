@@ -23,7 +23,7 @@ package enum VolumeCommand: SubsystemCommand {
     /// Makes a record for a folder that a node has found on a storage. Version 11.
     case adoptVolume(id: VolumeID, number: Int, storage: String, measurement: Volume.Measurement, by: UserID)
 
-    /// The names in the stored form.
+    /// The stored names of the commands.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case setVolumeStorage, removeVolumeStorage, createVolume, resizeVolume, removeVolume, releaseVolume
         case useVolumes, volumeMeasured, volumeDeleted, repointVolumeStorage, adoptVolume

@@ -9,9 +9,9 @@ package struct VolumeTable: Sendable, Codable, Equatable {
     /// Small enough for the sum of all quotas not to overflow.
     private static let quotas = ByteCount.mebibytes(1)...ByteCount.gibibytes(256 << 10)
 
-    /// By name.
+    /// Sorted by name.
     package private(set) var storages: [VolumeStorage] = []
-    /// By owner and name.
+    /// Sorted by owner and name.
     package private(set) var all: [Volume] = []
     private var lastNumber = 0
 
