@@ -101,7 +101,7 @@ final class BatchScript {
     }
 
     /// Mounts the folder of a file, as far as its name is known before the start.
-    func mountFolder(folderOf start: String) {
+    func mountFolder(containing start: String) {
         mountFolder(absolute(start.parts(between: "/").dropLast().map { $0 + "/" }.joined(), from: folder))
     }
 

@@ -8,7 +8,7 @@ import JobModel
 ///
 /// The role combines with `JobType` and `JobExecution`, which the specification alone decides. A call, for example, may
 /// run in a container, in a batch system or in a service.
-package enum JobRole: Sendable, CaseIterable {
+package enum JobRole: Sendable {
     /// An ordinary job, which may be a step of a workflow or a run of a schedule.
     case job
     /// One index of an array.
