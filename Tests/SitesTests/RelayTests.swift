@@ -63,7 +63,9 @@ struct RelayTests {
             defer { hold.signal() }
             loop.execute { hold.wait() }
             try await until { !stream.isActive }
-            try await until { await (try? hub.client("aw").echoes(), hub.route(to: "aw")) == (true, ["h1", "a2", "aw"]) }
+            try await until {
+                await (try? hub.client("aw").echoes(), hub.route(to: "aw")) == (true, ["h1", "a2", "aw"])
+            }
         }
     }
 
@@ -119,7 +121,9 @@ struct RelayTests {
             let serials = await hub.relay.certificates().map(\.serial)
             hub.revocations.replace(with: serials.compactMap { TLS::Revocation(serial: $0) })
             try await until { await !client.echoes() }
-            try await until { await gateway.relay.unreachableReasons(to: [station("h1").site]).joined().contains("revoked") }
+            try await until {
+                await gateway.relay.unreachableReasons(to: [station("h1").site]).joined().contains("revoked")
+            }
             let told = await hub.relay.unreachableReasons(to: [station("a1").site]).joined()
             #expect(
                 told.contains("port \(hub.address.port ?? 0) of 127.0.0.1, outgoing at site a and incoming at site h")

@@ -35,7 +35,9 @@ struct ContentServiceTests {
         var header = WireDatasetUploadRequest()
         header.name = Self.name.rawValue
         header.manifestBytes = .init(manifest.bytes.count)
-        let pieces = [Data(manifest.bytes), Data(sent.utf8)].map { data in WireDatasetUploadRequest.with { $0.data = data } }
+        let pieces = [Data(manifest.bytes), Data(sent.utf8)].map { data in
+            WireDatasetUploadRequest.with { $0.data = data }
+        }
         _ = try await callHandler(agent.fileServices.content.upload, of: .datasetUpload, with: [header] + pieces)
         return manifest
     }
@@ -58,13 +60,17 @@ struct ContentServiceTests {
             try await commit(upload(["one"], sending: "one", to: agent), on: agent)
             let second = try await upload(["one", "two"], sending: "two", to: agent)
             #expect(try await commit(second, on: agent) == 2)
-            for file in ["one", "two"] { #expect(try FileSystem.readText("\(entry(second, on: agent).tree)/\(file)") == file) }
+            for file in ["one", "two"] {
+                #expect(try FileSystem.readText("\(entry(second, on: agent).tree)/\(file)") == file)
+            }
         }
     }
 
     @Test func `An upload that differs from its manifest cannot be committed`() async throws {
         try await ClusterBench.withFiles { agent, _ in
-            let failure = await #expect(throws: RPCFailure.self) { try await upload(["one"], sending: "eno", to: agent) }
+            let failure = await #expect(throws: RPCFailure.self) {
+                try await upload(["one"], sending: "eno", to: agent)
+            }
             #expect(failure?.message.contains("SHA-256 differs") == true)
             let manifest = try SourceFolder(HeldFile(scratch.folder)).manifest { _, _ in }
             await #expect(throws: RPCFailure.self) { try await commit(manifest, on: agent) }

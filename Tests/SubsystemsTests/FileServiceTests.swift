@@ -38,7 +38,13 @@ struct FileServiceTests {
         header.sha256 = digest
         header.sizeBytes = UInt64(content.utf8.count)
         let requests = [header, WireFileUploadRequest.with { $0.data = Data(text.utf8) }]
-        return try await callHandler(agent.fileServices.files.receive, of: .fileUpload, with: requests, isInterrupted: isInterrupted, as: peer)
+        return try await callHandler(
+            agent.fileServices.files.receive,
+            of: .fileUpload,
+            with: requests,
+            isInterrupted: isInterrupted,
+            as: peer
+        )
     }
 
     private func entry(on agent: ClusterAgent) -> FileStore.Entry {
@@ -79,7 +85,9 @@ struct FileServiceTests {
             let copy = entry(on: second).content
             #expect(FileSystem.exists(copy))
             try FileSystem.removeAll(copy)
-            let job = try await second.runJob(with: #""files": [{"from": "./in", "to": "/in", "sha256": "\#(digest)"}]"#)
+            let job = try await second.runJob(
+                with: #""files": [{"from": "./in", "to": "/in", "sha256": "\#(digest)"}]"#
+            )
             let supplies = try await second.fileServices.files.supplies(of: job.id, environment: [])
             #expect(supplies.files == [ContainerFile(.shared(copy), at: "/in")])
             #expect(try FileSystem.readText(copy) == content)
@@ -91,7 +99,10 @@ struct FileServiceTests {
             let job = try await agent.runJob(
                 with: #""env": {"N": "1"}, "files": [{"text": "n=${N}", "to": "/conf", "template": true}]"#
             )
-            let supplies = try await agent.fileServices.files.supplies(of: job.id, environment: [.init(name: "N", value: "7")])
+            let supplies = try await agent.fileServices.files.supplies(
+                of: job.id,
+                environment: [.init(name: "N", value: "7")]
+            )
             #expect(supplies.files == [ContainerFile(.bytes(Array("n=7".utf8), mode: 0o644), at: "/conf")])
         }
     }

@@ -108,7 +108,7 @@ extension CopyCheck {
     var wire: WireCopyCheckReply {
         .with { reply in
             reply.checkedBytes = progress.checked
-reply.totalBytes = progress.total
+            reply.totalBytes = progress.total
             guard let result else { return }
             reply.isDone = true
             reply.problem = result.problem ?? ""

@@ -54,7 +54,9 @@ extension CopyKeeper {
                 "checkpoint.stray.removed",
                 metadata: ["job": "\(key.job)", "generation": "\(key.generation)"]
             )
-            await bestEffort("delete a checkpoint", of: key.job) { try await images.remove(job: key.job, generation: key.generation) }
+            await bestEffort("delete a checkpoint", of: key.job) {
+                try await images.remove(job: key.job, generation: key.generation)
+            }
         }
         strays = found
     }
@@ -148,7 +150,9 @@ extension CopyKeeper {
             metrics?.replaced.increment()
             return true
         }
-        await bestEffort("mark a checkpoint as damaged", of: key.job) { try await images.markDamaged(job: key.job, generation: key.generation, reason: reason) }
+        await bestEffort("mark a checkpoint as damaged", of: key.job) {
+            try await images.markDamaged(job: key.job, generation: key.generation, reason: reason)
+        }
         await propose(
             .checkpoint(.checkpointDamaged(job: key.job, generation: key.generation, reason: reason, time: now()))
         )

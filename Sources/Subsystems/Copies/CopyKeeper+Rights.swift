@@ -27,7 +27,9 @@ extension CopyKeeper {
                 if request.isGrowing { return }
             }
             let keepers = job?.checkpoint(request.generation).map { $0.holders + $0.wantedCopies } ?? []
-            if !state.mayUse(.attributedCommands) || keepers.contains(caller) || job?.isHeld(by: caller) == true { return }
+            if !state.mayUse(.attributedCommands) || keepers.contains(caller) || job?.isHeld(by: caller) == true {
+                return
+            }
             let clones = state.activeJobs(on: caller).lazy.filter { $0.node == caller }
             if clones.contains(where: { state.cloneSource(for: $0)?.job == request.job }) { return }
             if await replica.votes(caller) { return }

@@ -321,7 +321,9 @@ package actor CopyKeeper: CopySource, Service {
             return
         }
         logger.debug("checkpoint.copy.unwanted", metadata: ["reason": "\(refusal)"])
-        await bestEffort("delete a checkpoint", of: key.job) { try await images.remove(job: key.job, generation: key.generation) }
+        await bestEffort("delete a checkpoint", of: key.job) {
+            try await images.remove(job: key.job, generation: key.generation)
+        }
     }
 
     /// Retries a proposal until its outcome is known or the agent stops.

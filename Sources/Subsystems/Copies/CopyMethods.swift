@@ -54,10 +54,10 @@ extension PeerLink {
     }
 
     func offerCopy(_ job: JobID, _ generation: CheckpointGeneration, to node: NodeID, timeout: Duration) async throws {
-        let request = WireCopyOfferRequest.with { 
-$0.job = job.rawValue
-$0.generation = generation.rawValue
- }
+        let request = WireCopyOfferRequest.with {
+            $0.job = job.rawValue
+            $0.generation = generation.rawValue
+        }
         _ = try await call(.copyOffer, request, on: node, timeout: timeout)
     }
 
@@ -68,10 +68,10 @@ $0.generation = generation.rawValue
         on node: NodeID,
         receiving receive: @escaping @Sendable (CopyCheck) async throws -> Void
     ) async throws {
-        let request = WireCopyCheckRequest.with { 
-$0.job = job.rawValue
-$0.generation = generation.rawValue
- }
+        let request = WireCopyCheckRequest.with {
+            $0.job = job.rawValue
+            $0.generation = generation.rawValue
+        }
         try await stream(.copyCheck, request, from: node) { try await receive(CopyCheck($0)) }
     }
 }
@@ -107,7 +107,7 @@ extension CopyPiece {
     var wire: WireCopyFetchReply {
         .with { piece in
             piece.indexLength = indexLength
-piece.dataLength = dataLength
+            piece.dataLength = dataLength
             if !index.isEmpty { piece.index = Data(index) }
             if !data.isEmpty { piece.data = Data(data) }
         }

@@ -74,9 +74,9 @@ package final class CopySender: Sendable {
         sleep: @escaping @Sendable (Duration) async throws -> Void = { try await Task.sleep(for: $0) }
     ) {
         self.images = images
-self.metrics = metrics
-self.now = now
-self.sleep = sleep
+        self.metrics = metrics
+        self.now = now
+        self.sleep = sleep
         rate = Mutex(ByteRate(bytesPerSecond: bytesPerSecond))
     }
 

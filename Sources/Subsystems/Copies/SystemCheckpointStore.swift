@@ -226,8 +226,11 @@ package struct SystemCheckpointStore: CheckpointStore {
     }
 
     /// Runs `body` and throws a `RestoreProblem`, which says whether the checkpoint is at fault.
-    private func readingForRestore(_ job: JobID, _ generation: CheckpointGeneration, _ body: () async throws -> Void) async throws
-    {
+    private func readingForRestore(
+        _ job: JobID,
+        _ generation: CheckpointGeneration,
+        _ body: () async throws -> Void
+    ) async throws {
         do {
             try await reading(job, .reading(generation), body)
         } catch let error as ImageStoreError {

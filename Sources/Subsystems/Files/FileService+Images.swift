@@ -40,7 +40,10 @@ extension FileService {
     /// Adds the present digest to the reference of an image in a registry, on the leader.
     package func pinned(_ reference: String, for job: JobSpecification, of owner: UserID) async throws -> String {
         var access = ImageAccess()
-        await connect(&access, for: job.isIsolated ? job.scheduling.account ?? AccountID(rawValue: owner.rawValue) : nil)
+        await connect(
+            &access,
+            for: job.isIsolated ? job.scheduling.account ?? AccountID(rawValue: owner.rawValue) : nil
+        )
         if let name = job.files.registryLogin {
             access.login = (name, { [secrets] in try await secrets.secret(name, of: owner) })
         }
@@ -65,18 +68,22 @@ extension FileService {
         guard request.step != .look else {
             if await nodeFiles.cachedImage(of: job) != nil { return WireImageOfferReply() }
             let access = await imageAccess(of: job.id)
-            guard await nodeFiles.hasImageSource(of: job.specification, under: securityContext, access) else { throw notFound }
+            guard await nodeFiles.hasImageSource(of: job.specification, under: securityContext, access) else {
+                throw notFound
+            }
             return WireImageOfferReply()
         }
         return try await mappingErrors {
-            let image = try await nodeFiles.imageForPeer(of: job, under: securityContext) { await imageAccess(of: job.id) }
+            let image = try await nodeFiles.imageForPeer(of: job, under: securityContext) {
+                await imageAccess(of: job.id)
+            }
             guard let image else { throw notFound }
             let description = try JSONEncoder().encode(image)
             let digest = request.step == .pack ? try await pack(image, for: job) : ""
-            return .with { 
-$0.description_p = description
-$0.sha256 = digest
- }
+            return .with {
+                $0.description_p = description
+                $0.sha256 = digest
+            }
         }
     }
 
@@ -106,17 +113,25 @@ $0.sha256 = digest
     // MARK: Fetching
 
     /// Fetches a job's image from another node; if none supplies it, throws `notFound` with what was tried.
-    func fetchImageFromPeer(for job: JobRecord, pinned: PinnedImage?, _ notFound: ContainerError) async throws -> PreparedImage {
+    func fetchImageFromPeer(
+        for job: JobRecord,
+        pinned: PinnedImage?,
+        _ notFound: ContainerError
+    ) async throws -> PreparedImage {
         guard let images = nodeFiles?.images, await replica.state.mayUse(.peerImages) else { throw notFound }
         // A cluster member unpacks as root, so it never takes an image from a user-owned node.
         let isOwned = await replica.isView
         let all = await neighbours(for: job).filter { isOwned || $0.record.owner == nil }
         let trusted = all.filter { $0.votes || Self.maySupplyImage($0.record, to: job.specification) }
         @Sendable func ask(_ step: WireImageOfferRequest.Step, of other: NodeID) async throws -> WireImageOfferReply {
-            try await link.call(.imageOffer, .with { 
-$0.job = job.id.rawValue
-$0.step = step
- }, on: other)
+            try await link.call(
+                .imageOffer,
+                .with {
+                    $0.job = job.id.rawValue
+                    $0.step = step
+                },
+                on: other
+            )
         }
         var sources = [NodeID]()
         var rest = trusted.prefix(Self.limits.asked).map(\.name)[...]

@@ -37,7 +37,12 @@ extension FileService {
         case .dataset: return []
         case .folder(let path):
             let context = await replica.state.securityContext(of: job)
-            return try await requireNodeFiles().userFiles.leftovers(beside: folder, in: path, since: since, under: context)
+            return try await requireNodeFiles().userFiles.leftovers(
+                beside: folder,
+                in: path,
+                since: since,
+                under: context
+            )
         case .storage(let place):
             let login = job.specification.files.output?.login ?? ""
             let listing = try await BucketListing(of: place, secret: secret(login, of: job), named: login)

@@ -59,7 +59,9 @@ extension FileService {
             _ = try await self.link.call(.fileFind, request, on: $0)
         }
         // After a failure, the caller is told to upload it again.
-        if let holder = found.first { await bestEffort("recover an upload") { try await fetch(digest, of: owner, from: holder) } }
+        if let holder = found.first {
+            await bestEffort("recover an upload") { try await fetch(digest, of: owner, from: holder) }
+        }
     }
 
     /// The upload that another voter names by its user.

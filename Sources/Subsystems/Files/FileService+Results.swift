@@ -28,10 +28,12 @@ extension FileService {
                 guard list.bytes <= Self.resultListBytes else {
                     throw RPCFailure(.conflict, "the call has too many result files; let the function pack them")
                 }
-                list.reply.files.append(.with { 
-$0.path = path
-$0.sizeBytes = piece.sizeBytes
- })
+                list.reply.files.append(
+                    .with {
+                        $0.path = path
+                        $0.sizeBytes = piece.sizeBytes
+                    }
+                )
             }
         }
         var reply = list.value.withLock(\.reply)

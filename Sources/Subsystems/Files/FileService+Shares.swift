@@ -76,7 +76,8 @@ extension FileService {
             .filter { $0.submitter == user }.map(\.id)
         let datasets = state.datasets.all.filter { $0.owner == user }.map { "\(store.datasetsFolder)/\($0.name)" }
         let paths = await onThread { [store, nodeFiles] in
-            let all = [store.folder(of: user), folder].compactMap(\.self) + (nodeFiles?.folders(of: user, jobs: jobs) ?? [])
+            let all =
+                [store.folder(of: user), folder].compactMap(\.self) + (nodeFiles?.folders(of: user, jobs: jobs) ?? [])
             return Array(Set(all).filter(FileSystem.exists)) + datasets.filter(store.sharesDisk)
         }
         let stored = await DiskUse.of(paths)

@@ -28,7 +28,8 @@ extension FileService {
         let state = Shared((byteCount: Int64(0), isCancelled: false))
         let owner = job.submitter
         try await withTaskCancellationHandler {
-            try await nodeFiles.userFiles.stageIn(path, to: copy, under: replica.state.securityContext(of: job)) { [store] size in
+            try await nodeFiles.userFiles.stageIn(path, to: copy, under: replica.state.securityContext(of: job)) {
+                [store] size in
                 try store.requireSpace(for: size, of: owner)
                 try state.value.withLock {
                     if $0.isCancelled { throw CancellationError() }
@@ -70,7 +71,11 @@ extension FileService {
         for output in job.specification.files.stageOut ?? [] {
             switch output.destination {
             case .node(let path) where seen.insert(FileSystem.parent(of: path)).inserted:
-                try await requireNodeFiles().userFiles.stageOut(nil, to: path, under: replica.state.securityContext(of: job))
+                try await requireNodeFiles().userFiles.stageOut(
+                    nil,
+                    to: path,
+                    under: replica.state.securityContext(of: job)
+                )
             case .storage(let place) where seen.insert("\(output.login ?? "") \(place.bucket)").inserted:
                 let name = output.login ?? ""
                 try await probe(place, for: job, secret: secret(name, of: job), named: name)
@@ -88,10 +93,12 @@ extension FileService {
         let job = try await record(id)
         var outputs = job.specification.files.stageOut ?? []
         if outputs.contains(where: { if case .url(_, _?) = $0.destination { true } else { false } }) {
-            outputs = try await retryingDuringElections { try await secrets.specification(of: job) }.files.stageOut ?? []
+            outputs =
+                try await retryingDuringElections { try await secrets.specification(of: job) }.files.stageOut ?? []
         }
         let names = Set(outputs.compactMap(\.login)).sorted()
-        let logins = names.isEmpty ? [:] : try await retryingDuringElections { try await secrets.secrets(names, of: job) }
+        let logins =
+            names.isEmpty ? [:] : try await retryingDuringElections { try await secrets.secrets(names, of: job) }
         var report = StagingReport()
         for match in matches {
             try Task.checkCancellation()
@@ -132,7 +139,11 @@ extension FileService {
         let entries = try await tryOnThread { try FileSystem.tree(at: source) }
         let http = await http(storingFor: job)
         if case .node(let path) = root {
-            try await requireNodeFiles().userFiles.stageOut(source, to: path, under: replica.state.securityContext(of: job))
+            try await requireNodeFiles().userFiles.stageOut(
+                source,
+                to: path,
+                under: replica.state.securityContext(of: job)
+            )
         } else {
             report.skippedLinks += entries.filter { $0.status.kind == .symbolicLink }.map { match.path + $0.path }
         }

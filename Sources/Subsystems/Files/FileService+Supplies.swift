@@ -64,7 +64,8 @@ extension FileService: JobSupplier {
             environment.append(.init(name: name, value: text))
         }
         // Check the bucket now rather than after hours of work. A function call is too short for two more requests.
-        if !job.role.returnsResult, let output = job.specification.files.output, case .storage(let bucket) = output.destination
+        if !job.role.returnsResult, let output = job.specification.files.output,
+            case .storage(let bucket) = output.destination
         {
             let name = output.login ?? ""
             let place = bucket.appending(job.outputSubfolders.joined(separator: "/"))
@@ -132,7 +133,8 @@ extension FileService: JobSupplier {
         let total = files.reduce(0) { min($0 + min($1.status.size.rawValue, 1 << 60), 1 << 60) }
         // The place of a call's result has the name of its input.
         let shown = job.role.returnsResult ? "s3://\(place.bucket)" : "\(place)"
-        try await Progress.reporting({ await self.recordEvent(id, .storingOutput(in: shown, progress: $0)) }) { progress in
+        try await Progress.reporting({ await self.recordEvent(id, .storingOutput(in: shown, progress: $0)) }) {
+            progress in
             var done: Int64 = 0
             for file in files {
                 try await storage.put(

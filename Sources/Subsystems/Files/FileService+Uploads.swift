@@ -49,10 +49,12 @@ extension FileService {
             }
         }
         try await replicate(request.sha256, of: owner)
-        try await replies.send(.with { 
-$0.offsetBytes = request.sizeBytes
-$0.isComplete = true
- })
+        try await replies.send(
+            .with {
+                $0.offsetBytes = request.sizeBytes
+                $0.isComplete = true
+            }
+        )
     }
 
     /// Stores a user's upload as another user's too, and returns its size; nil if this node lacks it.
@@ -75,10 +77,12 @@ $0.isComplete = true
         let (path, size) = try await content(for: request, replies.call)
         let reader = try PartReader(path, min(Int64(clamping: request.offsetBytes), size)..<size)
         while case let bytes = try reader.read(upTo: Self.pieceBytes), !bytes.isEmpty {
-            try await replies.send(.with { 
-$0.sizeBytes = UInt64(size)
-$0.data = Data(bytes)
- })
+            try await replies.send(
+                .with {
+                    $0.sizeBytes = UInt64(size)
+                    $0.data = Data(bytes)
+                }
+            )
         }
     }
 
@@ -128,12 +132,12 @@ $0.data = Data(bytes)
         tries: TransferRetries? = nil
     ) async throws -> FileStore.Entry {
         try await fetch(digest, of: job, progress, tries: tries ?? retries) {
-            let request = WireFileFetchRequest.with { 
-$0.job = job.id.rawValue
-$0.sha256 = digest
- }
+            let request = WireFileFetchRequest.with {
+                $0.job = job.id.rawValue
+                $0.sha256 = digest
+            }
             let near = await neighbours(for: job)
-let site = await replica.state.node(node)?.site
+            let site = await replica.state.node(node)?.site
             // Nodes of this site are cheapest, and every voter gets the file soon. A file that was uploaded to a
             // user-owned node exists only there at first.
             let asked =
@@ -210,7 +214,7 @@ let site = await replica.state.node(node)?.site
     /// The nodes that may be asked about a job: this site before others, and voters first within each.
     func neighbours(for job: JobRecord) async -> [Neighbour] {
         let state = await replica.state
-let group = await replica.status.membership
+        let group = await replica.status.membership
         let site = state.node(node)?.site
         let all = state.nodes.filter {
             $0.node != node && $0.state == .active

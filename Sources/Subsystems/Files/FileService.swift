@@ -146,7 +146,9 @@ package final class FileService: Service {
 
     /// Adds an event to a job's history, if a leader takes it.
     func recordEvent(_ job: JobID, _ event: JobEvent) async {
-        await bestEffort("record a transfer", of: job) { try await replica.propose(.job(.note([event.decision(for: job, at: now())]))) }
+        await bestEffort("record a transfer", of: job) {
+            try await replica.propose(.job(.note([event.decision(for: job, at: now())])))
+        }
     }
 }
 
@@ -166,7 +168,9 @@ extension Subsystem {
             ],
             services: [service],
             problems: {
-                service.nodeFiles?.keptOutputProblem.map { [Problem(Reason(.outputKept, node: service.node), message: $0)] }
+                service.nodeFiles?.keptOutputProblem.map {
+                    [Problem(Reason(.outputKept, node: service.node), message: $0)]
+                }
                     ?? []
             }
         )

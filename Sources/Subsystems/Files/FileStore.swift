@@ -88,10 +88,10 @@ package final class FileStore: Sendable {
     /// Runs `body` while holding an entry's lock; creates the entry's folder, and marks it as used.
     func withLock<Value>(_ entry: Entry, _ body: () async throws -> Value) async throws -> Value {
         try await locks.run(entry) {
-        try FileSystem.createFolder(entry.path, mode: 0o700)
-        defer { touch(entry) }
-        return try await body()
-}
+            try FileSystem.createFolder(entry.path, mode: 0o700)
+            defer { touch(entry) }
+            return try await body()
+        }
     }
 
     /// Marks an entry as recently used.
@@ -237,9 +237,11 @@ package final class FileStore: Sendable {
     /// Deletes an entry unless it has been used again, and returns whether it has left the store.
     private func evict(_ entry: Entry, lastUsed: Timestamp) -> Bool {
         guard FileSystem.status(entry.path)?.modified == lastUsed else { return false }
-            // Rename first, so that a partly deleted entry is never mistaken for a complete one.
-            let trash = "\(FileSystem.parent(of: entry.path))/removed-\(UInt64.random(in: 0 ... .max))"
-            guard bestEffort("evict a cached file", { try FileSystem.move(entry.path, to: trash) }) != nil else { return false }
+        // Rename first, so that a partly deleted entry is never mistaken for a complete one.
+        let trash = "\(FileSystem.parent(of: entry.path))/removed-\(UInt64.random(in: 0 ... .max))"
+        guard bestEffort("evict a cached file", { try FileSystem.move(entry.path, to: trash) }) != nil else {
+            return false
+        }
         bestEffort("delete an evicted file") { try FileSystem.removeAll(trash) }
         return true
     }

@@ -40,4 +40,3 @@ package final class Progress: Sendable {
         return try await body(progress)
     }
 }
-

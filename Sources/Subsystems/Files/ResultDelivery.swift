@@ -44,7 +44,8 @@ struct ResultDelivery {
     private func store(_ own: Content, inFolder path: String, modified: Timestamp?) async throws -> [String] {
         let userFiles = try files.requireNodeFiles().userFiles
         let context = await files.replica.state.securityContext(of: call)
-        let earlier = name.isEmpty ? [:] : try? await Self.content(userFiles.content(of: name, in: path, under: context))
+        let earlier =
+            name.isEmpty ? [:] : try? await Self.content(userFiles.content(of: name, in: path, under: context))
         let others = earlier?.filter { own[$0.key] == nil }
         let obstacle = await obstacle(toDeleting: others)
         // New files would start the next function of a chain again.

@@ -49,7 +49,7 @@ extension ProxyTraffic {
     init?(of service: ServiceView, _ sample: PoolSample, told: ProxyConfiguration) {
         self.init()
         waiting = sample.waiting
-latencies = sample.latencies
+        latencies = sample.latencies
         for instance in service.instances {
             let seen = sample.servers[instance.id.rawValue] ?? PoolSample.Server()
             let isRetiring = instance.instance?.retirement != nil && instance.state.mayHaveContainer

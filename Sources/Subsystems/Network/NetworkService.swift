@@ -175,7 +175,9 @@ package actor NetworkService: Service {
         var report = NetworkReport(node: context.own.node, site: context.own.site, underlay: address)
         let limits = NetworkReport.limits
         report.isReady = isReady
-        if state.has(.publicAddresses) { report.setPublicAddresses(among: Machine.addresses().compactMap { IPAddress($0) }) }
+        if state.has(.publicAddresses) {
+            report.setPublicAddresses(among: Machine.addresses().compactMap { IPAddress($0) })
+        }
         report.problems = problems.prefix(limits.count).map { String($0.unicodeScalars.prefix(limits.length)) }
         let known = state.network.attachment(of: report.node)?.report
         guard report != known else { return unreported = nil }

@@ -92,8 +92,8 @@ extension WireNetworkReply {
         range = "\(settings.range)"
         range6 = "\(settings.range6)"
         gateway = "\(settings.gateway)"
-mtu = UInt32(settings.mtu)
-problems = state.networkProblems
+        mtu = UInt32(settings.mtu)
+        problems = state.networkProblems
         sites = state.network.sites.map { site in
             .with {
                 $0.site = site.site.rawValue

@@ -42,10 +42,12 @@ extension ContainerCommand {
                     try await pass(program.output, to: replies, as: \.data)
                     try await errors
                     let status = await status()
-                    try await replies.send(.with { 
-$0.exitCode = status
-$0.isLast = true
- })
+                    try await replies.send(
+                        .with {
+                            $0.exitCode = status
+                            $0.isLast = true
+                        }
+                    )
                     return true
                 } onCancel: {
                     end()

@@ -151,11 +151,11 @@ final class PortService: Sendable {
         }
         let id = UInt64.random(in: .min ... .max)
         passes.withLock { $0.add(id, to: target, for: request.user, now: .now) }
-        return .with { 
-$0.node = node.rawValue
-$0.pass = id
-$0.jobID = request.jobID
- }
+        return .with {
+            $0.node = node.rawValue
+            $0.pass = id
+            $0.jobID = request.jobID
+        }
     }
 
     func connect(
@@ -228,10 +228,12 @@ $0.jobID = request.jobID
         // If the caller is gone, forwarding fails too, and closes the socket.
         try? await replies.send(WirePortConnectReply())
         try await socket.carry { bytes in
-            try await replies.send(.with { 
-$0.data = bytes ?? Data()
-$0.isLast = bytes == nil
- })
+            try await replies.send(
+                .with {
+                    $0.data = bytes ?? Data()
+                    $0.isLast = bytes == nil
+                }
+            )
         } receive: {
             for try await piece in further { try await socket.write(piece.data) }
             await socket.finish()

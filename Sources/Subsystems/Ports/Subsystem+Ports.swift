@@ -20,7 +20,7 @@ package struct JobContainers: Sendable {
         run: @escaping @Sendable ([String], JobID, TerminalSize?) throws -> ContainerCommand? = { _, _, _ in nil }
     ) {
         self.processes = processes
-self.run = run
+        self.run = run
     }
 }
 

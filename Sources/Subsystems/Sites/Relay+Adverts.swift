@@ -57,10 +57,10 @@ extension Relay {
 
     private func advertise() {
         sequence = max(sequence + 1, UInt64(clamping: now().rawValue))
-        var advert = WireAdvert.with { 
-$0.node = own.node.rawValue
-$0.sequence = sequence
- }
+        var advert = WireAdvert.with {
+            $0.node = own.node.rawValue
+            $0.sequence = sequence
+        }
         advert.attachment = Data(ownAttachment)
         let external = Set(dialledAs.values).subtracting(listening).map { $0.text() }.sorted()
         advert.addresses = Array((listening.map { $0.text() } + external).prefix(Self.addressLimit))
@@ -131,8 +131,8 @@ $0.sequence = sequence
     func updateRoutes() {
         if exchange(&isAdvertDue, with: false) { advertise() }
         let before = self.routes
-let routes = map.routes(from: own)
-let stations = map.stations
+        let routes = map.routes(from: own)
+        let stations = map.stations
         shared.withLock { $0.routes = routes }
         plan = DialPlan(Set(stations + links.values.map(\.peer) + [own]).sorted { $0.node < $1.node })
         let reached = Set(routes.values.compactMap(\.stations.last?.site))
@@ -142,7 +142,9 @@ let stations = map.stations
             // A bulk transfer would have to restart, and a stream without an alternative route gains nothing by
             // closing. Both wait for the link to recover.
             guard let route = segment.route, !map.holds(route), let last = route.stations.last else { continue }
-            if !segment.isOpen || !segment.isBulk, routes[last.node] != nil { end(segment, "a link on the route does not answer") }
+            if !segment.isOpen || !segment.isBulk, routes[last.node] != nil {
+                end(segment, "a link on the route does not answer")
+            }
         }
         // Compare roles too: until its advert arrives, a new node counts as a worker of the site that it has dialled.
         let found = Set(routes.filter { $0.value.stations.last != before[$0.key]?.stations.last }.keys)

@@ -63,7 +63,9 @@ extension Relay {
     /// Verifies the signers again: at once after a revocation, and periodically because certificates expire.
     func verifyAttachments() {
         let digest = tls.server.revocations.digest
-        guard !ownAttachment.isEmpty, digest != lastVerification.digest || eventLoop.uptime - lastVerification.at > .seconds(10) else {
+        guard !ownAttachment.isEmpty,
+            digest != lastVerification.digest || eventLoop.uptime - lastVerification.at > .seconds(10)
+        else {
             return
         }
         // The revoked certificate may be this node's previous one, with which its last advert is signed.

@@ -40,7 +40,9 @@ extension Relay {
     private func remove(_ id: ObjectIdentifier) {
         guard let link = links.removeValue(forKey: id) ?? uplinks.removeValue(forKey: id) else { return }
         if links.isEmpty, uplinks.isEmpty { ticker.take()?.cancel() }
-        for segment in link.tickets.compactMap({ segments[$0] }) { end(segment, "the link to \(link.peer.node) has ended") }
+        for segment in link.tickets.compactMap({ segments[$0] }) {
+            end(segment, "the link to \(link.peer.node) has ended")
+        }
         if link.pulse.roundTrip != nil { linkChanged(link, "link.closed") }
     }
 

@@ -91,10 +91,10 @@ extension Relay: PeerRoutes {
 
     package nonisolated func send(_ datagram: [UInt8], to node: NodeID) -> Bool {
         guard let route = routes[node]?.nodes, route.count > 1 else { return false }
-        let message = WireLinkDatagram.with { 
-$0.way = route.map(\.rawValue)
-$0.sealed = Data(datagram)
- }
+        let message = WireLinkDatagram.with {
+            $0.way = route.map(\.rawValue)
+            $0.sealed = Data(datagram)
+        }
         eventLoop.execute { self.assumeIsolated { $0.link(to: route[1])?.send(.datagram(message)) } }
         return true
     }

@@ -14,7 +14,8 @@ extension Relay {
 
     func advice(_ failure: DialFailure, to site: SiteID?) -> String {
         guard let blocked = failure.blocked else { return "\(failure)." }
-        return "\(failure). " + Self.firewallAdvice(blocked, from: own.site, to: blocked == settings.proxy ? own.site : site)
+        return "\(failure). "
+            + Self.firewallAdvice(blocked, from: own.site, to: blocked == settings.proxy ? own.site : site)
     }
 
     private static func firewallAdvice(_ address: PeerAddress, from: SiteID, to: SiteID?) -> String {
@@ -49,7 +50,8 @@ extension Relay {
             .sorted { $0.key.address.text() < $1.key.address.text() }
         let proven = failed.first { $0.value.answered != nil || remembered.contains($0.key.address) }
         if proven == nil, let address = dialledAs[site] {
-            return "Site \(site) no longer dials node \(own.node). " + Self.firewallAdvice(address, from: site, to: own.site)
+            return "Site \(site) no longer dials node \(own.node). "
+                + Self.firewallAdvice(address, from: site, to: own.site)
         }
         let chosen = proven ?? (evenIfNeverLinked ? failed.first { !$0.key.address.isPrivate } ?? failed.first : nil)
         guard let (target, attempt) = chosen, let failure = attempt.failure else { return nil }
@@ -68,7 +70,8 @@ extension Relay {
         // Two sites that only dial out never had a link, so no firewall rule is missing between them.
         let isAlone = !linked.contains { $0.site != own.site }
         let proven = asked.compactMap { unreachableReason(to: $0, evenIfNeverLinked: false) }
-        return proven.isEmpty && isAlone ? asked.compactMap { unreachableReason(to: $0, evenIfNeverLinked: true) } : proven
+        return proven.isEmpty && isAlone
+            ? asked.compactMap { unreachableReason(to: $0, evenIfNeverLinked: true) } : proven
     }
 
     /// Reports the nodes whose clocks differ from those of most others.
@@ -79,7 +82,9 @@ extension Relay {
             "The clock of node \(node) is \(abs(offset).text(decimals: 0)) s \(offset > 0 ? "ahead of" : "behind") \(others): "
                 + "deadlines, certificates and signed requests depend on it. Set it, as with `timedatectl set-ntp true`."
         }
-        if skewed.count > 1, skewed.count * 2 > offsets.count { return [line(own.node, -skewed[0].value, "the others")] }
+        if skewed.count > 1, skewed.count * 2 > offsets.count {
+            return [line(own.node, -skewed[0].value, "the others")]
+        }
         guard own.isGateway else { return [] }
         return skewed.map { line($0.key, $0.value, offsets.count > 1 ? "the others" : "that of node \(own.node)") }
     }

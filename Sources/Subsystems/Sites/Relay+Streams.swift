@@ -49,7 +49,12 @@ extension Relay {
 
     /// Opens a raw connection to the RPC server of a route's last node; throws `RPCFailure`.
     func stream(along route: SourceRoute, isBulk: Bool) async throws -> any Channel {
-        let segment = try extend(route.nodes.map(\.rawValue), to: route.nodes[1], over: link(to: route.nodes[1]), isBulk: isBulk)
+        let segment = try extend(
+            route.nodes.map(\.rawValue),
+            to: route.nodes[1],
+            over: link(to: route.nodes[1]),
+            isBulk: isBulk
+        )
         segment.route = route
         return try await segment.opened()
     }
@@ -64,11 +69,15 @@ extension Relay {
     private func extend(_ route: [String], to next: NodeID, over link: Link?, isBulk: Bool) throws -> Segment {
         guard let link else { throw RPCFailure(.unavailable, "\(own.node) has no link to \(next)") }
         let segment = try begin(SecureRandom.bytes(Greeting.ticketByteCount), on: link, isBulk: isBulk)
-        link.send(.open(.with { 
-$0.ticket = Data(segment.ticket)
-$0.way = route
-$0.isBulk = isBulk
- }))
+        link.send(
+            .open(
+                .with {
+                    $0.ticket = Data(segment.ticket)
+                    $0.way = route
+                    $0.isBulk = isBulk
+                }
+            )
+        )
         return segment
     }
 
@@ -77,7 +86,8 @@ $0.isBulk = isBulk
     /// A route names nodes and follows existing links, so nobody can make a gateway connect to an arbitrary address.
     private func next(on route: [String], from link: Link) throws -> NodeID? {
         guard route.count <= SourceRoute.nodeLimit, Set(route).count == route.count, route.allSatisfy(isLabel),
-            let position = route.firstIndex(of: own.node.rawValue), position > 0, route[position - 1] == link.peer.node.rawValue
+            let position = route.firstIndex(of: own.node.rawValue), position > 0,
+            route[position - 1] == link.peer.node.rawValue
         else { throw RPCFailure(.invalid, "that is not a route from \(link.peer.node) through \(own.node)") }
         let isLast = position == route.count - 1
         guard isLast || own.isGateway && !isUplink(link), position == 1 || link.peer.isGateway else {
@@ -103,10 +113,14 @@ $0.isBulk = isBulk
                 }
                 link.send(.opened(.with { $0.ticket = request.ticket }))
             } catch {
-                link.send(.opened(.with { 
-$0.ticket = request.ticket
-$0.refusal = "\(error)"
- }))
+                link.send(
+                    .opened(
+                        .with {
+                            $0.ticket = request.ticket
+                            $0.refusal = "\(error)"
+                        }
+                    )
+                )
                 // Closing the first segment here could overtake the refusal, so the peer or the timeout closes it.
                 made.first?.isOpen = false
                 for segment in made.dropFirst() { end(segment, "\(error)") }
@@ -157,7 +171,9 @@ $0.refusal = "\(error)"
         guard segments[ticket] === segment, segment.channel == nil else { return channel.close(promise: nil) }
         segment.channel = channel
         whenClosed(channel) { relay in
-            if let segment = relay.segments[ticket] { relay.end(segment, "\(segment.link.peer.node) closed the stream") }
+            if let segment = relay.segments[ticket] {
+                relay.end(segment, "\(segment.link.peer.node) closed the stream")
+            }
         }
         // A NAT drops idle connections, and the link's heartbeats use another connection.
         try? channel.syncOptions?.setOption(.socketOption(.so_keepalive), value: 1)

@@ -110,7 +110,7 @@ extension SiteService {
 
     func trace(_ request: WireSiteTraceRequest) async throws -> WireSiteTraceReply {
         let from = try await resolve(request.from)
-let to = try await resolve(request.to)
+        let to = try await resolve(request.to)
         var reply = WireSiteTraceReply()
         reply.hops = [WireSiteHop(from)]
         reply.why = "Both ends are node \(from.node)."
@@ -143,7 +143,8 @@ let to = try await resolve(request.to)
         let noted = records.compactMap { record -> String? in
             guard let since = record.cutOffSince, record.site != own.site else { return nil }
             let times = fencing.raised(to: record.partitionTimeout.settled)
-            return "Site \(record.site) is cut off since \(since). \(Self.partitionEffect(after: times.partitionTimeout)) "
+            return
+                "Site \(record.site) is cut off since \(since). \(Self.partitionEffect(after: times.partitionTimeout)) "
                 + "After \(times.lossDelay.text) they may start elsewhere."
         }
         return noted + (await linkProblems())
@@ -236,8 +237,8 @@ extension WireSiteHop {
     fileprivate init(_ station: Station, _ time: Duration = .zero, how: String = "") {
         self.init()
         node = station.node.rawValue
-site = station.site.rawValue
-roundTripSeconds = time.inSeconds
-self.how = how
+        site = station.site.rawValue
+        roundTripSeconds = time.inSeconds
+        self.how = how
     }
 }

@@ -42,7 +42,7 @@ package struct SiteService: Sendable {
         var records = [NodeRecord]()
         while !Task.isCancelled {
             let status = await replica.status
-let nodes = await replica.state.members
+            let nodes = await replica.state.members
             if nodes != records {
                 records = nodes
                 let members = nodes.filter { $0.state != .left }

@@ -44,7 +44,9 @@ final class Splice: ChannelDuplexHandler {
     func channelInactive(context: ChannelHandlerContext) {
         hasEnded = true
         waitingRead = nil
-        context.eventLoop.scheduleTask(in: bufferedBytes == 0 ? .zero : Self.linger) { [other] in other.close(promise: nil) }
+        context.eventLoop.scheduleTask(in: bufferedBytes == 0 ? .zero : Self.linger) { [other] in
+            other.close(promise: nil)
+        }
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) { context.close(promise: nil) }

@@ -97,8 +97,8 @@ package struct Manifest: Sendable {
         let running = try RunningDigest()
         running.update(bytes)
         self.entries = entries
-self.bytes = bytes
-digest = running.text()
+        self.bytes = bytes
+        digest = running.text()
     }
 
     /// The bytes of all files.

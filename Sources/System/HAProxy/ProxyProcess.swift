@@ -175,7 +175,11 @@ package actor ProxyProcess {
             let path = "\(certificateFolder)/\(host)"
             if let pem, verdicts[host]?.pem != pem {
                 let trial = folder + "/trial"
-                defer { for file in [".pem", ".cfg"] { bestEffort("delete a trial certificate") { try FileSystem.removeAll(trial + file) } } }
+                defer {
+                    for file in [".pem", ".cfg"] {
+                        bestEffort("delete a trial certificate") { try FileSystem.removeAll(trial + file) }
+                    }
+                }
                 try FileSystem.writeAtomically(pem, to: trial + ".pem", mode: 0o600)
                 try FileSystem.writeAtomically(
                     "frontend trial\n  bind 127.0.0.1:1 ssl crt \(trial).pem\n",

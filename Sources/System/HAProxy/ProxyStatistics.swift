@@ -39,7 +39,9 @@ struct ServerStatistics: Equatable {
 
     /// Reads the servers of pools; nil unless the text is such a table.
     static func parse(_ text: String) -> [Self]? {
-        let rows = text.utf8.split(separator: UInt8(ascii: "\n")).map { $0.split(separator: UInt8(ascii: ","), omittingEmptySubsequences: false) }
+        let rows = text.utf8.split(separator: UInt8(ascii: "\n")).map {
+            $0.split(separator: UInt8(ascii: ","), omittingEmptySubsequences: false)
+        }
         guard text.hasPrefix("# pxname,svname,"), let head = rows.first else { return nil }
         let columns = Dictionary(head.enumerated().map { (String(Substring($1)), $0) }) { first, _ in first }
         return rows.dropFirst().compactMap { row in

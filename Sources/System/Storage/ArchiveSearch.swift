@@ -40,7 +40,8 @@ package struct JobOrder: Sendable {
     package func precedes(_ first: Key, _ second: Key) -> Bool {
         let (low, high) = isDescending ? (second, first) : (first, second)
         // By bytes, as SQLite compares.
-        return low.name == high.name ? low.sortKey < high.sortKey : low.name.utf8.lexicographicallyPrecedes(high.name.utf8)
+        return low.name == high.name
+            ? low.sortKey < high.sortKey : low.name.utf8.lexicographicallyPrecedes(high.name.utf8)
     }
 }
 

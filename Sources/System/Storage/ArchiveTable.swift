@@ -125,7 +125,9 @@ struct ArchiveTable: JobArchive {
             let marks = columns.map { _ in "?" }.joined(separator: ", ")
             require(
                 "(\(columns.joined(separator: ", "))) \(order.isDescending ? "<" : ">") (\(marks))",
-                [.text(key.name), .integer(key.sortKey.time.rawValue), .text(key.sortKey.id.rawValue)].suffix(columns.count)
+                [.text(key.name), .integer(key.sortKey.time.rawValue), .text(key.sortKey.id.rawValue)].suffix(
+                    columns.count
+                )
             )
         }
         if search.omitsChildren { require("NOT instr(id, '-')") }
@@ -146,7 +148,8 @@ struct ArchiveTable: JobArchive {
             try database.rows(sql, values + [Self.value(limit)]) { row in
                 let sortKey = JobSortKey(time: Timestamp(rawValue: row.integer(1)), id: JobID(rawValue: row.text(2)))
                 return (
-                    order.key(name: row.text(0), sortKey: sortKey, ended: Timestamp(rawValue: row.integer(3))), row.data(4)
+                    order.key(name: row.text(0), sortKey: sortKey, ended: Timestamp(rawValue: row.integer(3))),
+                    row.data(4)
                 )
             }
         }

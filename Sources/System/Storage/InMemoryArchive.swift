@@ -45,8 +45,10 @@ final class InMemoryArchive: JobArchive {
                     job.summary.isEmpty || choices.contains { job.summary.firstRange(of: $0) != nil }
                 }
         }
-        let rows = jobs.map { (key: order.key(name: $0.name, sortKey: $0.sortKey, ended: $0.ended), summary: $0.summary) }
-            .filter { row in search.after.map { order.precedes($0, row.key) } ?? true }
+        let rows = jobs.map {
+            (key: order.key(name: $0.name, sortKey: $0.sortKey, ended: $0.ended), summary: $0.summary)
+        }
+        .filter { row in search.after.map { order.precedes($0, row.key) } ?? true }
         return Array(rows.sorted { order.precedes($0.key, $1.key) }.prefix(limit))
     }
 

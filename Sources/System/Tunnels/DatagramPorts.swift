@@ -36,7 +36,8 @@ package struct UDPPort: Sendable {
     private static let sourceRange = 20..<24
     /// `CMSG_LEN(sizeof(struct in_pktinfo))`.
     private static let controlBytes = 28
-    private static let control: [UInt8] = controlBytes.native + Int32(IPPROTO_IP).native + IP_PKTINFO.native + UInt128(0).native
+    private static let control: [UInt8] =
+        controlBytes.native + Int32(IPPROTO_IP).native + IP_PKTINFO.native + UInt128(0).native
 
     /// Returns the next datagram and the hop for a reply; nil if none is waiting.
     package func receive() -> (bytes: [UInt8], hop: Hop)? {

@@ -89,8 +89,14 @@ package actor SystemHostFirewall: HostFirewall {
 
     /// Reads the generation counter of nftables, which changes with every transaction, without starting nft(8).
     private static func generation() -> UInt32? {
-        let answer = try? NetlinkSocket(.netfilter).request(NFT.getGeneration, body: [0, 0, 0, 0], doing: "read nftables")
-        return answer?.first.flatMap { NetlinkAttributes(parsing: $0.dropFirst(NFT.headerBytes)).integer(NFT.generationID) }
+        let answer = try? NetlinkSocket(.netfilter).request(
+            NFT.getGeneration,
+            body: [0, 0, 0, 0],
+            doing: "read nftables"
+        )
+        return answer?.first.flatMap {
+            NetlinkAttributes(parsing: $0.dropFirst(NFT.headerBytes)).integer(NFT.generationID)
+        }
     }
 
     private static var hasLegacyTables: Bool {

@@ -53,9 +53,9 @@ package final class InMemoryNetwork: KernelNetwork, FramePort {
     package func raiseLink(_ name: String, mtu: Int, alias: String?) throws(SystemError) {
         guard var link = link(name) else { throw SystemError("find the interface", name, code: ENODEV) }
         link.isOurs = true
-link.isUp = true
-link.mtu = mtu
-link.alias = alias ?? link.alias
+        link.isUp = true
+        link.mtu = mtu
+        link.alias = alias ?? link.alias
         change { $0.links[name] = link }
     }
 

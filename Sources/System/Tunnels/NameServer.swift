@@ -45,7 +45,9 @@ package actor Dnsmasq: NameServer {
 
     package func stop() {
         if let process { bestEffort("stop dnsmasq") { try Pidfd(of: process).signal(SIGTERM) } }
-        for file in [addressFile, processFile, hostsFile, hostsFile + ".next"] { bestEffort("delete dnsmasq's files") { try FileSystem.removeAll(file) } }
+        for file in [addressFile, processFile, hostsFile, hostsFile + ".next"] {
+            bestEffort("delete dnsmasq's files") { try FileSystem.removeAll(file) }
+        }
         served = nil
     }
 

@@ -38,8 +38,8 @@ package final class NetlinkSocket {
         unsafe setsockopt(number, SOL_SOCKET, SO_RCVTIMEO, &limit, socklen_t(MemoryLayout<timeval>.size))
         // Errors must not echo the request, which may hold keys. Strict checking makes dumps honour their filters.
         for option in [NetlinkOption.shortErrors, NetlinkOption.strictChecking] {
-unsafe setsockopt(number, NetlinkOption.level, option, &yes, socklen_t(MemoryLayout<Int32>.size))
-}
+            unsafe setsockopt(number, NetlinkOption.level, option, &yes, socklen_t(MemoryLayout<Int32>.size))
+        }
     }
 
     /// Sends one message and returns the bodies of the answers; `doing` is the verb phrase of the error.

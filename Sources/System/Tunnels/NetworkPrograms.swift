@@ -12,7 +12,7 @@ package enum NetworkPrograms {
         var filterRemedy = ""
         do { _ = try await FilterProgram.run("nft", ["list", "tables"]) } catch {
             filter = nil
-filterRemedy = "\(error)"
+            filterRemedy = "\(error)"
         }
         let blocking = await SystemHostFirewall.blockingChain()
         return [

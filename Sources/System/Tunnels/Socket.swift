@@ -28,7 +28,7 @@ final class Socket: Sendable {
     /// Binds the socket and returns the bound address; nil on failure.
     func bind(to address: [UInt8]) -> [UInt8]? {
         var address = address
-var length = socklen_t(address.count)
+        var length = socklen_t(address.count)
         let isBound = unsafe address.withUnsafeMutableBytes { bytes in
             let pointer = unsafe bytes.assumingMemoryBound(to: sockaddr.self).baseAddress
             return unsafe Glibc.bind(descriptor.rawValue, pointer, length) == 0

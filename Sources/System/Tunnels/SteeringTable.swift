@@ -34,7 +34,9 @@ package struct SteeringTable: Sendable {
     private var hasFailed = true
 
     /// Opens the netlink socket.
-    package init() throws(SystemError) { socket = try Socket(AF_NETLINK, SOCK_RAW, protocol: NetlinkSocket.Family.netfilter.rawValue) }
+    package init() throws(SystemError) {
+        socket = try Socket(AF_NETLINK, SOCK_RAW, protocol: NetlinkSocket.Family.netfilter.rawValue)
+    }
 
     /// The rules, with empty maps.
     ///
@@ -147,7 +149,9 @@ package struct SteeringTable: Sendable {
         var code = socket.send(request, to: []) ? 0 : errno
         // A read fails once if the errors have overflowed the receive buffer.
         while let answer = (socket.receive() ?? socket.receive())?.bytes {
-            if UInt16(native: answer.dropFirst(NLMSG.typeOffset)) == NLMSG.error { code = -Int32(native: answer.dropFirst(NLMSG.headerBytes)) }
+            if UInt16(native: answer.dropFirst(NLMSG.typeOffset)) == NLMSG.error {
+                code = -Int32(native: answer.dropFirst(NLMSG.headerBytes))
+            }
         }
         return code
     }
@@ -159,10 +163,11 @@ package struct SteeringTable: Sendable {
         list.nest(NFT.listElements) { elements in
             elements.nest(NFT.element) { one in
                 one.nest(NFT.elementKey) { $0.add(NFT.value, element.key) }
-                if type == NFT.addElement, let value = element.value { one.nest(NFT.elementData) { $0.add(NFT.value, value) } }
+                if type == NFT.addElement, let value = element.value {
+                    one.nest(NFT.elementData) { $0.add(NFT.value, value) }
+                }
             }
         }
         return NetlinkSocket.message(type, body: [NFT.inet, 0, 0, 0] + list.bytes)
     }
-
 }

@@ -70,7 +70,11 @@ extension SystemNetwork {
     private func setPort(_ name: String, _ attribute: UInt16, to value: UInt8) throws(SystemError) {
         var message = Message(header: [UInt8(AF_BRIDGE), 0, 0, 0] + (try index(name)).native + UInt64(0).native)
         message.attributes.nest(IFLA.bridgePort) { $0.add(attribute, value) }
-        try NetlinkSocket(.route).request(Object.link.setType, body: message.bytes, doing: "change the bridge's port \(name)")
+        try NetlinkSocket(.route).request(
+            Object.link.setType,
+            body: message.bytes,
+            doing: "change the bridge's port \(name)"
+        )
     }
 
     /// Adds a static forwarding entry to a bridge; a sticky one stays even if the address is seen on another port.
@@ -106,7 +110,9 @@ extension SystemNetwork {
 
     /// Adds a default route through a gateway, which need not be in a network of the interface.
     package func addDefaultRoute(via gateway: IPAddress, on link: String) throws(SystemError) {
-        var message = Message(header: [gateway.family, 0, 0, 0, UInt8(RTA.mainTable), RTA.boot, 0, RTA.unicast, RTA.onLink, 0, 0, 0])
+        var message = Message(header: [
+            gateway.family, 0, 0, 0, UInt8(RTA.mainTable), RTA.boot, 0, RTA.unicast, RTA.onLink, 0, 0, 0,
+        ])
         message.attributes.add(RTA.via, gateway.bytes)
         message.attributes.add(RTA.device, try index(link))
         try change(.route, .create, making: [("the default route", message)])

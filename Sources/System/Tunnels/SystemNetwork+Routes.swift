@@ -83,8 +83,12 @@ extension SystemNetwork {
     }
 
     private static func rule(_ message: Message) -> KernelRule {
-        if let address = message.address(FRA.from) { return .from(IPPrefix(address, length: Int(message.header[RTM.sourceLengthOffset]))) }
-        guard let address = message.address(FRA.to) else { return .forwarded(isIPv6: message.header[RTM.familyOffset] == AF_INET6) }
+        if let address = message.address(FRA.from) {
+            return .from(IPPrefix(address, length: Int(message.header[RTM.sourceLengthOffset])))
+        }
+        guard let address = message.address(FRA.to) else {
+            return .forwarded(isIPv6: message.header[RTM.familyOffset] == AF_INET6)
+        }
         let prefix = IPPrefix(address, length: Int(message.header[RTM.destinationLengthOffset]))
         return message.attributes[RTA.table] == mark.native ? .to(prefix) : .except(prefix)
     }

@@ -191,8 +191,11 @@ package struct SystemNetwork: KernelNetwork {
         try addresses(of: index(link), floating: true)
     }
 
-    package func setFloatingAddresses(_ addresses: [IPAddress], on link: String, lifetime: Duration?) throws(SystemError)
-    {
+    package func setFloatingAddresses(
+        _ addresses: [IPAddress],
+        on link: String,
+        lifetime: Duration?
+    ) throws(SystemError) {
         try set(addresses, on: link, floatingFor: lifetime.map { UInt32($0.components.seconds) } ?? .max)
     }
 
@@ -202,7 +205,8 @@ package struct SystemNetwork: KernelNetwork {
     /// as a source.
     private func addresses(of index: UInt32, floating: Bool) throws(SystemError) -> [IPAddress] {
         try list(.address, Message(header: [0, 0, 0, 0] + index.native)).compactMap { message in
-            guard message.number(at: IFA.indexOffset) == index, (message.header[IFA.flagsOffset] & IFA.deprecated != 0) == floating,
+            guard message.number(at: IFA.indexOffset) == index,
+                (message.header[IFA.flagsOffset] & IFA.deprecated != 0) == floating,
                 let address = message.address(IFA.address), message.header[IFA.lengthOffset] == address.bytes.count * 8
             else { return nil }
             return address

@@ -77,7 +77,9 @@ package struct SystemWireGuard: WireGuard {
         // Replacing a peer's prefixes would drop all of them for a moment. Instead, the stale ones are moved to a dummy
         // peer, which is then removed.
         let dummyPeer = [UInt8](repeating: 0x55, count: 32)
-        if !stale.isEmpty { changes += [.add(WireGuardPeer(key: dummyPeer, allowed: Array(stale))), .remove(dummyPeer)] }
+        if !stale.isEmpty {
+            changes += [.add(WireGuardPeer(key: dummyPeer, allowed: Array(stale))), .remove(dummyPeer)]
+        }
         try control.apply(found.keys.map(WireGuardChange.remove) + changes)
     }
 

@@ -28,7 +28,9 @@ struct WireGuardNetlink: WireGuardControl {
     }
 
     func read() throws(SystemError) -> (port: UInt16, peers: [WireGuardPeer]) {
-        let parts = try request(isReading: true) { _ in }.map { NetlinkAttributes(parsing: $0.dropFirst(GENL.headerBytes)) }
+        let parts = try request(isReading: true) { _ in }.map {
+            NetlinkAttributes(parsing: $0.dropFirst(GENL.headerBytes))
+        }
         var peers: [WireGuardPeer] = []
         for (_, bytes) in parts.flatMap({ $0.nested(WGDevice.peers).all }) {
             let attributes = NetlinkAttributes(parsing: bytes)
@@ -61,7 +63,9 @@ struct WireGuardNetlink: WireGuardControl {
                 for start in stride(from: 0, through: peer.allowed.count, by: Self.prefixLimit) {
                     try set(peer.key) { attributes in
                         if let endpoint = peer.endpoint { attributes.add(WGPeer.endpoint, endpoint.socketAddress) }
-                        attributes.nest(WGPeer.allowed) { Self.add(peer.allowed[start...].prefix(Self.prefixLimit), to: &$0) }
+                        attributes.nest(WGPeer.allowed) {
+                            Self.add(peer.allowed[start...].prefix(Self.prefixLimit), to: &$0)
+                        }
                     }
                 }
             }

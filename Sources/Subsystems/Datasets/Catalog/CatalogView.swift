@@ -142,7 +142,7 @@ extension WireDatasetGrant {
         case .account(let name): account = name.rawValue
         }
         access = grant.access.rawValue
-untilUnixSeconds = grant.until?.seconds ?? 0
+        untilUnixSeconds = grant.until?.seconds ?? 0
     }
 }
 

@@ -92,7 +92,11 @@ struct LineagePage {
 
     private mutating func addEndedReaders(of versions: [(id: DatasetVersionID, user: UserID?)]) async throws {
         while true {
-            let found = try await store.readers(of: versions, before: position.before, limit: max(0, remainingCount) + 1)
+            let found = try await store.readers(
+                of: versions,
+                before: position.before,
+                limit: max(0, remainingCount) + 1
+            )
             guard !found.isEmpty else { return }
             for numbered in found {
                 guard hasSpace() else { return }

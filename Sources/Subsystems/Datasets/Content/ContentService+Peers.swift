@@ -151,7 +151,7 @@ extension ContentService {
         return try await tries.run(reached: reached) {
             let holders = try await keeping(version).version(version.id.number)?.holders ?? []
             let members = await replica.state.members
-let site = await replica.state.node(node)?.site
+            let site = await replica.state.node(node)?.site
             let others = members.filter { $0.node != node && $0.state == .active && $0.isInside(version.sites) }
             var reason = "no active node has it; see `godwit dataset show \(version.id)`"
             for (isNear, isHolder) in [(true, true), (true, false), (false, true), (false, false)] {

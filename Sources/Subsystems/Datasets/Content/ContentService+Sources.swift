@@ -273,7 +273,7 @@ extension WireDatasetScanReply {
     fileprivate init(_ progress: Progress) {
         self.init()
         readBytes = UInt64(progress.done)
-totalBytes = UInt64(progress.total ?? 0)
+        totalBytes = UInt64(progress.total ?? 0)
     }
 }
 

@@ -97,7 +97,9 @@ package final class ContentService: Sendable {
 
     /// Repeats a check for up to two seconds: the caller may have seen more of the log than this node.
     func checked<Value>(_ check: (ClusterState) throws -> Value) async throws -> Value {
-        if let state = try await replica.wait(within: .seconds(2), until: { (try? check($0)) != nil }) { return try check(state) }
+        if let state = try await replica.wait(within: .seconds(2), until: { (try? check($0)) != nil }) {
+            return try check(state)
+        }
         return try check(await replica.state)
     }
 

@@ -27,20 +27,20 @@ struct TransferHandler: Sendable {
         let now = service.now()
         if request.create { try await create(name, request, for: user) }
         let state = await replica.state
-        var order = WireDatasetOrder.with { 
-$0.name = name.rawValue
-$0.user = user.rawValue
- }
+        var order = WireDatasetOrder.with {
+            $0.name = name.rawValue
+            $0.user = user.rawValue
+        }
         let version: DatasetVersion?
-let nodes: [NodeID]
+        let nodes: [NodeID]
         switch request.purpose {
         case .download:
             let read = try state.readableVersion(reference, for: user, at: now)
             version = read
-nodes = try ranked(read.holders, within: read.sites, in: state)
+            nodes = try ranked(read.holders, within: read.sites, in: state)
             try await propose(.readDataset(read.id, by: user, time: now))
             order.version = UInt32(read.id.number)
-order.key = try await key(read.content.origin, of: read.creator)
+            order.key = try await key(read.content.origin, of: read.creator)
             if let failed = nodes.first(where: { $0.rawValue == request.failedNodes.last }) {
                 var complaint = order
                 complaint.verify = true
@@ -62,7 +62,7 @@ order.key = try await key(read.content.origin, of: read.creator)
             }
             let sites = SiteRestriction.intersection(of: kept.map(\.sites))
             version = newest
-nodes = try ranked(newest.holders, within: sites, in: state)
+            nodes = try ranked(newest.holders, within: sites, in: state)
         case .UNRECOGNIZED: throw RPCFailure(.unimplemented, "the leader does not know this transfer; upgrade it")
         }
         var reply = WireDatasetOpenReply()

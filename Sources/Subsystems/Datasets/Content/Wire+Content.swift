@@ -30,10 +30,11 @@ extension DatasetContent.Origin {
     var wire: WireDatasetSource? {
         switch self {
         case .stored: nil
-        case .storage(let place, let login): .with { 
-$0.place = place.description
-$0.login = login
- }
+        case .storage(let place, let login):
+            .with {
+                $0.place = place.description
+                $0.login = login
+            }
         case .folder(let path): .with { $0.place = path }
         }
     }
@@ -43,8 +44,8 @@ extension WireDatasetTransferReply {
     init(_ content: DatasetContent) {
         self.init()
         manifest = content.manifest
-sizeBytes = UInt64(content.size.rawValue)
-fileCount = UInt64(content.fileCount)
+        sizeBytes = UInt64(content.size.rawValue)
+        fileCount = UInt64(content.fileCount)
     }
 
     init(_ name: DatasetID, _ version: DatasetVersion?) {
@@ -58,16 +59,18 @@ extension WireDatasetReadRequest {
     init(_ id: DatasetVersionID, for job: JobID?) {
         self.init()
         name = id.name.rawValue
-version = UInt32(id.number)
-self.job = job?.rawValue ?? ""
+        version = UInt32(id.number)
+        self.job = job?.rawValue ?? ""
     }
 
     var id: DatasetVersionID { DatasetVersionID(DatasetID(rawValue: name), Int(version)) }
 }
 
 extension Selection {
-    var wire: WireDatasetSelection { .with { 
-$0.bitmap = Data(bitmap)
-$0.offsetBytes = UInt64(offset)
- } }
+    var wire: WireDatasetSelection {
+        .with {
+            $0.bitmap = Data(bitmap)
+            $0.offsetBytes = UInt64(offset)
+        }
+    }
 }

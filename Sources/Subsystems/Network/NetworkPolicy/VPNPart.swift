@@ -53,7 +53,9 @@ package actor VPNPart: NetworkPart {
         let name = Self.prefix + keys.publicKey.prefix(5).map { String($0, radix: 16) }.joined()
         let layout = layout(plan, on: name)
         // An unchanged layout is still applied periodically, because wireguard-go may have been killed.
-        if let applied, applied.layout == layout, layout == Layout() || applied.at.duration(to: .now) < .seconds(5) { return }
+        if let applied, applied.layout == layout, layout == Layout() || applied.at.duration(to: .now) < .seconds(5) {
+            return
+        }
         try stop(but: layout.peers.isEmpty ? nil : name)
         if !layout.peers.isEmpty {
             try wireGuard.start(name, secret: keys.secret, port: WireGuardNames.guestPort, mtu: plan.settings.mtu)

@@ -132,7 +132,7 @@ extension Paths {
 
     func trace(_ request: WireSiteTraceRequest) async throws -> WireSiteTraceReply {
         let from = try await gateways(request.from)
-let to = try await gateways(request.to)
+        let to = try await gateways(request.to)
         guard let site = to.first?.site, site != from.first?.site else { return .init() }
         if request.from == context.own.node.rawValue, let loop = running?.loop { return await trace(to: site, loop) }
         let found = try await routes(from: request.from).routes.filter { $0.site == site.rawValue }
@@ -140,10 +140,10 @@ let to = try await gateways(request.to)
             return .with { $0.packetWhy = "No gateway for \(request.from) has tunnels; `godwit status` says more." }
         }
         if first.from == context.own.node.rawValue, let loop = running?.loop { return await trace(to: site, loop) }
-        let further = WireSiteTraceRequest.with { 
-$0.from = first.from
-$0.to = request.to
- }
+        let further = WireSiteTraceRequest.with {
+            $0.from = first.from
+            $0.to = request.to
+        }
         return try await peers.call(
             .packetTrace,
             further,

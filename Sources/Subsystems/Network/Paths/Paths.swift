@@ -81,7 +81,7 @@ package actor Paths: NetworkPart, Service {
 
     private func start(_ relay: Relay) throws -> ProbeLoop {
         let wake = try ThreadEvent()
-let (ended, end) = AsyncStream<Never>.makeStream()
+        let (ended, end) = AsyncStream<Never>.makeStream()
         let loop = try ProbeLoop(context.own.node, site: context.own.site, configuration, exitsChanged: wake) {
             relay.attach($0.bytes)
         }
@@ -113,10 +113,10 @@ let (ended, end) = AsyncStream<Never>.makeStream()
         loop.state.withLock { $0.isEnded = true }
         wake.signal()
         for await _ in ended {}
-        keeperState.withLock { 
-$0.plan = nil
-$0.problem = nil
- }
+        keeperState.withLock {
+            $0.plan = nil
+            $0.problem = nil
+        }
     }
 
     /// Waits for the agent's shutdown, and then gives other gateways time to switch paths.

@@ -19,7 +19,7 @@ struct ProbeCipher {
 
     init(_ node: NodeID) throws {
         self.node = node
-key = try SealingKey(secret: SecureRandom.bytes(SealingKey.byteCount))
+        key = try SealingKey(secret: SecureRandom.bytes(SealingKey.byteCount))
     }
 
     var publicKey: [UInt8] { key.publicKey }

@@ -139,7 +139,9 @@ final class ProbeLoop: Sendable {
                 state.exits = exits
                 exitsChanged.signal()
             case .traced(let number, let path):
-                if state.traces[number]?.count ?? 0 < SourceRoute.nodeLimit { state.traces[number]?.append((path, Self.now)) }
+                if state.traces[number]?.count ?? 0 < SourceRoute.nodeLimit {
+                    state.traces[number]?.append((path, Self.now))
+                }
             }
         }
     }

@@ -112,7 +112,10 @@ final class GatewayWatch: Sendable {
             let sender = Array(frame[Frame.sender])
             if let gateway = state.gateways.first(where: { $0.hardwareAddress == sender }) {
                 state.heard[gateway.node]? = now
-                state.election.receive(.init(sender: gateway.address, rank: frame[Frame.rank], holds: frame[Frame.role] == Role.holder), now: now)
+                state.election.receive(
+                    .init(sender: gateway.address, rank: frame[Frame.rank], holds: frame[Frame.role] == Role.holder),
+                    now: now
+                )
             } else if state.own.isGateway, frame[Frame.role] == Role.worker {
                 sendHeartbeat(to: sender, state)
             }
@@ -120,7 +123,8 @@ final class GatewayWatch: Sendable {
         guard now >= state.due else { return state.due }
         let held = state.election.own.holds
         // Reaching other sites counts most, then having every LAN interface, then not draining.
-        let rank: UInt8 = (context.fitness.isFit ? 5 : 1) + (state.lacksInterface ? 0 : 2) + (state.own.isDraining ? 0 : 1)
+        let rank: UInt8 =
+            (context.fitness.isFit ? 5 : 1) + (state.lacksInterface ? 0 : 2) + (state.own.isDraining ? 0 : 1)
         if state.own.isGateway, let effect = state.election.tick(rank: state.isStopping ? 0 : rank, now: now) {
             carryOut(effect, &state)
             if held != (effect == .hold) {
@@ -135,7 +139,8 @@ final class GatewayWatch: Sendable {
 
     private func sendHeartbeat(to receiver: [UInt8], _ state: State) {
         let own = state.election.own
-        let body: [UInt8] = state.own.isGateway ? [own.rank, own.holds ? Role.holder : Role.standby] : [0, Role.worker]
+        let body: [UInt8] =
+            state.own.isGateway ? [own.rank, own.holds ? Role.holder : Role.standby] : [0, Role.worker]
         port.send(receiver + state.own.hardwareAddress + Self.type + body, through: NetworkNames.site)
     }
 
@@ -149,7 +154,9 @@ final class GatewayWatch: Sendable {
                     on: floatingInterface.link,
                     lifetime: lifetime
                 )
-                for frame in floatingInterface.announcements where effect == .hold { port.send(frame, through: floatingInterface.link) }
+                for frame in floatingInterface.announcements where effect == .hold {
+                    port.send(frame, through: floatingInterface.link)
+                }
             } catch { state.failure = "\(error)" }
         }
     }

@@ -73,9 +73,15 @@ struct SiteInterfaces {
     private mutating func makeFloatingInterfaces(_ plan: NetworkPlan, _ routes: [KernelRoute]) throws {
         guard let site = plan.site(plan.own.site) else { return }
         let router = plan.own.isGateway ? plan.settings.both(site.router).map(\.address) : []
-        floatingInterfaces = [FloatingInterface(link: NetworkNames.site, hardwareAddress: plan.own.hardwareAddress, addresses: router)]
+        floatingInterfaces = [
+            FloatingInterface(link: NetworkNames.site, hardwareAddress: plan.own.hardwareAddress, addresses: router)
+        ]
         for (number, address) in site.gatewayAddresses.enumerated() where plan.own.isGateway {
-            do { floatingInterfaces.append(try floatingInterface(address, named: NetworkNames.lanPrefix + "\(number)", plan, routes)) } catch {
+            do {
+                floatingInterfaces.append(
+                    try floatingInterface(address, named: NetworkNames.lanPrefix + "\(number)", plan, routes)
+                )
+            } catch {
                 problems.append("It cannot hold the gateway address \(address). \(error)")
             }
         }
