@@ -80,7 +80,8 @@ struct NetworkPolicyTests {
         apply(Self.rule("guests", "job:u/web"))
         apply(.expireGuests(time: Timestamp(seconds: 59)))
         #expect(
-            try JSONDecoder().decode(ClusterState.self, from: JSONEncoder().encode(state)).networkPolicy.rules.count == 2
+            try JSONDecoder().decode(ClusterState.self, from: JSONEncoder().encode(state)).networkPolicy.rules.count
+                == 2
         )
         apply(.expireGuests(time: Timestamp(seconds: 60)))
         apply(Self.guest("bo", key: 1))

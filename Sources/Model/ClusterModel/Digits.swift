@@ -22,7 +22,7 @@ package func base64URL(_ bytes: [UInt8]) -> String {
     var count = 0
     for byte in bytes {
         bits = (bits << 8 | Int(byte)) & 0xFFFF
-count += 8
+        count += 8
         while count >= 6 {
             count -= 6
             digits.append(base64URLDigits[bits >> count & 63])
@@ -42,7 +42,7 @@ extension [UInt8] {
         for digit in text.utf8.dropLast(padding) {
             guard let value = base64URLDigits.firstIndex(of: digit) else { return nil }
             bits = (bits << 6 | value) & 0xFFFF
-count += 6
+            count += 6
             guard count >= 8 else { continue }
             count -= 8
             append(UInt8(truncatingIfNeeded: bits >> count))

@@ -42,7 +42,7 @@ package struct PressureSample: Sendable, Equatable, Codable {
             throw SampleError(file: "pressure", line: 0, text: "", expected: "a line that begins with \"some\"")
         }
         self.some = some
-self.full = full
+        self.full = full
     }
 
     private static func value(_ key: String, _ words: inout WordCursor, _ text: Span<UInt8>) -> Double? {

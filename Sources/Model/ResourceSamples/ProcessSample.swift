@@ -32,7 +32,8 @@ package struct ProcessSample: Sendable, Equatable, Codable {
         func failure(_ expected: String) -> SampleError {
             SampleError(file: "/proc/PID/stat", line: 1, text: text.string(line), expected: expected)
         }
-        guard let open = line.first(where: { text[$0] == UInt8(ascii: "(") }), let close = line.last(where: { text[$0] == UInt8(ascii: ")") }),
+        guard let open = line.first(where: { text[$0] == UInt8(ascii: "(") }),
+            let close = line.last(where: { text[$0] == UInt8(ascii: ")") }),
             open < close, open > line.lowerBound, let id = text.unsigned(line.lowerBound..<open - 1)
         else { throw failure("a number and a command in parentheses") }
         self.id = Int32(clamping: id)

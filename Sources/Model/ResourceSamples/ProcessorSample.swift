@@ -55,9 +55,11 @@ package struct ProcessorSample: Sendable, Equatable, Codable {
             if key.count >= 3, text.equals(key.lowerBound..<key.lowerBound + 3, "cpu") {
                 let times = try Self.times(&words, text, cursor, line)
                 if key.count == 3 {
-all = times
-hasTotal = true
-} else { each.append(times) }
+                    all = times
+                    hasTotal = true
+                } else {
+                    each.append(times)
+                }
                 continue
             }
             let known = ["ctxt", "btime", "processes", "procs_running", "procs_blocked"]

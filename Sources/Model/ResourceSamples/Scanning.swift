@@ -93,7 +93,9 @@ extension Span<UInt8> {
     var trimmedBounds: Range<Int> {
         var start = 0
         var end = count
-        func isSpace(_ byte: UInt8) -> Bool { byte == UInt8(ascii: " ") || (UInt8(ascii: "\t")...UInt8(ascii: "\r")).contains(byte) }
+        func isSpace(_ byte: UInt8) -> Bool {
+            byte == UInt8(ascii: " ") || (UInt8(ascii: "\t")...UInt8(ascii: "\r")).contains(byte)
+        }
         while start < end, isSpace(self[start]) { start += 1 }
         while end > start, isSpace(self[end - 1]) { end -= 1 }
         return start..<end

@@ -25,7 +25,9 @@ package struct SpacePlan: Sendable {
         bound: ByteCount,
         now: Timestamp
     ) -> [Command] {
-        guard state.has(.checkpointRelease), Double(used.rawValue) > highWatermark * Double(bound.rawValue) else { return [] }
+        guard state.has(.checkpointRelease), Double(used.rawValue) > highWatermark * Double(bound.rawValue) else {
+            return []
+        }
         let surplus = state.activeJobs.filter(\.role.ownsCheckpointFiles).flatMap { job in
             job.catalog.filter { $0.state == .complete && $0.holders.contains(node) && !job.isNeeded($0) }
                 .filter { state.gang(of: job)?.needsCheckpoint($0.generation) != true }

@@ -41,7 +41,9 @@ package struct BulkPacer: Sendable {
         if queueing <= Self.tolerableQueueing {
             uncongestedCount += 1
             // Grows slowly near the rate that caused congestion, and then faster.
-            throttledRate = throttledRate.flatMap { $0 < Self.range.upperBound ? $0 * (1 + 0.002 * uncongestedCount) : nil }
+            throttledRate = throttledRate.flatMap {
+                $0 < Self.range.upperBound ? $0 * (1 + 0.002 * uncongestedCount) : nil
+            }
         } else if flow > Self.range.lowerBound, now >= nextThrottling {
             throttledRate = max(Self.range.lowerBound, 0.7 * min(flow, throttledRate ?? flow))
             // Until `nextThrottling`, heartbeats still reflect the old rate.

@@ -27,7 +27,8 @@ package struct DialPlan: Sendable {
 
     /// Whether a node has so few links to other sites that it wants any further one.
     package func wantsMoreLinks(_ own: Station, linked: Set<Station>) -> Bool {
-        linked.count { $0.site != own.site } < (own.isGateway ? Self.sufficientLinks.gateway : Self.sufficientLinks.worker)
+        linked.count { $0.site != own.site }
+            < (own.isGateway ? Self.sufficientLinks.gateway : Self.sufficientLinks.worker)
     }
 
     /// The nodes that a node should dial now.

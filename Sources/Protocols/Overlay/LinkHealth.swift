@@ -17,9 +17,9 @@ package struct LinkHealth: Sendable {
 
     /// Records that something has arrived.
     package mutating func hear(at now: Duration) {
-pause = max(pause, now - heard)
-heard = now
-}
+        pause = max(pause, now - heard)
+        heard = now
+    }
 
     /// Discounts the time for which this process was stalled.
     package mutating func excuse(_ time: Duration, now: Duration) { heard = min(now, heard + time) }

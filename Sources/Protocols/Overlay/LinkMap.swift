@@ -90,7 +90,11 @@ package struct LinkMap: Sendable {
                 guard let time = roundTrip(from: last, to: next) else { continue }
                 let cost = route.cost + penalty + time
                 if let known = routes[node], known.cost <= cost { continue }
-                routes[node] = SourceRoute(stations: route.stations + [next], roundTrip: route.roundTrip + time, cost: cost)
+                routes[node] = SourceRoute(
+                    stations: route.stations + [next],
+                    roundTrip: route.roundTrip + time,
+                    cost: cost
+                )
                 if next.isGateway { waiting.append(next) }
             }
         }

@@ -81,9 +81,9 @@ struct Progress: Sendable {
 
     /// Records that the follower was sent an update, which it confirms by replying to a later round.
     mutating func noteNews(round: UInt64, at now: ContinuousClock.Instant) {
-newsRound = round
-newsAt = now
-}
+        newsRound = round
+        newsAt = now
+    }
 
     /// Whether the follower has acknowledged the whole log and every update.
     func isSettled(at lastIndex: LogIndex) -> Bool { isReplicating && match >= lastIndex && round > newsRound }

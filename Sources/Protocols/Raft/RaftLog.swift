@@ -93,7 +93,7 @@ struct RaftLog: Sendable {
         offsetTerm = metadata.term
         byteCount = 0
         handed = metadata.index
-persisted = min(persisted, metadata.index)
+        persisted = min(persisted, metadata.index)
     }
 
     /// Returns the entries that have not been handed out for persisting yet.

@@ -24,7 +24,9 @@ extension RaftNode {
     /// When the leader steps down unless a quorum is heard before.
     var quorumDeadline: Instant {
         let quiescence = asLeader.quiescence
-        let since = quiescence.isQuiescent ? quorumContact + configuration.quiescenceSlack : max(quorumContact, quiescence.wokeAt)
+        let since =
+            quiescence.isQuiescent
+            ? quorumContact + configuration.quiescenceSlack : max(quorumContact, quiescence.wokeAt)
         return since + configuration.electionTimeout
     }
 
@@ -46,7 +48,7 @@ extension RaftNode {
         asLeader.quiescence.busyAt = now
         guard asLeader.quiescence.isQuiescent else { return }
         asLeader.quiescence.isQuiescent = false
-asLeader.quiescence.wokeAt = now
+        asLeader.quiescence.wokeAt = now
         asLeader.heartbeatDeadline = now
         // From now on only answers show that a learner is there.
         for position in asLeader.progress.indices { endPause(at: position) }
@@ -69,7 +71,9 @@ asLeader.quiescence.wokeAt = now
     mutating func updateQuiescence() {
         wakeForWork()
         let leader = asLeader
-        guard leader.quiescence.isQuiescent || leader.quiescence.busyAt + configuration.quiescenceDelay <= now else { return }
+        guard leader.quiescence.isQuiescent || leader.quiescence.busyAt + configuration.quiescenceDelay <= now else {
+            return
+        }
         let isDone = leader.progress.allSatisfy { progress in
             guard progress.removedBy == nil else { return false }
             // A failed learner does not prevent quiescence.
@@ -119,9 +123,9 @@ asLeader.quiescence.wokeAt = now
     package mutating func wasAnswered(by member: RaftMemberID, pause: Duration = .zero, now: Instant) {
         self.now = max(self.now, now)
         if !mayCampaign, !isLeader, leader == member {
-leaderContact = self.now
-pauseEnd = self.now + pause
-}
+            leaderContact = self.now
+            pauseEnd = self.now + pause
+        }
     }
 
     /// Restores the normal timeouts for a quiescent leader or a pausing learner whose connection has closed.

@@ -88,7 +88,7 @@ extension RaftNode {
         }
         let entries = Array(log.slice(first...log.lastIndex, byteLimit: configuration.appendByteLimit))
         asLeader.lastBatch = entries
-asLeader.lastBatchEnd = log.lastIndex
+        asLeader.lastBatchEnd = log.lastIndex
         return entries
     }
 

@@ -60,7 +60,8 @@ extension RaftNode {
 
     /// Whether a member has replied recently, relative to its heartbeat interval.
     func isAlive(_ progress: Progress) -> Bool {
-        let silenceLimit = configuration.electionTimeout + (asLeader.quiescence.isQuiescent ? configuration.quiescenceSlack : .zero)
+        let silenceLimit =
+            configuration.electionTimeout + (asLeader.quiescence.isQuiescent ? configuration.quiescenceSlack : .zero)
         return progress.heardUntil
             + (progress.isVoter ? silenceLimit : max(silenceLimit, configuration.learnerHeartbeatInterval * 3))
             > now

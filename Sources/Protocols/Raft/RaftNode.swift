@@ -337,7 +337,8 @@ extension RaftNode {
     var hearsFromLeader: Bool {
         if isLeader { return true }
         guard let leaderContact else { return false }
-        return now < leaderContact + configuration.electionTimeout + (isLeaderQuiescent ? configuration.quiescenceSlack : .zero)
+        return now < leaderContact + configuration.electionTimeout
+            + (isLeaderQuiescent ? configuration.quiescenceSlack : .zero)
     }
 
     /// Enters a term, or stays in it, without leading it.

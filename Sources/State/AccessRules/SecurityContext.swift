@@ -141,7 +141,9 @@ extension AccessPolicy {
         let staged = job.files.stagedNodePaths.first?.path
         let first = job.pathsOnNode.first ?? staged ?? job.outputFolder ?? job.files.trigger?.folder
         guard let path = job.runsOnNodeFiles ? "the node's own programs" : first else { return nil }
-        if !job.runsOnNodeFiles, owner(user) != nil, job.execution.needsLoginNode || job.isForNodes(of: user) { return .forOwnNodes }
+        if !job.runsOnNodeFiles, owner(user) != nil, job.execution.needsLoginNode || job.isForNodes(of: user) {
+            return .forOwnNodes
+        }
         guard let unixUser = account(of: user) else {
             throw AccessDenial(
                 "The job uses \(path), and \(user) has no Unix user on the nodes.",

@@ -58,7 +58,8 @@ extension ClusterState {
         let hasOtherGPUs = nodeTable[node]?.gpuDevices != registration.gpuDevices
         let isFurtherSite =
             !nodes.isEmpty && registration.owner == nil && !members.contains { $0.site == registration.site }
-        let isOlderNewcomer = !nodes.isEmpty && nodeTable[node] == nil && !StateFeature.privacy.exists(in: registration.speaks)
+        let isOlderNewcomer =
+            !nodes.isEmpty && nodeTable[node] == nil && !StateFeature.privacy.exists(in: registration.speaks)
         guard try nodeTable.register(registration, version: version, audit: &auditLog) else { return Acceptance() }
         // Only possible before the first private job, which raises the version.
         if isOlderNewcomer { access.relaxPrivacy() }

@@ -12,7 +12,8 @@ extension ClusterState {
 
     mutating func accept(_ command: ShareCommand) throws(Refusal) -> Acceptance {
         switch command {
-        case .removeQueue(let name, _, _): try requireUnused("queue", name) { $0.specification.scheduling.queue == name }
+        case .removeQueue(let name, _, _):
+            try requireUnused("queue", name) { $0.specification.scheduling.queue == name }
         case .removeAccountShare(let name, _, _):
             try requireUnused("account", name) { $0.shareAccount == name && $0.submitter.rawValue != name.rawValue }
         // Jobs that name an earlier reservation of this name could use the new one, whatever their account.

@@ -68,7 +68,9 @@ extension ClusterState {
         case .trust(let added) where added.fingerprint == users.removedAuthority?.fingerprint:
             users.removedAuthority = nil
         case .distrust(let fingerprint, _, let time):
-            if has(.credentialOrigins) { users.removedAuthority = RemovedUserAuthority(fingerprint: fingerprint, at: time) }
+            if has(.credentialOrigins) {
+                users.removedAuthority = RemovedUserAuthority(fingerprint: fingerprint, at: time)
+            }
             endKeys(madeWith: .authority(fingerprint: fingerprint), into: &acceptance)
         case .revoke(let revocation):
             switch revocation.subject {

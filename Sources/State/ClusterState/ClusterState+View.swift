@@ -20,7 +20,7 @@ extension ClusterState {
             keys.all.map { key in
                 var key = key
                 key.secret = SecretBytes([])
-key.shares = key.shares.map { _ in [] }
+                key.shares = key.shares.map { _ in [] }
                 return key
             }
         )

@@ -245,7 +245,9 @@ package struct MachineTable: Sendable, Codable, Equatable {
                 classes[index].isPaused = verb == .pause
                 guard verb == .resume else { continue }
                 histories[classes[index].name]?.pausedUntil = 0
-                for place in all.indices where all[place].className == classes[index].name { all[place].manualOverride = nil }
+                for place in all.indices where all[place].className == classes[index].name {
+                    all[place].manualOverride = nil
+                }
             }
             return "\(verb == .pause ? "Paused" : "Resumed") the scaling of \(name.isEmpty ? "all classes" : name)."
         default:
@@ -260,7 +262,8 @@ package struct MachineTable: Sendable, Codable, Equatable {
         {
             return [only]
         }
-        let taken = all.filter { $0.className == settings.name && ($0.power.isPaid || $0.manualOverride == .started) }.map(\.name)
+        let taken = all.filter { $0.className == settings.name && ($0.power.isPaid || $0.manualOverride == .started) }
+            .map(\.name)
         let usable = settings.nodes.isEmpty ? (0..<settings.maximum).map(settings.machine) : settings.nodes
         let free = usable.filter { !taken.contains($0) && (only ?? $0) == $0 }
         let available = min(free.count, settings.maximum - taken.count)
@@ -345,8 +348,8 @@ package struct MachineTable: Sendable, Codable, Equatable {
             return false
         }
         record.power = .draining
-record.drained = record.drained ?? time
-record.reclaimed = time
+        record.drained = record.drained ?? time
+        record.reclaimed = time
         let isPilot = settings(record.className)?.timeLimit != nil
         record.reason = "Drain \(name): \(isPilot ? "its allocation ends" : "its provider reclaims it")."
         put(record)

@@ -82,7 +82,7 @@ package struct GatewayElection: Sendable {
         }
         guard own.holds, repeats > 0 || announced.map({ now - $0 >= .seconds(1) }) ?? true else { return nil }
         announced = now
-repeats = max(0, repeats - 1)
+        repeats = max(0, repeats - 1)
         return .hold
     }
 }

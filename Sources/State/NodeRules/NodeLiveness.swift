@@ -76,8 +76,8 @@ package struct NodeLiveness: Sendable, Equatable {
 
     /// Forgets a node that has left, so that the table does not grow.
     package mutating func forget(_ node: NodeID) {
-contacts[node] = nil
-pauses[node] = nil
-revisions[node] = nil
-}
+        contacts[node] = nil
+        pauses[node] = nil
+        revisions[node] = nil
+    }
 }

@@ -145,7 +145,12 @@ extension NodeTable {
         try require(longest <= 1024 && registration.version.utf8.count <= 64, "a text of it is too long")
     }
 
-    private func auditRegistration(_ record: NodeRecord, after known: NodeRecord?, at time: Timestamp, audit: inout AuditLog) {
+    private func auditRegistration(
+        _ record: NodeRecord,
+        after known: NodeRecord?,
+        at time: Timestamp,
+        audit: inout AuditLog
+    ) {
         let place = "member \(record.member), site \(record.site), \(record.role.rawValue), \(record.address)"
         let what: String? =
             switch (known?.state, record.state) {
@@ -210,9 +215,9 @@ extension NodeTable {
     /// Begins or ends a drain, and with it the cordon, and returns whether anything changed.
     package mutating func setDraining(_ node: NodeID, _ drains: Bool) throws(Refusal) -> Bool {
         try change(node) {
-$0.isCordoned = drains
-$0.isDraining = drains
-}
+            $0.isCordoned = drains
+            $0.isDraining = drains
+        }
     }
 
     private mutating func change(_ node: NodeID, _ body: (inout NodeRecord) -> Void) throws(Refusal) -> Bool {

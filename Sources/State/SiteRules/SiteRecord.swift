@@ -31,9 +31,9 @@ package struct TwoPhaseTimeout: Sendable, Codable, Equatable {
     package var longer: Duration { max(wanted, settled) }
 
     mutating func want(_ time: Duration, revision: UInt64) {
-wanted = time
-self.revision = revision
-}
+        wanted = time
+        self.revision = revision
+    }
 
     mutating func settle(_ revision: UInt64) throws(Refusal) {
         guard revision == self.revision else { throw Refusal(.stale, "The partition timeout was changed meanwhile.") }

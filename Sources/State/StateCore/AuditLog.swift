@@ -58,14 +58,22 @@ package struct AuditLog: Sendable, Codable, Equatable {
     }
 
     /// Appends a user's request.
-    package mutating func add(_ what: String, reason: Reason? = nil, of request: UserRequest, on subject: AuditSubject?) {
+    package mutating func add(_ what: String, reason: Reason? = nil, of request: UserRequest, on subject: AuditSubject?)
+    {
         last += 1
-        let entry = AuditEntry(sequence: last, time: request.time, by: request.user.rawValue, what: what, reason: reason)
+        let entry = AuditEntry(
+            sequence: last,
+            time: request.time,
+            by: request.user.rawValue,
+            what: what,
+            reason: reason
+        )
         keep(entry, of: request, on: subject)
     }
 
     /// Adds what a user's job did; any number of these cannot push out what administrators did.
-    package mutating func add(_ what: String, reason: Reason, by user: UserID, at time: Timestamp, in job: AuditSubject) {
+    package mutating func add(_ what: String, reason: Reason, by user: UserID, at time: Timestamp, in job: AuditSubject)
+    {
         last += 1
         let entry = AuditEntry(sequence: last, time: time, by: user.rawValue, what: what, subject: job, reason: reason)
         jobActs = (jobActs.take() ?? Pages()).adding(entry)

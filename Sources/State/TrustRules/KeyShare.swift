@@ -49,9 +49,9 @@ extension CheckpointKeys {
         }
         try Self.require(shares)
         defer {
-all[index].secret = SecretBytes([])
-all[index].shares = shares
-}
+            all[index].secret = SecretBytes([])
+            all[index].shares = shares
+        }
         return all[index]
     }
 

@@ -29,7 +29,8 @@ extension Invariant {
             step.jobs.allSatisfy { job in
                 let starts = job.old?.state.mayHaveContainer != true && job.new.state.mayHaveContainer
                 // The members of a gang start because the gang did.
-                return !starts || job.new.role == .member || !step.before.has(.accessLocks) || step.state.entitlesOwner(of: job.new)
+                return !starts || job.new.role == .member || !step.before.has(.accessLocks)
+                    || step.state.entitlesOwner(of: job.new)
             }
         },
         .cluster("who is taken off an account's list is excluded from it") { step in

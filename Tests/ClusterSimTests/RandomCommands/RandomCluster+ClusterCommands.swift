@@ -23,7 +23,12 @@ extension RandomCluster {
 
     func act() -> UserRequest {
         let origin = RequestOrigin(agent: permanentNodes[0], address: "", isProved: true)
-        return UserRequest(user: admin, time: now, origin: origin, stamp: RequestStamp(time: now, nonce: UInt64(nextNumber())))
+        return UserRequest(
+            user: admin,
+            time: now,
+            origin: origin,
+            stamp: RequestStamp(time: now, nonce: UInt64(nextNumber()))
+        )
     }
 
     func attributedCommand() -> AttributedCommand {

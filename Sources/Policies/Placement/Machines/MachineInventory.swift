@@ -32,8 +32,12 @@ struct MachineInventory {
             classes.map { MachineClass($0, in: state, mayFreeze: !observation.ignoresPauses) },
             now: now.seconds
         )
-        records = fleet.machines.map { table.record(NodeID(rawValue: $0.name), of: table.classes[$0.classIndex], at: now) }
-        for classIndex in classes.indices { fleet.restore(table.histories[classes[classIndex].name] ?? ClassHistory(), of: classIndex) }
+        records = fleet.machines.map {
+            table.record(NodeID(rawValue: $0.name), of: table.classes[$0.classIndex], at: now)
+        }
+        for classIndex in classes.indices {
+            fleet.restore(table.histories[classes[classIndex].name] ?? ClassHistory(), of: classIndex)
+        }
         for (number, record) in records.enumerated() {
             let node = state.node(record.name)
             let mustStop = forcedReason(toStop: number) != nil
@@ -46,7 +50,8 @@ struct MachineInventory {
                 shown,
                 as: number,
                 lastUsed: (lastUsed[record.name] ?? now).seconds,
-                isScaleDownDisabled: mustStop || record.manualOverride == .started || isCordonedByHand(number) || isRenewing
+                isScaleDownDisabled: mustStop || record.manualOverride == .started || isCordonedByHand(number)
+                    || isRenewing
                     || observation.voters.contains(record.name),
                 isScaleUpDisabled: record.manualOverride == .stopped || isSurplus(number) || isTaken
             )
@@ -135,13 +140,18 @@ struct MachineInventory {
                 } ?? [],
                 time: .epoch
             )
-            if known == nil, let limit = settings.timeLimit { node.labels.append(PilotAllocation.label(planned: limit)) }
+            if known == nil, let limit = settings.timeLimit {
+                node.labels.append(PilotAllocation.label(planned: limit))
+            }
             if let owner = settings.owner { node = node.owned(by: state.owner(owner), through: settings.via[0]) }
-            node.gpus = template?.gpus ?? (capacity.gpus > 0 ? Array(repeating: settings.gpuKind, count: capacity.wholeGPUs) : nil)
+            node.gpus =
+                template?.gpus
+                ?? (capacity.gpus > 0 ? Array(repeating: settings.gpuKind, count: capacity.wholeGPUs) : nil)
             if node.deviceCount > 0, state.mayUse(.gpuDevices) {
                 // A node joins with the number of its GPUs, and lists them a moment later.
                 let isPlanned = template == nil || (template?.gpuDevices == nil && records[number].power == .booting)
-                let devices = isPlanned ? GPUDevice.planned(node.deviceCount, of: settings.gpuKind) : template?.gpuDevices
+                let devices =
+                    isPlanned ? GPUDevice.planned(node.deviceCount, of: settings.gpuKind) : template?.gpuDevices
                 node.gpuDevices = devices?.prefix(node.deviceCount).map { device in
                     var device = device
                     // A fault says nothing about the next machine of the class.
@@ -176,7 +186,12 @@ extension MachineClass {
             memory: Double(min(settings.memory, history?.memory ?? settings.memory).rawValue),
             gpus: Double(min(settings.gpus, history?.gpus ?? .max))
         )
-        self.init(name: settings.name, capacity: ResourceVector(amounts), maximum: settings.maximum, boot: settings.boot.inSeconds)
+        self.init(
+            name: settings.name,
+            capacity: ResourceVector(amounts),
+            maximum: settings.maximum,
+            boot: settings.boot.inSeconds
+        )
         names = state.machines.places(of: settings).map(\.rawValue)
         (isAvailable, isFrozen) = (state.obstacle(to: settings) == nil, settings.isPaused && mayFreeze)
         minimum = settings.minimum

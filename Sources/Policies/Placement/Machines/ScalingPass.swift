@@ -79,7 +79,8 @@ struct ScalingPass {
             if let order = inventory.fleet.receive(.lost, of: number, now: now.seconds) { apply(order) }
         case (.suspended, .gone) where inventory.settings(of: number).nodes.isEmpty:
             transition(number, as: .off, "Machine \(record.name) was removed at its provider.")
-        case (.suspended, _) where isReachable, (.off, _) where isReachable && !inventory.settings(of: number).nodes.isEmpty:
+        case (.suspended, _) where isReachable,
+            (.off, _) where isReachable && !inventory.settings(of: number).nodes.isEmpty:
             adopt(number, since: node?.since ?? now)
         default: break
         }
@@ -138,8 +139,10 @@ struct ScalingPass {
         let moment = now.seconds
         guard let reason = inventory.forcedReason(toStop: number) else {
             let settings = inventory.fleet.classes[machine.classIndex]
-            guard !machine.power.isPaid, !machine.isScaleUpDisabled || record.manualOverride == .started, settings.isAvailable,
-                !inventory.fleet.isBackingOff(machine.classIndex, now: moment), inventory.fleet.isBelowMaximum(machine.classIndex)
+            guard !machine.power.isPaid, !machine.isScaleUpDisabled || record.manualOverride == .started,
+                settings.isAvailable,
+                !inventory.fleet.isBackingOff(machine.classIndex, now: moment),
+                inventory.fleet.isBelowMaximum(machine.classIndex)
             else { return }
             if record.manualOverride == .started {
                 apply(inventory.fleet.start(number, because: .asked, now: moment))
@@ -270,7 +273,8 @@ struct ScalingPass {
         decision.reasons = reasons + warnings.map { Reason(.budgetWarning, names: ["class": $0.className]) }
         for (classIndex, settings) in inventory.classes.enumerated() {
             let isPaid =
-                settings.price > 0 && inventory.fleet.machines(of: classIndex).contains { inventory.records[$0].power.isPaid }
+                settings.price > 0
+                && inventory.fleet.machines(of: classIndex).contains { inventory.records[$0].power.isPaid }
             let isDue = isPaid && now.seconds - (histories[classIndex].chargedUntil ?? 0) >= Self.chargePeriod
             guard isDue || !warnings.isEmpty || decision.machines.contains(where: { $0.className == settings.name })
             else { continue }

@@ -53,8 +53,10 @@ extension Gateway {
         let id = claim.tunnel
         let path = claim.path
         let old = grants[claim.tunnel]
-        guard let position = path.dropFirst().firstIndex(of: node), path[position - 1] == sender, let hop = hop(to: sender),
-            path.first == id.near.node, path.last == id.far.node, path.allSatisfy({ $0 == node || peerIndices[$0] != nil }),
+        guard let position = path.dropFirst().firstIndex(of: node), path[position - 1] == sender,
+            let hop = hop(to: sender),
+            path.first == id.near.node, path.last == id.far.node,
+            path.allSatisfy({ $0 == node || peerIndices[$0] != nil }),
             old != nil || grants.count < Self.grantLimit, claim.indices.allSatisfy({ owners[$0] ?? id == id })
         else { return }
         // This prevents loops: the next hop always has a newer claim, or received the same one earlier.

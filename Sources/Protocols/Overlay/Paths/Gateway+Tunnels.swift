@@ -155,10 +155,10 @@ extension Gateway {
             exit.tunnel = chosen?.tunnel
             let path: [NodeID] = exit.tunnel.flatMap { grants[$0.reversed] }?.claim.path.reversed() ?? []
             if path != exit.path {
-exit.path = path
-exit.since = now
-exit.changeCount += 1
-}
+                exit.path = path
+                exit.since = now
+                exit.changeCount += 1
+            }
             exits[site] = exit
         }
         let after = exits.compactMapValues(\.tunnel)

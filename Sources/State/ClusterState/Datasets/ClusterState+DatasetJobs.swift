@@ -129,7 +129,7 @@ extension ProvenanceRecord {
         ended = job.ended
         inputs = Set(pinned?.inputs ?? []).sorted()
         outputs = pinned?.outputs ?? []
-imageDigests = pinned?.imageDigests ?? []
+        imageDigests = pinned?.imageDigests ?? []
         switch specification.image {
         case .registry(let text), .rootFolder(let text), .rootArchive(let text): image = text
         case .ociFolder(let path, let tag), .ociArchive(let path, let tag): image = path + (tag.map { ":\($0)" } ?? "")

@@ -53,7 +53,9 @@ extension ClusterState {
 
     /// Adds to an account or queue what only the state may say: who has left it, and whether it is a group.
     func recordingMembers(of command: ShareCommand) -> ShareCommand {
-        if has(.accessLocks), case .setQueue(var queue, let user, let time) = command, let old = shares.queue(queue.name) {
+        if has(.accessLocks), case .setQueue(var queue, let user, let time) = command,
+            let old = shares.queue(queue.name)
+        {
             var former = Set(old.formerAccounts ?? [])
             visit(.live) { job in
                 if job.specification.scheduling.queue == old.name, old.admits(job.shareAccount) {
@@ -65,7 +67,9 @@ extension ClusterState {
             queue.formerAccounts = former.isEmpty ? nil : former.sorted()
             return .setQueue(queue, by: user, time: time)
         }
-        guard has(.accessLocks), case .setAccountShare(var account, let user, let time) = command else { return command }
+        guard has(.accessLocks), case .setAccountShare(var account, let user, let time) = command else {
+            return command
+        }
         let old = shares.account(account.name)
         account.isGroup = old?.isGroup
         markIfGroup(&account, at: time)

@@ -43,7 +43,9 @@ struct ShareHandler: Sendable {
 
     private func setAccount(_ request: WireAccountSetRequest, _ call: RPCCall) async throws -> WireSharesReply {
         let changesMembers = !request.account.members.isEmpty || !request.removeMembers.isEmpty
-        if changesMembers, let raise = await replica.state.versionRaise(for: .accessLocks) { _ = try await replica.commit(raise) }
+        if changesMembers, let raise = await replica.state.versionRaise(for: .accessLocks) {
+            _ = try await replica.commit(raise)
+        }
         let before = await replica.state.shares.account(AccountID(rawValue: request.account.name))
         try await change { state in
             let name = AccountID(rawValue: request.account.name)

@@ -139,7 +139,9 @@ package struct AdmissionChain: Sendable {
                     )
                 }
                 // An administrator's restart of a user's job keeps what that had.
-                if call.peer.right != .admin { job.container.isIsolated = state.access.isEnforced(.privacy) ? true : nil }
+                if call.peer.right != .admin {
+                    job.container.isIsolated = state.access.isEnforced(.privacy) ? true : nil
+                }
                 if job.hasOnlyLoopback, state.givesAddress(to: job, of: owner) {
                     job.network = JobSpecification.Network()
                 }

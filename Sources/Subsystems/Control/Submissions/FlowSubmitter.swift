@@ -20,7 +20,9 @@ struct FlowSubmitter: Sendable {
         var all: [Submission] = []
         for submission in submissions { all.append(try await secrets.sealed(submission)) }
         let hasScheduleOrDependencies = all.contains { $0.flow?.schedule != nil || $0.flow?.awaited != nil }
-        if hasScheduleOrDependencies, let raise = await replica.state.versionRaise(for: .extendedDependencies) { _ = try await replica.commit(raise) }
+        if hasScheduleOrDependencies, let raise = await replica.state.versionRaise(for: .extendedDependencies) {
+            _ = try await replica.commit(raise)
+        }
         let acceptance = try await replica.commit(.flow(.submitTogether(first: all[0], others: Array(all.dropFirst()))))
         if acceptance.submitted == all[0].id { metrics.jobsSubmitted.increment(by: all.count) }
         if let id = acceptance.submitted { return try await replica.job(id) }
