@@ -115,8 +115,7 @@ struct OtherNodesTests {
         }
     }
 
-    @Test func `A job's nodes are read from its history, and repeated stays on a node are separated`() throws
-    {
+    @Test func `A job's nodes are read from its history, and repeated stays on a node are separated`() throws {
         func decision(_ kind: Decision.Kind, _ sentence: String, at seconds: Double = 0) -> Decision {
             var old = Decision(
                 time: Timestamp(seconds: seconds),

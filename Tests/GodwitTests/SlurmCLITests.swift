@@ -141,7 +141,8 @@ struct SlurmCLITests {
         )
         #expect(job.startsHeld && job.notBefore == Timestamp(seconds: 1_700_000_060))
         #expect(
-            job.scheduling.queue?.rawValue == "fast" && job.scheduling.account?.rawValue == "lab" && job.scheduling.priority == -1000
+            job.scheduling.queue?.rawValue == "fast" && job.scheduling.account?.rawValue == "lab"
+                && job.scheduling.priority == -1000
         )
         #expect(
             job.after == [.init(job: "#1"), .init(job: "#2_3"), .init(job: "#4", on: .start)] && job.ifNever == .wait

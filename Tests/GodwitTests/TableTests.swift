@@ -62,7 +62,10 @@ struct TableTests {
     @Test func cluster() throws { try expectGolden(text(Presentation.reader().status(Scene.status)), "status.txt") }
 
     @Test func stories() throws {
-        try expectGolden(text(Presentation.reader(width: 100).historyLines(Scene.explanation)), "job-explain-running.txt")
+        try expectGolden(
+            text(Presentation.reader(width: 100).historyLines(Scene.explanation)),
+            "job-explain-running.txt"
+        )
         try expectGolden(
             text(Presentation.reader(width: 80, now: noon + 100).historyLines(Scene.finished)),
             "job-explain-finished.txt"
@@ -125,6 +128,10 @@ struct TableTests {
         #expect(brief.contains("Started 0.10 s") && brief.contains("Resized by bob."))
         #expect(!brief.contains("Raised by the policy."))
         #expect(brief.split(separator: "It has no deadline and uses idle CPU.").count == 2, "once")
-        #expect(text(Presentation.reader(width: 100).historyLines(reply, includesAll: true)).contains("Raised by the policy."))
+        #expect(
+            text(Presentation.reader(width: 100).historyLines(reply, includesAll: true)).contains(
+                "Raised by the policy."
+            )
+        )
     }
 }

@@ -89,7 +89,8 @@ struct HeardRevocations {
                 }
             }
             own += newest.map { Self.line(.identity($0, issuedUntil: $1), from: node) }
-            lines += own.sorted() + [report.isTrusted ? "\(node) digest \(report.digest)" : Self.line(disbelieving: node)]
+            lines +=
+                own.sorted() + [report.isTrusted ? "\(node) digest \(report.digest)" : Self.line(disbelieving: node)]
         }
         return reports.values.reduce(0) { $0 + $1.lineCount } > lines.count + 200 ? lines : nil
     }

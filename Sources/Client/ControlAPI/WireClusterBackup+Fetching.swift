@@ -12,13 +12,13 @@ extension WireClusterBackup {
         let secret = try SecureRandom.bytes(SealingKey.byteCount)
         let publicKey = try SealingKey(secret: secret).publicKey
         var first: WireClusterBackupReply?
-var state = Data()
+        var state = Data()
         var pages = [Data]()
         var pageBytes = 0
-        let request = WireClusterBackupRequest.with { 
-$0.publicKey = Data(publicKey)
-$0.withRecords = withRecords
- }
+        let request = WireClusterBackupRequest.with {
+            $0.publicKey = Data(publicKey)
+            $0.withRecords = withRecords
+        }
         try await agent.follow(.clusterBackup, request) { reply in
             pages += reply.recordPages
             pageBytes += reply.recordPages.reduce(0) { $0 + $1.count }
@@ -32,9 +32,9 @@ $0.withRecords = withRecords
         }
         self.init()
         privateKey = Data(secret)
-content = first
+        content = first
         content.state = state
-content.recordPages = pages
+        content.recordPages = pages
     }
 
     /// The content of a backup file.

@@ -37,8 +37,8 @@ extension BatchScript {
                 else { return }
             }
             place = "/"
-rest = (target.split(separator: "/").map(String.init) + rest)[...]
-hops += 1
+            rest = (target.split(separator: "/").map(String.init) + rest)[...]
+            hops += 1
         }
     }
 

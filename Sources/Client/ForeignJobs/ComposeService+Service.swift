@@ -84,7 +84,9 @@ extension ComposeService {
         let command = form == "CMD" ? words : ["/bin/sh", "-c", words.joined(separator: " ")]
         guard draft.setProbe("health", .command(command), for: test) else { return }
         func time(_ key: String) -> Duration? {
-            check[key].flatMap { field in text(field).flatMap { try? Duration(text: $0) } ?? field.reportInvalid("a duration") }
+            check[key].flatMap { field in
+                text(field).flatMap { try? Duration(text: $0) } ?? field.reportInvalid("a duration")
+            }
         }
         draft.setTiming(
             "health",

@@ -90,7 +90,9 @@ struct ComposeService {
 
     private func read(environmentFile field: Field) {
         let isShort = field.node.scalar != nil
-        guard let path = (isShort ? field : field["path"]).flatMap(text) ?? field.reportInvalid("a path") else { return }
+        guard let path = (isShort ? field : field["path"]).flatMap(text) ?? field.reportInvalid("a path") else {
+            return
+        }
         let isRequired = isShort || field["required"]?.flag != false
         let isRaw = !isShort && field["format"]?.text == "raw"
         guard let bytes = draft.submitter.file(absolute(path, from: draft.submitter.fileFolder)) else {
@@ -195,7 +197,9 @@ struct ComposeService {
         let resources = service["deploy"]?["resources"]
         let limit = resources?["limits"]?["cpus"] ?? service["cpus"]
         for (key, field) in [("cpus", resources?["reservations"]?["cpus"] ?? limit), ("cpuLimit", limit)] {
-            guard let field, let count = text(field).flatMap(decimalNumber) ?? field.reportInvalid("a number") else { continue }
+            guard let field, let count = text(field).flatMap(decimalNumber) ?? field.reportInvalid("a number") else {
+                continue
+            }
             if count > 0 { draft.set("resources.\(key)", .cpus(count, at: field.place)) }
         }
         if let field = resources?["limits"]?["memory"] ?? service["mem_limit"],

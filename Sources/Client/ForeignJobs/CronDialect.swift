@@ -14,7 +14,7 @@ enum CronDialect {
     /// How many values each field has in Godwit's lines, which is the largest step.
     private static let stepLimits = [60, 24, 31, 12, 8]
     private static let day = 2
-private static let weekday = 4
+    private static let weekday = 4
     private static let wholeNames = """
         january february march april june july august september october november december sunday monday tuesday \
         wednesday thursday friday saturday
@@ -29,7 +29,8 @@ private static let weekday = 4
             fields.removeFirst()
         }
         if self == .kubernetes, fields.count == 2, fields[0] == "@every" {
-            guard let period = (try? Duration(text: fields[1])) ?? field.reportInvalid("a period such as @every 1h30m") else {
+            guard let period = (try? Duration(text: fields[1])) ?? field.reportInvalid("a period such as @every 1h30m")
+            else {
                 return
             }
             field.remark(nil, "the first run starts immediately, not after one period as in the original system")

@@ -11,7 +11,8 @@ extension Draft {
     }
 
     func setSharedMemory(_ text: String?, from field: Field) {
-        guard let bytes = text.flatMap({ binaryBytes($0, unit: 1) }) ?? field.reportInvalid("a size such as 512m"), bytes > 0
+        guard let bytes = text.flatMap({ binaryBytes($0, unit: 1) }) ?? field.reportInvalid("a size such as 512m"),
+            bytes > 0
         else { return }
         set("resources.sharedMemory", .memory(bytes, at: field.place))
     }

@@ -25,7 +25,7 @@ struct PlacedFile {
 
     init(_ source: Source, at target: String, for field: Field? = nil) {
         self.source = source
-self.target = absolute(target, from: "/")
+        self.target = absolute(target, from: "/")
         origin = field.map { ($0.line, $0.path) } ?? (0, self.target)
     }
 

@@ -54,7 +54,7 @@ extension Draft {
         }
         guard (command + arguments).contains(where: { wordsWithValues[$0] != nil }) else { return }
         command = command.map(template)
-arguments = arguments.map(template)
+        arguments = arguments.map(template)
         set("expandCommand", .bare("true"), because: "other users do not see the values of env")
     }
 

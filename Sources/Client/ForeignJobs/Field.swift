@@ -75,9 +75,13 @@ final class Field {
 
     var texts: [String] { isList ? elements.compactMap(\.text) : reportInvalid("a list") ?? [] }
     var count: Int? {
-        text.flatMap { wholeNumber($0.hasSuffix(".0") ? String($0.dropLast(2)) : $0) ?? reportInvalid("a whole number") }
+        text.flatMap {
+            wholeNumber($0.hasSuffix(".0") ? String($0.dropLast(2)) : $0) ?? reportInvalid("a whole number")
+        }
     }
-    var number: Double? { text.flatMap { decimalNumber($0).flatMap { $0 < 0 ? nil : $0 } ?? reportInvalid("a number") } }
+    var number: Double? {
+        text.flatMap { decimalNumber($0).flatMap { $0 < 0 ? nil : $0 } ?? reportInvalid("a number") }
+    }
 
     var flag: Bool? {
         let words = ["true": true, "yes": true, "on": true, "false": false, "no": false, "off": false]

@@ -259,10 +259,10 @@ struct KubernetesService {
             let (probe, target): (HealthCheck.Probe, Field?)
             if let http = field["httpGet"], http["scheme"]?.text ?? "HTTP" == "HTTP" {
                 probe = .http(path: http["path"]?.text ?? "/")
-target = http["port"]
+                target = http["port"]
             } else if let socket = field["tcpSocket"] {
                 probe = .tcp
-target = socket["port"]
+                target = socket["port"]
             } else if let command = field["exec"]?["command"] {
                 probe = .command(command.texts)
                 target = nil

@@ -230,10 +230,10 @@ struct NomadFiles {
                 words.removeFirst()
                 while result.last?.isWhitespace == true { result.removeLast() }
             }
-            if words.last == "-" { 
-words = words.dropLast()
-tail = tail.drop(while: \.isWhitespace)
- }
+            if words.last == "-" {
+                words = words.dropLast()
+                tail = tail.drop(while: \.isWhitespace)
+            }
             if words.first?.hasPrefix("/*") != true || words.last?.hasSuffix("*/") != true {
                 guard words.count == 2, words[0] == "env", words[1].hasPrefix("\""), words[1].hasSuffix("\"") else {
                     field.remark(.files, "it is not written: of a template's calls only env \"NAME\" is known")

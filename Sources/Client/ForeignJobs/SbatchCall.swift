@@ -36,11 +36,11 @@ package struct SbatchCall: Sendable {
     /// Whether the job names the partition that is no queue.
     package var isImplicitPartition = false
     /// The PEM identity of the token with which commands inside the job authenticate.
-package var identity = ""
-/// The agents that those commands connect to.
-package var agents = ""
-/// The path of `godwit`, which provides those commands.
-package var program = ""
+    package var identity = ""
+    /// The agents that those commands connect to.
+    package var agents = ""
+    /// The path of `godwit`, which provides those commands.
+    package var program = ""
 
     package init(options: [String], clock: SlurmClock) {
         self.options = options

@@ -32,7 +32,8 @@ extension Submission {
         }
         // An older agent has neither a default image nor secrets, and a user who may only plan has no secrets.
         if needsAccess || jobs.contains(where: { $0.needsAllowedFolders || $0.isScript }) {
-            supply = try await unlessRefused { ClusterDefaults(try await $0.call(.accessShow), user: $0.user) } ?? supply
+            supply =
+                try await unlessRefused { ClusterDefaults(try await $0.call(.accessShow), user: $0.user) } ?? supply
             jobs = try translate(supply)
         }
         guard jobs.contains(where: \.needsSecretNames) else { return jobs }

@@ -12,10 +12,10 @@ extension Submission {
         try await applyEach(of: serviceDocuments(), attaching: .content, receive: receive) { agent, document in
             try await agent.call(
                 .functionApply,
-                .with { 
-$0.document = document
-$0.allowInfeasible = allowInfeasible
- }
+                .with {
+                    $0.document = document
+                    $0.allowInfeasible = allowInfeasible
+                }
             )
         }
     }
@@ -37,10 +37,10 @@ $0.allowInfeasible = allowInfeasible
             try await whileReading(path) { try await upload.measure() }
             uploads.append(upload)
             request.inputs.append(
-                .with { 
-$0.name = String(path.split(separator: "/").last ?? "")
-$0.sha256 = upload.digest
- }
+                .with {
+                    $0.name = String(path.split(separator: "/").last ?? "")
+                    $0.sha256 = upload.digest
+                }
             )
         }
         var attempts = 0

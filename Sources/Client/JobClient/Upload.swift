@@ -45,10 +45,10 @@ struct Upload: Sendable {
             do {
                 return try await submission.withConnection {
                     try await send(through: $0) { held, sent in
-                        if held > furthest { 
-furthest = held
-tries = 0
- }
+                        if held > furthest {
+                            furthest = held
+                            tries = 0
+                        }
                         submission.report(.uploading(path: path, sentBytes: sent, totalBytes: size))
                     }
                 }
@@ -65,10 +65,13 @@ tries = 0
 
     /// Makes one attempt; `progress` gets the offset at which it resumed, and the current offset.
     private func send(through agent: any AgentConnection, progress: (UInt64, UInt64) -> Void) async throws {
-        let call = try agent.exchange(.fileUpload, .with { 
-$0.sha256 = digest
-$0.sizeBytes = size
- })
+        let call = try agent.exchange(
+            .fileUpload,
+            .with {
+                $0.sha256 = digest
+                $0.sizeBytes = size
+            }
+        )
         defer { call.cancel() }
         for try await reply in call.replies {
             if reply.isComplete { return }

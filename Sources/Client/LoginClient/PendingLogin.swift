@@ -31,8 +31,8 @@ package struct PendingLogin: Sendable {
     /// - Throws: `RPCFailure`.
     package init(provider: WireLoginClient, redirect: String?) async throws {
         self.provider = provider
-key = try TokenKey.random()
-state = base64URL(try SecureRandom.bytes(24))
+        key = try TokenKey.random()
+        state = base64URL(try SecureRandom.bytes(24))
         let named = OpenIDProvider(
             issuer: provider.issuer,
             clientID: provider.clientID,

@@ -49,7 +49,7 @@ package struct Sacct {
             throw SlurmError("Invalid time specification: \(text); write one such as 2027-01-31T09:00 or now-2days")
         }
         self.arguments = arguments
-until = try arguments["endtime"].map(moment)
+        until = try arguments["endtime"].map(moment)
         known = Self.fields(caller, memory: try Self.memoryFormat(arguments))
         selection = try SlurmSelection(arguments, jobs: arguments.list("jobs"), caller: caller)
         let isNamed = !selection.specifiers.isEmpty

@@ -21,7 +21,7 @@ package struct Scancel {
     package init(_ words: [String], caller: SlurmCaller) throws(SlurmError) {
         let arguments = try SlurmArguments(words, table: Self.table)
         self.arguments = arguments
-selection = try SlurmSelection(arguments, jobs: arguments.operands, caller: caller)
+        selection = try SlurmSelection(arguments, jobs: arguments.operands, caller: caller)
         let given = Self.filters.filter(arguments.has)
         // An unset shell variable must not select everything.
         if let empty = given.first(where: { $0 != "me" && arguments.list($0).joined().allSatisfy(\.isWhitespace) }) {

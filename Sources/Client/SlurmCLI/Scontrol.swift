@@ -50,7 +50,7 @@ package struct Scontrol {
         let arguments = try SlurmArguments(words, table: Self.table)
         try caller.requireCluster(among: arguments["clusters"])
         clock = caller.clock
-isOneLiner = arguments.has("oneliner")
+        isOneLiner = arguments.has("oneliner")
         let verb = arguments.operands.first?.lowercased() ?? ""
         let rest = Array(arguments.operands.dropFirst())
         switch verb {

@@ -55,8 +55,8 @@ package struct Sinfo {
             among: Self.columns
         )
         self.arguments = arguments
-clock = caller.clock
-names = Set(try HostList.names(arguments["nodes"]))
+        clock = caller.clock
+        names = Set(try HostList.names(arguments["nodes"]))
     }
 
     /// The output for a cluster.

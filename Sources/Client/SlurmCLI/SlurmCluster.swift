@@ -8,29 +8,29 @@ package struct SlurmCluster: Sendable {
     /// A node that takes jobs.
     package struct Node: Sendable {
         /// The node's name in Godwit.
-package var name = ""
-/// The host by which other nodes reach it.
-package var address = ""
-/// The vCPUs that it offers to jobs.
-package var cpus = 0
-/// Its total memory.
-package var mebibytes = 0
-/// The number of its GPUs.
-package var gpus = 0
-/// The vCPUs that its jobs have requested.
-package var allocatedCPUs = 0
-/// The memory that its jobs have requested.
-package var allocatedMebibytes = 0
-/// The GPUs that its jobs have requested.
-package var allocatedGPUs = 0
-/// Its measured free memory.
-package var freeMebibytes = 0
-/// Its measured load, in hundredths of a CPU.
-package var load = 0
-/// Whether it is unavailable.
-package var isDown = false
-/// Whether it is closed to new jobs.
-package var isDraining = false
+        package var name = ""
+        /// The host by which other nodes reach it.
+        package var address = ""
+        /// The vCPUs that it offers to jobs.
+        package var cpus = 0
+        /// Its total memory.
+        package var mebibytes = 0
+        /// The number of its GPUs.
+        package var gpus = 0
+        /// The vCPUs that its jobs have requested.
+        package var allocatedCPUs = 0
+        /// The memory that its jobs have requested.
+        package var allocatedMebibytes = 0
+        /// The GPUs that its jobs have requested.
+        package var allocatedGPUs = 0
+        /// Its measured free memory.
+        package var freeMebibytes = 0
+        /// Its measured load, in hundredths of a CPU.
+        package var load = 0
+        /// Whether it is unavailable.
+        package var isDown = false
+        /// Whether it is closed to new jobs.
+        package var isDraining = false
         /// Its labels, as `--constraint` names them.
         package var features: [String] = []
 
@@ -55,9 +55,9 @@ package var isDraining = false
         let name: String
         let nodes: [Node]
         /// Whether jobs that name no partition get it.
-package var isDefault = false
-/// Whether it starts jobs.
-package var isUp = true
+        package var isDefault = false
+        /// Whether it starts jobs.
+        package var isUp = true
         /// In seconds.
         package var timeLimit: Int?
         /// None means all.
@@ -65,7 +65,7 @@ package var isUp = true
 
         package init(_ name: String, nodes: [Node]) {
             self.name = name
-self.nodes = nodes.map { (sortKey($0.name), $0) }.sorted { $0.0 < $1.0 }.map(\.1)
+            self.nodes = nodes.map { (sortKey($0.name), $0) }.sorted { $0.0 < $1.0 }.map(\.1)
         }
     }
 

@@ -47,21 +47,21 @@ package struct SlurmJob: Sendable, Equatable {
     /// The owner in Godwit.
     package var user = ""
     /// The queue; empty if the job names none.
-package var partition = ""
-/// The fair-share account; empty if the job names none.
-package var account = ""
-/// Empty if the job uses no reservation.
-package var reservation = ""
-/// The text of `--comment`, or empty.
-package var comment = ""
-/// The script's path; empty if unknown.
-package var command = ""
-/// The working directory; empty if unknown.
-package var folder = ""
-/// The file for standard output; empty if unknown.
-package var output = ""
-/// The file for standard error; empty if unknown.
-package var error = ""
+    package var partition = ""
+    /// The fair-share account; empty if the job names none.
+    package var account = ""
+    /// Empty if the job uses no reservation.
+    package var reservation = ""
+    /// The text of `--comment`, or empty.
+    package var comment = ""
+    /// The script's path; empty if unknown.
+    package var command = ""
+    /// The working directory; empty if unknown.
+    package var folder = ""
+    /// The file for standard output; empty if unknown.
+    package var output = ""
+    /// The file for standard error; empty if unknown.
+    package var error = ""
     /// Godwit's warnings about the job.
     package var systemComment = ""
     /// What it is doing, or how it has ended.
@@ -73,13 +73,13 @@ package var error = ""
     /// Empty while it waits.
     package var nodes: [String] = []
     /// The number of nodes that it requests.
-package var nodeCount = 1
-/// The CPUs on each node.
-package var cpus = 1
-/// The GPUs on each node.
-package var gpus = 0
-/// The memory on each node.
-package var mebibytes = 0
+    package var nodeCount = 1
+    /// The CPUs on each node.
+    package var cpus = 1
+    /// The GPUs on each node.
+    package var gpus = 0
+    /// The memory on each node.
+    package var mebibytes = 0
     /// Godwit's priority, which is 0 by default.
     package var priority = 0
     /// When it was submitted.
@@ -89,13 +89,13 @@ package var mebibytes = 0
     /// In seconds.
     package var timeLimit: Int?
     /// Its run time in seconds.
-package var elapsed = 0
-/// The CPU time that it has used.
-package var cpuMilliseconds = 0
-/// The exit code of its script.
-package var exitCode = 0
-/// The signal that ended its script, or 0.
-package var signal = 0
+    package var elapsed = 0
+    /// The CPU time that it has used.
+    package var cpuMilliseconds = 0
+    /// The exit code of its script.
+    package var exitCode = 0
+    /// The signal that ended its script, or 0.
+    package var signal = 0
     /// Whether it starts again when its node is lost.
     package var requeues = true
 

@@ -46,7 +46,7 @@ struct JobSpecifier: Sendable {
         let (job, tasks) = whole.halves(at: "_")
         let list = tasks.flatMap { $0 == "*" ? nil : $0.filter { !"[]".contains($0) }.halves(at: "%").head }
         self.job = JobNumber(job)?.description ?? job
-self.step = step
+        self.step = step
         indices = list.flatMap { try? TaskIndices(text: $0) }
         // The ID of a task or of a schedule's run is that of its parent, a dash and an index.
         let isID = job.halves(at: "-").head.count == 12 && isLabel(job)
@@ -104,10 +104,10 @@ package struct SlurmSelection: Sendable {
         try caller.requireCluster(among: arguments["clusters"])
         users = arguments.has("me") ? [caller.user] : arguments.list("user").map(caller.user(named:))
         names = arguments.list("name")
-partitions = arguments.list("partition")
-accounts = arguments.list("account")
+        partitions = arguments.list("partition")
+        accounts = arguments.list("account")
         reservations = arguments.list("reservation")
-nodes = try HostList.names(arguments["nodelist"])
+        nodes = try HostList.names(arguments["nodelist"])
         for word in arguments.list("state").map({ $0.uppercased() }) {
             let found = SlurmJob.State.allCases.filter { ["ALL", $0.code, $0.rawValue].contains(word) }
             guard !found.isEmpty || Self.otherStates.contains(word[...]) else {

@@ -77,7 +77,7 @@ struct GodwitWeb: AsyncParsableCommand {
             FileSystem.exists(folder + "/web_tls.crt")
         {
             certificate = folder + "/web_tls.crt"
-key = folder + "/web_tls.key"
+            key = folder + "/web_tls.key"
         }
         guard local != (url != nil) else { throw ValidationError("Give --url for a shared server, or --local") }
         if local, ca != nil || certificate != nil || allowPlainHttp {

@@ -64,8 +64,8 @@ final class DatasetTransfer {
             var scan = WireDatasetScanRequest()
             var digest = ""
             scan.node = opened.node
-scan.name = request.name
-scan.source = source
+            scan.name = request.name
+            scan.source = source
             scan.allowWithdrawn = allowsWithdrawn
             try await agent.stream(.datasetScan, scan) {
                 digest = $0.manifest

@@ -20,11 +20,11 @@ struct RemoteCommand: Sendable {
     ) async throws {
         let pass = try await agent.call(
             .jobExec,
-            .with { 
-$0.job.nameOrID = job
-$0.command = words
-$0.isOwn = words.isEmpty
- }
+            .with {
+                $0.job.nameOrID = job
+                $0.command = words
+                $0.isOwn = words.isEmpty
+            }
         )
         var first = Self.message(terminal)
         first.node = pass.node
@@ -62,10 +62,10 @@ $0.isOwn = words.isEmpty
     }
 
     private static func message(_ size: TerminalSize?) -> WirePortConnectRequest {
-        .with { 
-$0.rows = UInt32(size?.rows ?? 0)
-$0.columns = UInt32(size?.columns ?? 0)
- }
+        .with {
+            $0.rows = UInt32(size?.rows ?? 0)
+            $0.columns = UInt32(size?.columns ?? 0)
+        }
     }
 }
 

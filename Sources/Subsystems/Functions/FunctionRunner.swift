@@ -66,7 +66,7 @@ actor FunctionRunner {
     /// Takes note that the source may have something new.
     func hint() {
         hasEvent = true
-report.lastEvent = dependencies.now()
+        report.lastEvent = dependencies.now()
         calls.wake()
     }
 
@@ -81,8 +81,8 @@ report.lastEvent = dependencies.now()
             let (listing, summary) = try await dependencies.listing(of: function, trigger)
             planner.receive(listing)
             report.summary = summary
-report.lastListing = dependencies.now()
-report.listingError = nil
+            report.lastListing = dependencies.now()
+            report.listingError = nil
             for group in listing.skipped.groups {
                 report.summary.skipped.add(count: group.count, named: group.names, because: group.cause)
             }
@@ -113,8 +113,8 @@ report.listingError = nil
             } ?? JobEvent(.started, code: "triggerRecovered", "\(trigger.source) can be listed again.")
         let decision = event.decision(for: id, at: dependencies.now())
         await bestEffort("record the state of a trigger", of: id) {
- try await dependencies.replica.propose(.job(.note([decision])), in: term)
-}
+            try await dependencies.replica.propose(.job(.note([decision])), in: term)
+        }
     }
 
     // MARK: Calling

@@ -16,8 +16,8 @@ package struct LocalEndpoint: Sendable {
         problems: @escaping @Sendable () async -> [Problem]
     ) {
         self.registry = registry
-self.state = state
-self.problems = problems
+        self.state = state
+        self.problems = problems
     }
 
     /// Answers one request.

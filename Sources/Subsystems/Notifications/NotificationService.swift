@@ -47,9 +47,9 @@ package actor NotificationService: Service {
     ) {
         self.unsealed = unsealed
         self.replica = replica
-self.notifier = notifier
-self.pauses = pauses
-self.now = now
+        self.notifier = notifier
+        self.pauses = pauses
+        self.now = now
     }
 
     package nonisolated func run() async throws {
@@ -82,7 +82,8 @@ self.now = now
         var due: [(JobRecord, JobNotification, Int)] = []
         for job in state.jobs(in: .withPendingNotifications).prefix(Self.limits.jobs) {
             for notification in job.pendingNotifications where senders.count < Self.limits.sending {
-                guard case .waiting(let attempts, let until) = stages[notification] ?? .waiting(attempts: 0, until: .now),
+                guard
+                    case .waiting(let attempts, let until) = stages[notification] ?? .waiting(attempts: 0, until: .now),
                     until <= .now, senders.values.count(where: { $0 == job.submitter }) < Self.limits.ofUser
                 else { continue }
                 stages[notification] = .sending
@@ -94,7 +95,9 @@ self.now = now
     }
 
     private func deliver(_ notification: JobNotification, of job: JobRecord) async -> Notifier.Outcome {
-        guard notification.channel == .url, job.hasSealedParts else { return await notifier.deliver(notification, of: job) }
+        guard notification.channel == .url, job.hasSealedParts else {
+            return await notifier.deliver(notification, of: job)
+        }
         do { return await notifier.deliver(notification, of: job, to: try await unsealed(job).notify) } catch {
             return .failed("its URL cannot be decrypted: \(error)")
         }
@@ -116,8 +119,8 @@ self.now = now
                 at: now()
             )
             await bestEffort("record a failed notification", of: job.id) {
- try await replica.propose(.job(.note([warning])))
-}
+                try await replica.propose(.job(.note([warning])))
+            }
             return
         case .sent: event = .notified(notification)
         case .failed(let why), .refused(let why): event = .notificationFailed(notification, why, retries: 0)

@@ -8,10 +8,10 @@ extension WireClusterEvent {
     package init(_ entry: AuditEntry) {
         self.init()
         timeUnixSeconds = entry.time.seconds
-source = "audit"
-index = entry.sequence
+        source = "audit"
+        index = entry.sequence
         by = entry.by
-sentence = entry.what
+        sentence = entry.what
         if let origin = entry.origin {
             agent = origin.agent.rawValue
             address = origin.address

@@ -28,7 +28,11 @@ struct OutputFetch: Sendable {
         {
             let near = state.members.filter { $0.site == machine.site && $0.state == .active && $0.machineRank == nil }
             if let keeper = await dependencies.replica.voters(among: near).first {
-                _ = try await dependencies.link.call(.outputCollect, .with { $0.machine = record.name.rawValue }, on: keeper)
+                _ = try await dependencies.link.call(
+                    .outputCollect,
+                    .with { $0.machine = record.name.rawValue },
+                    on: keeper
+                )
                 return keeper
             }
         }
@@ -54,7 +58,8 @@ struct OutputFetch: Sendable {
         guard let output = dependencies.output else { return }
         // What this node has fetched before is not sent again; clocks may differ.
         let last = await dependencies.replica.state.machines.lastKeeper(of: record.name)
-        let since = last.flatMap { $0.keeper == dependencies.facts.node ? $0.until - RequestStamp.tolerance : nil } ?? .epoch
+        let since =
+            last.flatMap { $0.keeper == dependencies.facts.node ? $0.until - RequestStamp.tolerance : nil } ?? .epoch
         let request = WireOutputFetchRequest.with { $0.sinceUnixSeconds = since.seconds }
         let tooSlow = RPCFailure(.unavailable, "its output was not fetched within \(Self.timeLimit.text)")
         try await withTimeout(Self.timeLimit, throwing: tooSlow) {
@@ -93,7 +98,9 @@ struct OutputFetch: Sendable {
             }
         }
         for key in limited.arrived.withLock({ $0.sorted() }) {
-            if let job = try await dependencies.replica.job(key.job) { try await dependencies.chargeLogs(key, job.submitter) }
+            if let job = try await dependencies.replica.job(key.job) {
+                try await dependencies.chargeLogs(key, job.submitter)
+            }
         }
     }
 

@@ -45,7 +45,12 @@ struct ProviderCalls: Sendable {
             reply =
                 agent == dependencies.facts.node
                 ? try await carryOut(request)
-                : try await dependencies.link.call(.providerCall, request, on: agent, timeout: max(limit, .seconds(120)))
+                : try await dependencies.link.call(
+                    .providerCall,
+                    request,
+                    on: agent,
+                    timeout: max(limit, .seconds(120))
+                )
         } catch {
             throw ProviderError(.uncertain, "node \(agent): \((error as? RPCFailure)?.message ?? "\(error)")")
         }
@@ -68,7 +73,8 @@ struct ProviderCalls: Sendable {
 
     /// Calls the provider with the class settings from this agent's own replica, never from the request.
     private func carryOut(_ request: WireProviderRequest) async throws -> WireProviderReply {
-        guard let provider = dependencies.providers[request.provider], let action = Action(rawValue: request.action) else {
+        guard let provider = dependencies.providers[request.provider], let action = Action(rawValue: request.action)
+        else {
             throw RPCFailure(.unimplemented, "it has no provider \(request.provider) that can \(request.action)")
         }
         let name = NodeID(rawValue: request.machine)
@@ -128,17 +134,17 @@ extension Launch {
             seeds: seeds
         )
         gpus = settings.gpus
-timeLimit = settings.timeLimit
-isOwned = settings.owner != nil
+        timeLimit = settings.timeLimit
+        isOwned = settings.owner != nil
     }
 }
 
 extension FoundMachine {
     fileprivate var wire: WireProviderReply.Found {
-        var found = WireProviderReply.Found.with { 
-$0.name = mark.name
-$0.token = mark.token
- }
+        var found = WireProviderReply.Found.with {
+            $0.name = mark.name
+            $0.token = mark.token
+        }
         switch condition {
         case .running: found.condition = "running"
         case .reclaimed: found.condition = "reclaimed"

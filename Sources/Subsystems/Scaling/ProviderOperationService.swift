@@ -75,7 +75,9 @@ actor ProviderOperationService: Service {
 
     /// Starts the operations and listings that are due; false unless this agent leads and there are machine classes.
     private func reconcile() async -> Bool {
-        guard let present = await dependencies.replica.leadingTerm, await !dependencies.replica.state.machines.classes.isEmpty else {
+        guard let present = await dependencies.replica.leadingTerm,
+            await !dependencies.replica.state.machines.classes.isEmpty
+        else {
             return false
         }
         if present != term {
@@ -213,7 +215,9 @@ actor ProviderOperationService: Service {
             defer { termState.problems[key] = sentence.map { (settings.name, $0) } }
             return termState.problems[key]?.text ?? ""
         }
-        if let sentence, old != sentence { dependencies.logger.warning("scale.failed", metadata: ["reason": "\(sentence)"]) }
+        if let sentence, old != sentence {
+            dependencies.logger.warning("scale.failed", metadata: ["reason": "\(sentence)"])
+        }
     }
 
     // MARK: Lists
@@ -258,7 +262,8 @@ actor ProviderOperationService: Service {
         let taken = ordered
         let reply = try await calls.call(.list, for: settings, attempt: attempt)
         listings[Source(settings)]?.canList = reply.canList
-        guard reply.canList, await dependencies.replica.isUpToDate(), await dependencies.replica.leadingTerm == term else {
+        guard reply.canList, await dependencies.replica.isUpToDate(), await dependencies.replica.leadingTerm == term
+        else {
             return nil
         }
         let inventory = Inventory(found: reply.machines.map { FoundMachine($0, of: before.owner) })
@@ -276,7 +281,9 @@ actor ProviderOperationService: Service {
                 + "\(settings.provider) unless somebody is using it."
         }
         let orphans = inventory.orphans(in: await dependencies.replica.state.machines).prefix(32)
-        if !orphans.isEmpty, let end = Inventory.orphanGraceEnd(after: await dependencies.replica.state.recovery, now: now) {
+        if !orphans.isEmpty,
+            let end = Inventory.orphanGraceEnd(after: await dependencies.replica.state.recovery, now: now)
+        {
             let names = orphans.map { ProviderCalls.sanitized($0.name).prefix(70) }.joined(separator: ", ")
             return "The recovered cluster does not know these machines of provider \(settings.provider): \(names). "
                 + "Copy the logs and output that you need, and stop them there. They are destroyed at \(end.secondsText)."

@@ -205,10 +205,10 @@ struct ScaleService: Sendable {
             return !names.isDisjoint(with: [reason.node?.rawValue, reason.names["class"]].compactMap(\.self))
         }
         return entries.suffix(Int(limit)).map { entry in
-            .with { 
-$0.timeUnixSeconds = entry.time.seconds
-$0.sentence = entry.what
- }
+            .with {
+                $0.timeUnixSeconds = entry.time.seconds
+                $0.sentence = entry.what
+            }
         }
     }
 }

@@ -50,7 +50,10 @@ extension Subsystem {
     /// Starts and stops machines.
     ///
     /// `notice` says whether this agent's own machine is taken back.
-    package static func scaling(_ dependencies: ScalingDependencies, notice: (@Sendable () async throws -> Bool)?) -> Subsystem {
+    package static func scaling(
+        _ dependencies: ScalingDependencies,
+        notice: (@Sendable () async throws -> Bool)?
+    ) -> Subsystem {
         let shared = ScalingState()
         let calls = ProviderCalls(dependencies)
         let control = ScaleService(dependencies: dependencies, shared: shared)

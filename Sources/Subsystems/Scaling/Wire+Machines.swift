@@ -54,10 +54,10 @@ extension ClassSettings {
             new.price = new.vcpus.rawValue.rounded(.up)
             new.currency = Self.coreHours
         }
-        if wire.hasPrice { 
-new.price = wire.price
-new.currency = currency == Self.coreHours ? "" : currency
- }
+        if wire.hasPrice {
+            new.price = wire.price
+            new.currency = currency == Self.coreHours ? "" : currency
+        }
         if wire.hasCurrency { new.currency = wire.currency }
         if wire.hasDayBudget { new.dayBudget = wire.dayBudget < 0 ? nil : wire.dayBudget }
         if wire.hasMonthBudget { new.monthBudget = wire.monthBudget < 0 ? nil : wire.monthBudget }

@@ -81,7 +81,8 @@ package struct SecretKeeper: Sendable {
         var specification = record.specification
         let count = specification.environment.count
         guard secrets.environment.count == count,
-            secrets.privateParts.count == (sealed.hasParts ? specification.privateParts.count : 0) else {
+            secrets.privateParts.count == (sealed.hasParts ? specification.privateParts.count : 0)
+        else {
             throw RPCFailure(
                 .internal,
                 "the encrypted values do not match the job's environment variables; submit it again"
@@ -125,10 +126,10 @@ package struct SecretKeeper: Sendable {
         if case .checking = use, key.isPerJob == true, !keys.canOpen(key) { return nil }
         key.secret = try await retrying(for: Self.defaultTimeout) { [number = key.number] limit in
             if let secret = try secret(number, of: job, in: await replica.state) { return secret }
-            let request = WireCheckpointKeyRequest.with { 
-$0.job = job.rawValue
-$0.number = number
- }
+            let request = WireCheckpointKeyRequest.with {
+                $0.job = job.rawValue
+                $0.number = number
+            }
             let reply = try await link.call(.checkpointKey, request, on: leader(opening: number), timeout: limit)
             return SecretBytes([UInt8](reply.secret))
         }
@@ -143,10 +144,10 @@ $0.number = number
         let state = await replica.state
         let member = replica.member.rawValue
         guard state.has(.encryptedSecrets), state.sealingKey(of: member) != keys.publicKey else { return }
-        let request = WireSealingKeyRequest.with { 
-$0.member = member
-$0.publicKey = keys.publicKey
- }
+        let request = WireSealingKeyRequest.with {
+            $0.member = member
+            $0.publicKey = keys.publicKey
+        }
         if await replica.leadingTerm != nil { return try await take(request, from: node) }
         _ = try await link.call(.sealingKey, request, on: otherLeader(), timeout: .seconds(5))
     }

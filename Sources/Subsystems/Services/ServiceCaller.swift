@@ -123,7 +123,7 @@ package final class ServiceCaller: Sendable {
         note(service) { traffic in
             var server = traffic.servers[instance] ?? .init()
             server.inFlight -= 1
-server.requests += 1
+            server.requests += 1
             if status ?? 500 >= 500 { server.errors += 1 }
             traffic.servers[instance] = server
             traffic.latencies[Int((time.inSeconds * 1000).rounded(.up)), default: 0] += 1
@@ -170,7 +170,7 @@ extension ProxyTraffic {
             var server = proxied
             server.inFlight += called.inFlight
             server.requests += called.requests
-server.errors += called.errors
+            server.errors += called.errors
             return server
         }
         return sum

@@ -68,10 +68,10 @@ final class FolderSource: Sendable {
     /// Calls `hint` for each batch of events until the task is cancelled.
     func watch(_ hint: @escaping @Sendable () -> Void) async {
         guard let watch = try? FolderWatch() else { return }
-        memory.withLock { 
-$0.watch = watch
-$0.watched = [:]
- }
+        memory.withLock {
+            $0.watch = watch
+            $0.watched = [:]
+        }
         defer { memory.withLock { if $0.watch === watch { $0.watch = nil } } }
         // A listing adds the folders to the watch.
         hint()

@@ -65,8 +65,8 @@ struct SettlingFiles: Sendable {
     }
 
     /// Forgets the files that the listing did not have.
-    mutating func endListing() { 
-earlier = present
-present = [:]
- }
+    mutating func endListing() {
+        earlier = present
+        present = [:]
+    }
 }

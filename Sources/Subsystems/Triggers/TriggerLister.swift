@@ -35,8 +35,7 @@ package final class TriggerLister: TriggerSource {
     private let local: LocalSources
 
     /// `nodeFiles` is nil where containers are not real, and no path is refused.
-    package init(node: NodeID, replica: Replica, link: any PeerLink, secrets: SecretKeeper, nodeFiles: NodeFiles?)
-    {
+    package init(node: NodeID, replica: Replica, link: any PeerLink, secrets: SecretKeeper, nodeFiles: NodeFiles?) {
         self.node = node
         self.replica = replica
         self.link = link
@@ -226,9 +225,9 @@ extension WireTriggerObject {
     fileprivate init(_ object: SourceObject) {
         self.init()
         name = object.name
-version = object.version
+        version = object.version
         sizeBytes = object.size.rawValue
-arrivedUnixNanoseconds = object.arrived.rawValue
+        arrivedUnixNanoseconds = object.arrived.rawValue
         createdUnixNanoseconds = object.created?.rawValue ?? 0
     }
 }

@@ -58,7 +58,7 @@ struct ProviderHandler: Sendable {
         let state = await store.replica.state
         return .with { reply in
             reply.providers = state.users.providers.map(\.wire)
-reply.cluster = node.cluster.rawValue
+            reply.cluster = node.cluster.rawValue
             reply.addresses = state.seeds(at: node.site)
             reply.caFingerprint = store.trust?.tls.bundle.ownAuthority?.fingerprintDigits ?? ""
         }

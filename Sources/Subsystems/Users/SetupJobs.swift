@@ -36,10 +36,10 @@ struct SetupJobs: Sendable {
         ]
         let name = "setup-\(user.name)"
         let text = try Self.document(job.text, name: name, environment: environment)
-        let request = WireJobSubmitRequest.with { 
-$0.document.content = Data(text.utf8)
-$0.idempotencyKey = name
- }
+        let request = WireJobSubmitRequest.with {
+            $0.document.content = Data(text.utf8)
+            $0.idempotencyKey = name
+        }
         return JobID(rawValue: try await ask(.jobSubmit, request, as: job.owner).id)
     }
 

@@ -37,8 +37,8 @@ struct TokenHandler: Sendable {
             expires: try Self.expiry(request, limit: request.isLink ? maker.expires : maker.limit, now: now)
         )
         key.name = request.name
-key.origins = maker.origins
-key.grantLimit = key.expires
+        key.origins = maker.origins
+        key.grantLimit = key.expires
         key.authenticated = maker.authenticated
         if role == .read, await store.replica.state.mayUse(.limitedReadKeys) {
             key.makerSeesAll = call.peer.right?.permissions.contains(.viewAll) == true

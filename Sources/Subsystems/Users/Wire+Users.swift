@@ -28,13 +28,13 @@ extension LoginProvider {
     var client: WireLoginClient {
         .with { wire in
             wire.name = name
-wire.issuer = issuer
-wire.clientID = clientID
-wire.scopes = scopes
+            wire.issuer = issuer
+            wire.clientID = clientID
+            wire.scopes = scopes
             wire.caPem = authorities ?? ""
-wire.redirectPort = UInt32(redirectPort)
+            wire.redirectPort = UInt32(redirectPort)
             wire.allowsDeviceFlow = allowsDeviceFlow
-wire.usesUserinfo = usesUserinfo
+            wire.usesUserinfo = usesUserinfo
         }
     }
 

@@ -58,10 +58,10 @@ extension GodwitClient {
 
     /// Begins to remove a service; its instances finish their requests first.
     public func remove(service name: String) async throws {
-        let request = WireServiceChangeRequest.with { 
-$0.service = name
-$0.remove = true
- }
+        let request = WireServiceChangeRequest.with {
+            $0.service = name
+            $0.remove = true
+        }
         _ = try await withPublicErrors { try await control.call(.serviceChange, request) }
     }
 }

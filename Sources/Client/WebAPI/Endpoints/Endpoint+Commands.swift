@@ -49,14 +49,20 @@ extension Endpoint {
     }
 
     private static func start(_ words: [String], in job: String, _ call: APICall) async throws -> Command {
-        let pass = try await call.agent.call(.jobExec, .with { 
-$0.job.nameOrID = job
-$0.command = words
- })
-        return try call.agent.exchange(.portConnect, .with { 
-$0.node = pass.node
-$0.pass = pass.pass
- })
+        let pass = try await call.agent.call(
+            .jobExec,
+            .with {
+                $0.job.nameOrID = job
+                $0.command = words
+            }
+        )
+        return try call.agent.exchange(
+            .portConnect,
+            .with {
+                $0.node = pass.node
+                $0.pass = pass.pass
+            }
+        )
     }
 
     /// The command gets no input and no terminal.

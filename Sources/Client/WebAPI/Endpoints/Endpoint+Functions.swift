@@ -176,10 +176,13 @@ extension Endpoint {
     /// Never with a type that a browser would run.
     private static func result(_ path: String, of name: String, _ call: APICall) -> Response {
         .download(named: String(path.split(separator: "/").last ?? ""), type: "application/octet-stream") { write in
-            try await call.agent.forEach(.functionResultFetch, .with { 
-$0.call = name
-$0.path = path
- }) {
+            try await call.agent.forEach(
+                .functionResultFetch,
+                .with {
+                    $0.call = name
+                    $0.path = path
+                }
+            ) {
                 try await write(ByteBuffer(bytes: $0.data))
             }
         }
@@ -193,10 +196,13 @@ $0.path = path
             var zip = ZipWriter()
             for path in paths {
                 try await write(zip.begin(path, .file, mode: 0o644))
-                try await call.agent.forEach(.functionResultFetch, .with { 
-$0.call = name
-$0.path = path
- }) {
+                try await call.agent.forEach(
+                    .functionResultFetch,
+                    .with {
+                        $0.call = name
+                        $0.path = path
+                    }
+                ) {
                     try await write(zip.append(Array($0.data)))
                 }
             }

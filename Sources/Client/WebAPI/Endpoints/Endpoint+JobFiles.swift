@@ -96,7 +96,7 @@ final class JobFileUpload {
 
     init(_ options: WireJobFileOptions, _ call: APICall) async throws {
         self.options = options
-agent = try call.agent
+        agent = try call.agent
         let folder = options.folder.isEmpty ? "/upload" : options.folder
         guard folder.hasPrefix("/"), let parts = UploadedFiles.parts(of: folder) else {
             throw APIError(.badRequest, "the parameter folder must be an absolute path without '..'")
@@ -144,8 +144,8 @@ agent = try call.agent
     private static func receive(_ call: APICall, attachments: UploadedFiles) async throws -> (String?, [UInt8]) {
         guard var form = try MultipartParser(call.request.headers) else { return (nil, try await call.wholeBody()) }
         var name: String?
-var content: [UInt8] = []
-var isJobFile = false
+        var content: [UInt8] = []
+        var isJobFile = false
         try await form.read(call, limit: call.server.settings.uploadLimitBytes) { event in
             switch event {
             case .part("file", let fileName) where content.isEmpty:

@@ -123,17 +123,17 @@ extension Endpoint {
         _ server: WebServer
     ) async throws -> WireSession {
         if credential.token == nil, let owner = server.pool.owner, let role = owner.right {
-            return .with { 
-$0.user = agent.user ?? ""
-$0.role = role.rawValue
-$0.cluster = owner.cluster.rawValue
- }
+            return .with {
+                $0.user = agent.user ?? ""
+                $0.role = role.rawValue
+                $0.cluster = owner.cluster.rawValue
+            }
         }
         let reply = try await agent.call(.userShow)
-        return .with { 
-$0.user = reply.user.name
-$0.role = reply.user.role
-$0.cluster = reply.cluster
- }
+        return .with {
+            $0.user = reply.user.name
+            $0.role = reply.user.role
+            $0.cluster = reply.cluster
+        }
     }
 }

@@ -107,10 +107,10 @@ extension Endpoint {
         }
         let exchange = try call.agent.exchange(
             .fileUpload,
-            .with { 
-$0.sha256 = input.sha256
-$0.sizeBytes = UInt64(size)
- }
+            .with {
+                $0.sha256 = input.sha256
+                $0.sizeBytes = UInt64(size)
+            }
         )
         defer { exchange.cancel() }
         for try await reply in exchange.replies {

@@ -49,7 +49,7 @@ struct Field: Sendable {
         // Only this field is set, so the JSON begins with its name.
         guard let kind = probe.kind, let json = try? message.jsonString() else { return nil }
         name = String(json.dropFirst(2).prefix { $0 != "\"" })
-self.kind = kind
-shape = probe.shape
+        self.kind = kind
+        shape = probe.shape
     }
 }

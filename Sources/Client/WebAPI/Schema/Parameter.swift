@@ -40,10 +40,10 @@ struct Parameter: Sendable {
         switch field.kind {
         case .flag:
             value = ["true", "false"].contains(text) ? .literal(text) : []
-expected = "true or false"
+            expected = "true or false"
         case .number:
             value = Double(text).flatMap { $0.isFinite ? .literal("\($0)") : nil } ?? []
-expected = "a number"
+            expected = "a number"
         case .enumeration: expected = "a known name"
         default: break
         }

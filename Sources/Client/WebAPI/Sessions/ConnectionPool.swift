@@ -74,10 +74,10 @@ actor ConnectionPool {
     }
 
     /// The next request of the credential connects anew, and tries the configured agents first.
-    func returnToFirstAgent(_ credential: Credential) { 
-open[credential.id] = nil
-firstAgent = 0
- }
+    func returnToFirstAgent(_ credential: Credential) {
+        open[credential.id] = nil
+        firstAgent = 0
+    }
 
     private func connect(_ credential: Credential) async throws -> ControlClient {
         let client: ControlClient

@@ -114,10 +114,13 @@ struct TESCall {
 
     private func cancel(_ job: TESJob) async throws {
         do {
-            _ = try await ask(.jobCancel, .with { 
-$0.job.nameOrID = job.id
-$0.graceSeconds = Self.graceSeconds
- })
+            _ = try await ask(
+                .jobCancel,
+                .with {
+                    $0.job.nameOrID = job.id
+                    $0.graceSeconds = Self.graceSeconds
+                }
+            )
         } catch let failure as RPCFailure where failure.code == .conflict {
             // Engines cancel tasks that have just ended.
             guard try await requireJob(job.id).hasEnded else { throw failure }

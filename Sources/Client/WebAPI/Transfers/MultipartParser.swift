@@ -98,9 +98,9 @@ struct MultipartParser {
     /// The `name=value` and `name="value"` of a header; browsers and curl write a quote in a value as `%22`.
     private static func parameters(of header: some StringProtocol) -> [String: String] {
         var values: [String: String] = [:]
-var name = ""
-var value: String?
-var isQuoted = false
+        var name = ""
+        var value: String?
+        var isQuoted = false
         for scalar in (String(header) + ";").unicodeScalars {
             if scalar == "\"" {
                 isQuoted.toggle()

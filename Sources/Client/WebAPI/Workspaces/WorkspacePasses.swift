@@ -29,11 +29,11 @@ actor WorkspacePasses {
                 forget(attempt, of: workspace)
                 throw error
             }
-            let request = WirePortConnectRequest.with { 
-$0.node = pass.node
-$0.pass = pass.pass
-$0.number = number
- }
+            let request = WirePortConnectRequest.with {
+                $0.node = pass.node
+                $0.pass = pass.pass
+                $0.number = number
+            }
             let connection = (carrier ?? agent.client).exchange(.portConnect, request)
             do {
                 _ = try await connection.nextReply()
@@ -61,17 +61,23 @@ $0.number = number
 
     private static func pass(to id: String, _ agent: PooledConnection) async throws -> WirePortOpenReply {
         // The wait covers a migration.
-        let workspace = try await agent.call(.workspaceShow, .with { 
-$0.workspace = id
-$0.waitSeconds = 20
- })
+        let workspace = try await agent.call(
+            .workspaceShow,
+            .with {
+                $0.workspace = id
+                $0.waitSeconds = 20
+            }
+        )
         guard workspace.state == "running" else {
             throw APIError(.serviceUnavailable, "the work space is \(workspace.state); reload the page to resume it")
         }
-        return try await agent.call(.portOpen, .with { 
-$0.job = workspace.jobID
-$0.port = workspace.port
- })
+        return try await agent.call(
+            .portOpen,
+            .with {
+                $0.job = workspace.jobID
+                $0.port = workspace.port
+            }
+        )
     }
 }
 

@@ -135,10 +135,13 @@ final class WorkspaceProxy: Sendable {
     }
 
     private static func state(_ session: Session, _ agent: PooledConnection, isUsed: Bool) async throws -> String {
-        try await agent.call(.workspaceShow, .with { 
-$0.workspace = session.workspace
-$0.isUsed = isUsed
- }).state
+        try await agent.call(
+            .workspaceShow,
+            .with {
+                $0.workspace = session.workspace
+                $0.isUsed = isUsed
+            }
+        ).state
     }
 
     private static func wake(_ session: Session, _ agent: PooledConnection) async throws {
@@ -146,10 +149,10 @@ $0.isUsed = isUsed
         guard try await state(session, agent, isUsed: true) != "running" else { return }
         let workspace = try await agent.call(
             .workspaceOpen,
-            .with { 
-$0.workspace = session.workspace
-$0.waitSeconds = 5
- }
+            .with {
+                $0.workspace = session.workspace
+                $0.waitSeconds = 5
+            }
         )
         guard workspace.state != "running" else { return }
         throw APIError(.serviceUnavailable, "The work space is \(workspace.state). \(workspace.message)")

@@ -95,10 +95,10 @@ struct AccessRelax: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        let request = WireAccessGatesRequest.with { 
-$0.gates = settings.map(\.wireName)
-$0.open = true
- }
+        let request = WireAccessGatesRequest.with {
+            $0.gates = settings.map(\.wireName)
+            $0.open = true
+        }
         return try await options.printAccess(.accessGates, request, in: context)
     }
 }
@@ -146,11 +146,11 @@ struct AccessPathAdd: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireAccessPathRequest()
-        request.path = .with { 
-$0.path = path
-$0.user = user ?? ""
-$0.isWritable = writable
- }
+        request.path = .with {
+            $0.path = path
+            $0.user = user ?? ""
+            $0.isWritable = writable
+        }
         return try await options.printAccess(.accessPath, request, in: context)
     }
 }
@@ -180,10 +180,10 @@ struct AccessPathRemove: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireAccessPathRequest()
-        request.path = .with { 
-$0.path = path
-$0.user = user ?? ""
- }
+        request.path = .with {
+            $0.path = path
+            $0.user = user ?? ""
+        }
         request.remove = true
         return try await options.printAccess(.accessPath, request, in: context)
     }
@@ -238,12 +238,12 @@ struct AccessUnixUserSet: GodwitCommand {
     func run(in context: CommandContext) async throws -> ExitStatus {
         let (uid, gid) = try numbers()
         var request = WireAccessAccountRequest()
-        request.account = .with { 
-$0.user = user
-$0.uid = uid
-$0.gid = gid
-$0.groups = group
- }
+        request.account = .with {
+            $0.user = user
+            $0.uid = uid
+            $0.gid = gid
+            $0.groups = group
+        }
         request.allowRoot = allowRoot
         return try await options.printAccess(.accessAccount, request, in: context)
     }
@@ -266,10 +266,10 @@ struct AccessUnixUserRemove: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        let request = WireAccessAccountRequest.with { 
-$0.account.user = user
-$0.remove = true
- }
+        let request = WireAccessAccountRequest.with {
+            $0.account.user = user
+            $0.remove = true
+        }
         return try await options.printAccess(.accessAccount, request, in: context)
     }
 }
@@ -300,11 +300,11 @@ struct OpenAddressArguments: ParsableArguments {
 
     func request(remove: Bool) -> WireAccessAddressRequest {
         var request = WireAccessAddressRequest()
-        request.address = .with { 
-$0.network = address.name
-$0.port = UInt32(address.port)
-$0.node = node ?? ""
- }
+        request.address = .with {
+            $0.network = address.name
+            $0.port = UInt32(address.port)
+            $0.node = node ?? ""
+        }
         request.remove = remove
         return request
     }
@@ -450,10 +450,10 @@ struct AccessVoters: GodwitCommand {
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        let request = WireAccessVotersRequest.with { 
-$0.nodes = nodes
-$0.anyNode = anyNode
- }
+        let request = WireAccessVotersRequest.with {
+            $0.nodes = nodes
+            $0.anyNode = anyNode
+        }
         return try await options.printAccess(.accessVoters, request, in: context)
     }
 }

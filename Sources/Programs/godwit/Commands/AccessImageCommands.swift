@@ -73,10 +73,10 @@ struct AccessImageRemove: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        let request = WireAccessImageRequest.with { 
-$0.rule.scope = scope
-$0.remove = true
- }
+        let request = WireAccessImageRequest.with {
+            $0.rule.scope = scope
+            $0.remove = true
+        }
         return try await options.printAccess(.accessImage, request, in: context)
     }
 }

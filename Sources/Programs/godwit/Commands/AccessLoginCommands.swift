@@ -209,10 +209,14 @@ struct AccessLoginUnmap: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await options.ask(.accessLogin, .with { 
-$0.name = name
-$0.unmap = group
- }, in: context) {
+        try await options.ask(
+            .accessLogin,
+            .with {
+                $0.name = name
+                $0.unmap = group
+            },
+            in: context
+        ) {
             $0.providers($1)
         }
     }
@@ -231,10 +235,14 @@ struct AccessLoginRemove: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await options.ask(.accessLogin, .with { 
-$0.name = name
-$0.remove = true
- }, in: context) {
+        try await options.ask(
+            .accessLogin,
+            .with {
+                $0.name = name
+                $0.remove = true
+            },
+            in: context
+        ) {
             $0.providers($1)
         }
     }

@@ -64,11 +64,11 @@ struct AccessOwnerAdd: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let request = WireAccessOwnerRequest.with {
-            $0.rule = .with { 
-$0.user = owner.user ?? ""
-$0.account = account ?? ""
-$0.nodeLimit = limit
- }
+            $0.rule = .with {
+                $0.user = owner.user ?? ""
+                $0.account = account ?? ""
+                $0.nodeLimit = limit
+            }
         }
         return try await options.printAccess(.accessOwner, request, in: context)
     }
@@ -89,10 +89,10 @@ struct AccessOwnerRemove: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        let request = WireAccessOwnerRequest.with { 
-$0.rule.user = owner.user ?? ""
-$0.remove = true
- }
+        let request = WireAccessOwnerRequest.with {
+            $0.rule.user = owner.user ?? ""
+            $0.remove = true
+        }
         return try await options.printAccess(.accessOwner, request, in: context)
     }
 }

@@ -138,10 +138,10 @@ struct AccountRemove: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        let request = WireAccountSetRequest.with { 
-$0.account.name = name
-$0.remove = true
- }
+        let request = WireAccountSetRequest.with {
+            $0.account.name = name
+            $0.remove = true
+        }
         return try await options.ask(.accountSet, request, in: context) { _, _ in ["account \(name) is removed"] }
     }
 }

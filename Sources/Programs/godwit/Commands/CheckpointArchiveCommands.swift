@@ -94,7 +94,7 @@ private final class ArchiveFile {
 
     init(_ path: String, replaces: Bool) throws {
         self.path = path
-temporary = "\(path).\(getpid()).partial"
+        temporary = "\(path).\(getpid()).partial"
         if !replaces, unsafe access(path, F_OK) == 0 {
             throw CommandFailure(.failure, "\(path) already exists; name another file, or overwrite it with --force")
         }

@@ -43,18 +43,18 @@ struct ClaimOptions: ParsableArguments {
         guard let range = parseRange(ports) else {
             throw CommandFailure(.usage, "write a port, or a range such as 9000-9100")
         }
-        let claim = WireRouteClaim.with { 
-$0.firstPort = range.lowerBound
-$0.lastPort = range.upperBound
- }
+        let claim = WireRouteClaim.with {
+            $0.firstPort = range.lowerBound
+            $0.lastPort = range.upperBound
+        }
         return try await send(claim, remove: remove, in: context)
     }
 
     private func send(_ claim: WireRouteClaim, remove: Bool, in context: CommandContext) async throws -> ExitStatus {
-        var request = WireAccessClaimRequest.with { 
-$0.claim = claim
-$0.remove = remove
- }
+        var request = WireAccessClaimRequest.with {
+            $0.claim = claim
+            $0.remove = remove
+        }
         request.claim.user = user ?? ""
         return try await options.printAccess(.accessClaim, request, in: context)
     }

@@ -257,10 +257,14 @@ struct DatasetRemove: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await options.ask(.datasetRemove, .with { 
-$0.name = name
-$0.force = force
- }, in: context) {
+        try await options.ask(
+            .datasetRemove,
+            .with {
+                $0.name = name
+                $0.force = force
+            },
+            in: context
+        ) {
             [$0.outcome("data set \(name) is removed", $1)]
         }
     }

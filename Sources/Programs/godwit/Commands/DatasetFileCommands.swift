@@ -46,16 +46,16 @@ struct DatasetSourceOptions: ParsableArguments {
         let (reply, verb): (WireDatasetTransferReply, String)
         if let source, !shared, login == nil {
             reply = try await transfer.upload(source)
-verb = "sent"
+            verb = "sent"
         } else if let source {
             var referred = WireDatasetSource()
             referred.place = shared ? absolute(source, from: "/") : source
             referred.login = login ?? ""
             reply = try await transfer.scan(referred)
-verb = "read"
+            verb = "read"
         } else {
             reply = try await request.create ? transfer.create() : transfer.scan(nil)
-verb = "read"
+            verb = "read"
         }
         try options.print(reply, in: context) { _ in
             guard reply.version > 0 else { return ["data set \(name) is created, without a version"] }
@@ -182,10 +182,13 @@ extension DatasetWithdraw {
     func searchFiles(in context: CommandContext) async throws -> WireDatasetCommitRequest {
         let found = try await options.withConnection(in: context) { agent in
             var search = WireDatasetSearchRequest()
-            search.node = try await agent.call(.datasetOpen, .with { 
-$0.name = name
-$0.purpose = .search
- }).node
+            search.node = try await agent.call(
+                .datasetOpen,
+                .with {
+                    $0.name = name
+                    $0.purpose = .search
+                }
+            ).node
             search.name = name
             search.paths = files
             search.dryRun = dryRun

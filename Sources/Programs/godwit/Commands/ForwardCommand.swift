@@ -60,10 +60,10 @@ struct ForwardCommand: GodwitCommand {
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        var request = WirePortOpenRequest.with { 
-$0.port = UInt32(target.port)
-$0.node = node ?? ""
- }
+        var request = WirePortOpenRequest.with {
+            $0.port = UInt32(target.port)
+            $0.node = node ?? ""
+        }
         if isForJob { request.job = target.name } else { request.address = target.name }
         let pass = try await options.withConnection(in: context) { try await $0.call(.portOpen, request) }
         // Pin the target: later the name may mean another job, or an agent in another network may answer.
@@ -214,10 +214,10 @@ private final class Forwarder: Sendable {
             defer { state.number &+= 1 }
             return state
         }
-        return .with { 
-$0.node = pass.node
-$0.pass = pass.pass
-$0.number = number
- }
+        return .with {
+            $0.node = pass.node
+            $0.pass = pass.pass
+            $0.number = number
+        }
     }
 }

@@ -169,10 +169,10 @@ struct ResultOptions: ParsableArguments {
             let left = end - context.now()
             guard left > 0 else { throw CommandFailure(.timedOut, "call \(first.call.name) has not ended; \(later)") }
             let seconds = min(20, left, (options.timeout?.inSeconds ?? .infinity) / 2)
-            let request = WireFunctionCallShowRequest.with { 
-$0.call = first.call.id
-$0.waitSeconds = seconds
- }
+            let request = WireFunctionCallShowRequest.with {
+                $0.call = first.call.id
+                $0.waitSeconds = seconds
+            }
             do {
                 reply = try await options.withConnection(in: context) { try await $0.call(.functionCallShow, request) }
                 attempts = 0
@@ -194,10 +194,13 @@ $0.waitSeconds = seconds
     ) async throws -> [String] {
         let paths = try await agent.call(.functionResultList, .with { $0.call = call.id }).files.map(\.path)
         func read(_ path: String, _ receive: ([UInt8]) throws -> Void) async throws {
-            try await agent.stream(.functionResultFetch, .with { 
-$0.call = call.id
-$0.path = path
- }) {
+            try await agent.stream(
+                .functionResultFetch,
+                .with {
+                    $0.call = call.id
+                    $0.path = path
+                }
+            ) {
                 try receive(Array($0.data))
             }
         }

@@ -34,11 +34,11 @@ struct FunctionArgument: ParsableArguments {
         in context: CommandContext,
         text: (WireFunctionReply, Presentation) -> String = { $1.functionLine($0.function) }
     ) async throws -> ExitStatus {
-        let request = WireFunctionChangeRequest.with { 
-$0.function = function
-$0.action = action
-$0.calls = calls
- }
+        let request = WireFunctionChangeRequest.with {
+            $0.function = function
+            $0.action = action
+            $0.calls = calls
+        }
         let reply = try await options.withConnection(in: context) { try await $0.call(.functionChange, request) }
         try options.print(reply, in: context) { [text(reply, $0)] }
         return .success

@@ -76,10 +76,10 @@ struct JobCancel: GodwitCommand {
     }
 
     private func request(_ job: String) -> WireJobCancelRequest {
-        .with { 
-$0.job.nameOrID = job
-$0.graceSeconds = grace?.inSeconds ?? 0
- }
+        .with {
+            $0.job.nameOrID = job
+            $0.graceSeconds = grace?.inSeconds ?? 0
+        }
     }
 
     /// The jobs that the options choose, once the user has agreed.
@@ -131,10 +131,10 @@ $0.graceSeconds = grace?.inSeconds ?? 0
         for (job, answer) in zip(jobs, answers) {
             switch answer {
             case .success(let state):
-                let summary = WireJobSummary.with { 
-$0.name = job.name
-$0.state = state
- }
+                let summary = WireJobSummary.with {
+                    $0.name = job.name
+                    $0.state = state
+                }
                 // A reader that went away must not hide the failures.
                 try? options.print(summary, in: context) { _ in [printable("\(job.name) is \(state)")] }
             case .failure(let failure):

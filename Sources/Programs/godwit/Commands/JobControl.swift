@@ -37,13 +37,13 @@ struct JobSelection: ParsableArguments {
     }
 
     func request(_ verb: String) -> WireJobSteerRequest {
-        .with { 
-$0.verb = verb
-$0.jobs = jobs
-$0.labels = label.byKey
-$0.states = state
-$0.user = user ?? ""
- }
+        .with {
+            $0.verb = verb
+            $0.jobs = jobs
+            $0.labels = label.byKey
+            $0.states = state
+            $0.user = user ?? ""
+        }
     }
 }
 

@@ -126,10 +126,10 @@ struct JobEdit: GodwitCommand {
         if new.scheduling != old.scheduling || new.array != old.array {
             let was = old.scheduling
             let terms = new.scheduling
-            var request = WireJobSteerRequest.with { 
-$0.verb = "update"
-$0.jobs = [id]
- }
+            var request = WireJobSteerRequest.with {
+                $0.verb = "update"
+                $0.jobs = [id]
+            }
             if terms.priority != was.priority { request.priority = Int32(terms.priority) }
             if new.array != old.array { request.atOnce = UInt32(new.array?.atOnce ?? 0) }
             if terms.account != was.account { request.account = terms.account?.rawValue ?? "" }

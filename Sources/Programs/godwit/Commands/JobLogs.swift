@@ -170,10 +170,10 @@ struct LogReader {
             let stream = 2 * Int(part.member) + (part.isStderr ? 1 : 0)
             var line =
                 begun.removeValue(forKey: stream)
-                ?? .with { 
-$0.timeUnixSeconds = part.timeUnixSeconds
-$0.isStderr = part.isStderr
- }
+                ?? .with {
+                    $0.timeUnixSeconds = part.timeUnixSeconds
+                    $0.isStderr = part.isStderr
+                }
             line.text += part.text
             if part.hasMember { line.member = part.member }
             guard part.isPartial, line.text.count < Self.lineLimitBytes else { return line }

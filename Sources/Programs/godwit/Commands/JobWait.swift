@@ -101,10 +101,10 @@ extension JobFollower {
         in context: CommandContext,
         until isWanted: (WireJobSummary) -> Bool
     ) async throws -> WireJobSummary {
-        let request = WireJobWatchRequest.with { 
-$0.job.nameOrID = id
-$0.intervalMilliseconds = 200
- }
+        let request = WireJobWatchRequest.with {
+            $0.job.nameOrID = id
+            $0.intervalMilliseconds = 200
+        }
         var attempts = 0
         while true {
             do {

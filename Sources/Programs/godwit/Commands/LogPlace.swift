@@ -35,9 +35,9 @@ struct LogPlaces {
 /// Lines have a time but no number.
 struct LogPlace {
     /// The time of the last line that was read.
-private var time = -Double.infinity
-/// The latest time of any line; it differs from `time` if the clock stepped back.
-private var latest = -Double.infinity
+    private var time = -Double.infinity
+    /// The latest time of any line; it differs from `time` if the clock stepped back.
+    private var latest = -Double.infinity
     private var firstTime: Double?
     /// How many lines in a row had `time`.
     private var count = 0
@@ -45,7 +45,7 @@ private var latest = -Double.infinity
     private var known = 0
     /// `time` and `latest` when the connection broke.
     private var repeatedTime = -Double.infinity
-private var repeatsUntil = -Double.infinity
+    private var repeatsUntil = -Double.infinity
     private var isBeginning = false
     /// Whether the log now begins after the last line that was read.
     var hasGap = false
@@ -57,8 +57,8 @@ private var repeatsUntil = -Double.infinity
     mutating func begin(isTail: Bool = false) {
         known = isTail && time == firstTime ? .max : count
         repeatedTime = time
-repeatsUntil = latest
-isBeginning = true
+        repeatsUntil = latest
+        isBeginning = true
     }
 
     /// The lines that were not read before.
@@ -75,7 +75,7 @@ isBeginning = true
             }
             count = line.timeUnixSeconds == time ? count + 1 : 1
             time = line.timeUnixSeconds
-latest = max(latest, line.timeUnixSeconds)
+            latest = max(latest, line.timeUnixSeconds)
             return true
         }
     }

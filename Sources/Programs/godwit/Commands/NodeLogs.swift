@@ -34,11 +34,11 @@ struct NodeLogs: GodwitCommand {
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        let request = WireNodeLogsRequest.with { 
-$0.node = node.node
-$0.tailLines = tail ?? 0
-$0.follow = follow
- }
+        let request = WireNodeLogsRequest.with {
+            $0.node = node.node
+            $0.tailLines = tail ?? 0
+            $0.follow = follow
+        }
         if follow { context.onInterrupt("") }
         try await options.withConnection(in: context) { connection in
             try await connection.stream(.nodeLogs, request) { reply in

@@ -177,11 +177,11 @@ struct OutputRetry: GodwitCommand {
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        let request = WireKeptOutputRequest.with { 
-$0.job = job
-$0.to = to ?? ""
-$0.login = login ?? ""
- }
+        let request = WireKeptOutputRequest.with {
+            $0.job = job
+            $0.to = to ?? ""
+            $0.login = login ?? ""
+        }
         let reply = try await options.withConnection(in: context) { try await $0.call(.keptRetry, request) }
         try OutputGroup.print(reply, with: options, in: context) { _ in
             reply.outputs.map { printable("the output of \($0.name) is stored in \($0.destination)") }

@@ -108,10 +108,10 @@ struct QueueRemove: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        let request = WireQueueSetRequest.with { 
-$0.queue.name = name
-$0.remove = true
- }
+        let request = WireQueueSetRequest.with {
+            $0.queue.name = name
+            $0.remove = true
+        }
         return try await options.ask(.queueSet, request, in: context) { _, _ in ["queue \(name) is removed"] }
     }
 }
@@ -229,10 +229,10 @@ struct QueueUnreserve: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        let request = WireQueueReserveRequest.with { 
-$0.reservation.name = name
-$0.remove = true
- }
+        let request = WireQueueReserveRequest.with {
+            $0.reservation.name = name
+            $0.remove = true
+        }
         return try await options.ask(.queueReserve, request, in: context) { _, _ in
             ["reservation \(name) is ended"]
         }

@@ -151,8 +151,8 @@ struct RunOptions: ParsableArguments {
         }
         job.resources.sharedMemory = shmSize?.rawValue
         job.hostname = hostname
-job.attended = isAttended ? true : nil
-job.pull = pull
+        job.attended = isAttended ? true : nil
+        job.pull = pull
         job.secrets =
             secret.isEmpty
             ? nil
@@ -177,11 +177,11 @@ job.pull = pull
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
         let content = try encoder.encode(job)
         let folder = try File.workingDirectory()
-        return .with { 
-$0.name = "<run>"
-$0.content = content
-$0.workingDirectory = folder
- }
+        return .with {
+            $0.name = "<run>"
+            $0.content = content
+            $0.workingDirectory = folder
+        }
     }
 }
 
@@ -221,8 +221,8 @@ private struct Job: Encodable {
                 )
             }
             source = parts[0]
-target = parts[1]
-readOnly = parts.last == "ro"
+            target = parts[1]
+            readOnly = parts.last == "ro"
         }
     }
 

@@ -77,10 +77,10 @@ struct ScaleExplain: GodwitCommand {
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        let request = WireScaleShowRequest.with { 
-$0.about = name
-$0.eventLimit = UInt32(last)
- }
+        let request = WireScaleShowRequest.with {
+            $0.about = name
+            $0.eventLimit = UInt32(last)
+        }
         return try await options.ask(.scaleShow, request, in: context) { $0.scaleHistory($1) }
     }
 }
@@ -100,10 +100,10 @@ struct ScaleRemove: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        let request = WireScaleSetRequest.with { 
-$0.settings.name = name
-$0.remove = true
- }
+        let request = WireScaleSetRequest.with {
+            $0.settings.name = name
+            $0.remove = true
+        }
         return try await options.ask(.scaleSet, request, in: context) { _, _ in
             ["class \(printable(name)) is removed"]
         }
@@ -230,11 +230,11 @@ extension ClusterOptions {
         count: UInt32 = 0,
         in context: CommandContext
     ) async throws -> ExitStatus {
-        let request = WireScaleActRequest.with { 
-$0.verb = verb
-$0.name = name
-$0.count = count
- }
+        let request = WireScaleActRequest.with {
+            $0.verb = verb
+            $0.name = name
+            $0.count = count
+        }
         return try await ask(.scaleAct, request, in: context) { $0.scaleStatus($1) }
     }
 }

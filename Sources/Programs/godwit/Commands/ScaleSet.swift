@@ -208,9 +208,9 @@ struct ScaleSet: GodwitCommand {
             text == "none" ? [""] : text.split(separator: ",").map { trimmed(String($0)) }
         }
         wire.name = name
-wire.via = machines.via
-wire.options = machines.option.byKey
-wire.labels = machines.label.byKey
+        wire.via = machines.via
+        wire.options = machines.option.byKey
+        wire.labels = machines.label.byKey
         set(\.provider, machines.provider)
         set(\.vcpus, machines.cpus)
         set(\.memoryBytes, machines.memory)

@@ -64,10 +64,10 @@ struct SecretSet: GodwitCommand {
                 "nothing was given, and nothing is stored; for an empty secret name an empty file"
             )
         }
-        let request = WireSecretSetRequest.with { 
-$0.name = name
-$0.value = Data(value)
- }
+        let request = WireSecretSetRequest.with {
+            $0.name = name
+            $0.value = Data(value)
+        }
         let reply = try await options.withConnection(in: context) { try await $0.call(.secretSet, request) }
         try options.print(reply, in: context) { _ in ["secret \(name) is stored"] }
         return .success

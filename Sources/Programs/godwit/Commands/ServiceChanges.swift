@@ -23,10 +23,10 @@ struct ServiceWait: ParsableArguments {
         options: ClusterOptions,
         in context: CommandContext
     ) async throws -> ExitStatus {
-        let request = WireServiceChangeRequest.with { 
-$0.service = name.service
-$0.change = change
- }
+        let request = WireServiceChangeRequest.with {
+            $0.service = name.service
+            $0.change = change
+        }
         var reply = try await options.withConnection(in: context) { try await $0.call(.serviceChange, request) }
         var failure: CommandFailure?
         if wait {
@@ -71,11 +71,11 @@ $0.change = change
                     service = try await options.service(first.id, in: context).service
                     attempts = 0
                 } catch let failure as CommandFailure where failure.status == .notFound && first.state == "removing" {
-                    return .with { 
-$0.id = first.id
-$0.name = first.name
-$0.state = "removed"
- }
+                    return .with {
+                        $0.id = first.id
+                        $0.name = first.name
+                        $0.state = "removed"
+                    }
                 } catch let failure as CommandFailure
                     where failure.status == .unreachable && attempts < JobFollower.reconnectLimit
                 {
@@ -132,10 +132,10 @@ struct ServiceScale: GodwitCommand {
         guard let range = parseRange(text) else {
             throw ArgumentProblem(description: "write a number, MIN-MAX such as 2-6, or everyNode")
         }
-        return .with { 
-$0.minimum = range.lowerBound
-$0.maximum = range.upperBound
- }
+        return .with {
+            $0.minimum = range.lowerBound
+            $0.maximum = range.upperBound
+        }
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {

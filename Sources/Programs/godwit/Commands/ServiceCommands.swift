@@ -180,12 +180,14 @@ struct ServiceExplain: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let service = try await options.service(name.service, in: context).service
-        let request = WireJobExplainRequest.with { 
-$0.job.nameOrID = service.id
-$0.limit = limit
- }
+        let request = WireJobExplainRequest.with {
+            $0.job.nameOrID = service.id
+            $0.limit = limit
+        }
         let reply = try await options.withConnection(in: context) { try await $0.call(.jobExplain, request) }
-        try options.print(reply, in: context) { $0.historyLines(reply, includesAll: true) + [""] + $0.serviceDiagnosis(service) }
+        try options.print(reply, in: context) {
+            $0.historyLines(reply, includesAll: true) + [""] + $0.serviceDiagnosis(service)
+        }
         return .success
     }
 }
@@ -267,10 +269,10 @@ struct ServiceLogs: GodwitCommand {
 
     /// Returns the status of a failure, which it has told; the other instances are still printed.
     private func print(_ job: String, of service: WireService, in context: CommandContext) async throws -> ExitStatus? {
-        let request = WireJobLogsRequest.with { 
-$0.follow = follow
-$0.tailLines = tail ?? 0
- }
+        let request = WireJobLogsRequest.with {
+            $0.follow = follow
+            $0.tailLines = tail ?? 0
+        }
         var reader = LogReader(request: request, options: options, showsTimes: timestamps)
         reader.nameWidth = service.instances.map { printable($0.name).count }.max()
         do { try await reader.print(job, in: context) } catch let failure as CommandFailure {

@@ -89,10 +89,12 @@ extension SubmitOptions {
                 let reply = try await submit(source, as: file, outcome: "it was not submitted", in: context)
                 // A reader that went away is no reason to leave out the rest.
                 try? options.print(reply, in: context) { [$0.submissionText(reply)] }
-                jobs.append(.with { 
-$0.id = reply.id
-$0.name = reply.name
- })
+                jobs.append(
+                    .with {
+                        $0.id = reply.id
+                        $0.name = reply.name
+                    }
+                )
             } catch let failure as CommandFailure {
                 failure.tell(in: context)
                 let rest = files.dropFirst(jobs.count + 1).map(\.source.name)

@@ -86,10 +86,10 @@ struct SiteTrace: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         try await options.printRepeatedly(every: watching.period, in: context) {
-            let request = WireSiteTraceRequest.with { 
-$0.from = from
-$0.to = to
- }
+            let request = WireSiteTraceRequest.with {
+                $0.from = from
+                $0.to = to
+            }
             var reply = try await $0.call(.siteTrace, request)
             // Refused by older agents, and while the network is off.
             if let packet = try? await $0.call(.packetTrace, request) {

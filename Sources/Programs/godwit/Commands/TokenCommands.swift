@@ -87,10 +87,10 @@ struct TokenList: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        let request = WireTokenListRequest.with { 
-$0.user = user ?? ""
-$0.all = all
- }
+        let request = WireTokenListRequest.with {
+            $0.user = user ?? ""
+            $0.all = all
+        }
         return try await options.ask(.tokenList, request, in: context) { style, reply in
             reply.tokens.isEmpty ? ["no tokens; 'godwit token create' makes one"] : style.tokens(reply.tokens)
         }

@@ -101,10 +101,14 @@ struct UserEnable: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await options.ask(.userDisable, .with { 
-$0.name = name
-$0.enable = true
- }, in: context) { _, _ in
+        try await options.ask(
+            .userDisable,
+            .with {
+                $0.name = name
+                $0.enable = true
+            },
+            in: context
+        ) { _, _ in
             ["user \(name) is enabled"]
         }
     }

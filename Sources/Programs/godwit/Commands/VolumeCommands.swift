@@ -25,17 +25,19 @@ struct VolumeArguments: ParsableArguments {
     @Option(help: "Its owner. Default: you; another user requires the admin role.")
     var user: String?
 
-    var request: WireVolumeRequest { .with { 
-$0.name = name
-$0.user = user ?? ""
- } }
+    var request: WireVolumeRequest {
+        .with {
+            $0.name = name
+            $0.user = user ?? ""
+        }
+    }
 
     func request(quota: ByteCount) -> WireVolumeChangeRequest {
-        .with { 
-$0.name = name
-$0.user = user ?? ""
-$0.quotaBytes = quota.rawValue
- }
+        .with {
+            $0.name = name
+            $0.user = user ?? ""
+            $0.quotaBytes = quota.rawValue
+        }
     }
 }
 
@@ -84,10 +86,10 @@ struct VolumeList: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        let request = WireVolumeListRequest.with { 
-$0.user = user ?? ""
-$0.all = all
- }
+        let request = WireVolumeListRequest.with {
+            $0.user = user ?? ""
+            $0.all = all
+        }
         return try await options.ask(.volumeList, request, in: context) { $0.volumes($1) }
     }
 }
@@ -286,10 +288,10 @@ struct VolumeStorageRemove: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        let request = WireVolumeStorageRemoveRequest.with { 
-$0.name = name
-$0.force = force
- }
+        let request = WireVolumeStorageRemoveRequest.with {
+            $0.name = name
+            $0.force = force
+        }
         return try await options.ask(.volumeStorageRemove, request, in: context) { _, _ in
             ["storage \(name) is removed"]
         }

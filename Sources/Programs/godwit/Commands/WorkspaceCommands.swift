@@ -154,10 +154,13 @@ struct WorkspaceRemove: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let workspace = try await options.withConnection(in: context) { agent in
-            let workspace = try await agent.call(.workspaceStop, .with { 
-$0.workspace = name
-$0.remove = true
- })
+            let workspace = try await agent.call(
+                .workspaceStop,
+                .with {
+                    $0.workspace = name
+                    $0.remove = true
+                }
+            )
             do { return try await workspace.reaching("gone", agent, options, in: context) } catch let failure
                 as CommandFailure where failure.status == .notFound
             {
@@ -189,10 +192,13 @@ extension WireWorkspace {
                 throw CommandFailure(.failure, "\(problem) \(remedy)")
             }
             guard .now < end else { throw CommandFailure(.timedOut, problem) }
-            current = try await agent.call(.workspaceShow, .with { 
-$0.workspace = id
-$0.waitSeconds = 2
- })
+            current = try await agent.call(
+                .workspaceShow,
+                .with {
+                    $0.workspace = id
+                    $0.waitSeconds = 2
+                }
+            )
             guard current.message != told, !current.message.isEmpty, current.state != "running" else { continue }
             told = current.message
             context.diagnostics.write("\(current.state): \(oneLine(told))\n")

@@ -110,7 +110,7 @@ extension Presentation {
 
     private static func table(_ titles: String) -> Table {
         let numbers: [Substring] = ["FILES", "SIZE", "USES"]
-let lists: [Substring] = ["FROM", "READ", "WROTE"]
+        let lists: [Substring] = ["FROM", "READ", "WROTE"]
         return Table(
             columns: titles.split(separator: " ").map {
                 Table.Column(

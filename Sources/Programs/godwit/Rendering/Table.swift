@@ -62,10 +62,10 @@ struct Table {
         for row in rows {
             for column in shown { natural[column] = max(natural[column], row[column].width) }
         }
-        defer { 
-layout.shown = shown
-layout.widths = natural
- }
+        defer {
+            layout.shown = shown
+            layout.widths = natural
+        }
         var widths = natural
         if let available = style.width {
             while !fit(&widths, natural: natural, shown: shown, available: available), isFirst {

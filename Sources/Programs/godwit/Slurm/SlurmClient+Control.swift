@@ -21,10 +21,13 @@ extension SlurmClient {
             failures += try await connected { connection in
                 try await round.concurrentMap { job -> CommandFailure? in
                     do {
-                        _ = try await connection.call(.jobCancel, .with { 
-$0.job.nameOrID = job
-$0.noWait = true
- })
+                        _ = try await connection.call(
+                            .jobCancel,
+                            .with {
+                                $0.job.nameOrID = job
+                                $0.noWait = true
+                            }
+                        )
                         return nil
                     } catch let failure as CommandFailure where failure.status != .unreachable { return failure }
                 }
@@ -69,10 +72,10 @@ $0.noWait = true
         _ selection: SlurmSelection,
         _ update: Scontrol.Update
     ) async throws -> ExitStatus {
-        var request = WireJobSteerRequest.with { 
-$0.verb = verb
-$0.jobs = selection.targets
- }
+        var request = WireJobSteerRequest.with {
+            $0.verb = verb
+            $0.jobs = selection.targets
+        }
         if let seconds = update.timeLimit { request.longestRunSeconds = Double(seconds) }
         if let priority = update.priority { request.priority = Int32(clamping: priority) }
         if let count = update.atOnce { request.atOnce = UInt32(clamping: count) }
@@ -96,11 +99,11 @@ $0.jobs = selection.targets
             guard job.requeues else { throw CommandFailure(.failure, "job \(job.shownID) has --no-requeue") }
             _ = try await connection.call(
                 .jobRestore,
-                .with { 
-$0.job.nameOrID = job.id
-$0.fromBeginning = true
-$0.noWait = true
- }
+                .with {
+                    $0.job.nameOrID = job.id
+                    $0.fromBeginning = true
+                    $0.noWait = true
+                }
             )
         }
     }

@@ -170,8 +170,8 @@ extension SlurmClient {
         }
         var source = WireDocument()
         source.name = call.defaultName
-source.content = Data(script.bytes)
-source.workingDirectory = try File.workingDirectory()
+        source.content = Data(script.bytes)
+        source.workingDirectory = try File.workingDirectory()
         var submission = Submission(source, by: context.submitter, now: context.now, sleep: context.sleep) {
             try await context.connect(Self.request)
         }

@@ -25,9 +25,9 @@ extension SlurmJob {
         func label(_ key: Label) -> String { row.labels[key.rawValue] ?? "" }
         func given(_ seconds: Double) -> Int? { seconds > 0 ? Int(whole: seconds) : nil }
         id = job.id
-number = Int(clamping: job.number)
-user = job.user
-priority = Int(job.priority)
+        number = Int(clamping: job.number)
+        user = job.user
+        priority = Int(job.priority)
         array = (try? TaskIndices(text: row.indices)).map {
             Tasks(number: Int(clamping: row.arrayNumber), indices: $0, isGroup: row.isGroup, atOnce: Int(row.atOnce))
         }
@@ -35,26 +35,26 @@ priority = Int(job.priority)
             row.labels[Label.name.rawValue] ?? (array != nil && !row.isGroup ? splitIndex(job.name)?.parent : nil)
             ?? job.name
         comment = label(.comment)
-command = label(.command)
-output = label(.output)
-error = label(.error)
+        command = label(.command)
+        output = label(.output)
+        error = label(.error)
         systemComment = job.warningText
         partition = job.queue.isEmpty ? SlurmCluster.implicitPartition : job.queue
         account = job.account
-reservation = job.reservation
-folder = row.workingDirectory
-requeues = row.restartsWhenLost
+        reservation = job.reservation
+        folder = row.workingDirectory
+        requeues = row.restartsWhenLost
         nodeCount = Int(row.nodeCount)
-cpus = Int(whole: row.vcpus.rounded(.up))
-gpus = Int(row.gpus)
+        cpus = Int(whole: row.vcpus.rounded(.up))
+        gpus = Int(row.gpus)
         mebibytes = Int(row.memoryLimitBytes >> 20)
-timeLimit = given(job.longestRunSeconds)
+        timeLimit = given(job.longestRunSeconds)
         submitted = Int(whole: job.submittedUnixSeconds)
-end = given(job.endedUnixSeconds)
+        end = given(job.endedUnixSeconds)
         notBefore = given(row.notBeforeUnixSeconds)
-deadline = given(row.notAfterUnixSeconds)
+        deadline = given(row.notAfterUnixSeconds)
         elapsed = Int(whole: job.runSeconds)
-cpuMilliseconds = Int(whole: job.consumedCpuSeconds * 1000)
+        cpuMilliseconds = Int(whole: job.consumedCpuSeconds * 1000)
         dependencies = row.dependencies.map {
             "\(Self.conditions[$0.on] ?? "after"):\($0.job)(\($0.isBroken ? "failed" : "unfulfilled"))"
         }
@@ -64,16 +64,16 @@ cpuMilliseconds = Int(whole: job.consumedCpuSeconds * 1000)
             start = given(max(job.estimate.startUnixSeconds, row.notBeforeUnixSeconds))
         } else {
             reason = Self.failures[state] ?? "None"
-nodes = row.nodes
+            nodes = row.nodes
             start = given(job.startedUnixSeconds) ?? (state.isFinal ? nil : now)
         }
         guard state.isFinal else { return }
         exitCode = Int(whole: row.exit.numbers["exitCode"] ?? 0)
-signal = Int(whole: row.exit.numbers["signal"] ?? 0)
+        signal = Int(whole: row.exit.numbers["signal"] ?? 0)
         guard state == .failed, exitCode == 0 else { return }
         // Scripts take 0:0 for a success.
         reason = "JobLaunchFailure"
-exitCode = signal == 0 ? 1 : 0
+        exitCode = signal == 0 ? 1 : 0
     }
 }
 
@@ -119,15 +119,15 @@ extension SlurmCluster.Node {
     fileprivate init(_ node: WireNode) {
         self.init()
         name = node.name
-address = String(node.address[..<(node.address.lastIndex(of: ":") ?? node.address.endIndex)])
+        address = String(node.address[..<(node.address.lastIndex(of: ":") ?? node.address.endIndex)])
         cpus = max(1, Int(whole: node.capacityVcpus))
-mebibytes = Int(node.memoryBytes >> 20)
-gpus = node.gpus.count
+        mebibytes = Int(node.memoryBytes >> 20)
+        gpus = node.gpus.count
         allocatedCPUs = min(cpus, Int(whole: node.requestedVcpus.rounded(.up)))
         allocatedMebibytes = Int(node.requestedMemoryBytes >> 20)
-allocatedGPUs = Int(node.requestedGpus)
+        allocatedGPUs = Int(node.requestedGpus)
         freeMebibytes = max(0, mebibytes - Int(node.memoryUsedBytes >> 20))
-load = Int(whole: node.usedVcpus * 100)
+        load = Int(whole: node.usedVcpus * 100)
         isDraining = ["cordoned", "draining"].contains(node.state)
         isDown = !isDraining && node.state != "alive"
         features = node.labels.map { $0.value == "true" ? $0.key : "\($0.key)=\($0.value)" }.sorted()

@@ -35,19 +35,19 @@ struct AccessService: Sendable {
         reply.accounts = policy.accounts.filter { isShown(UserID(rawValue: $0.key)) }.sorted { $0.key < $1.key }.map {
             user,
             account in
-            .with { 
-$0.user = user
-$0.uid = account.uid
-$0.gid = account.gid
-$0.groups = account.groups
- }
+            .with {
+                $0.user = user
+                $0.uid = account.uid
+                $0.gid = account.gid
+                $0.groups = account.groups
+            }
         }
         reply.addresses = policy.openAddresses.map { open in
-            .with { 
-$0.network = "\(open.network)"
-$0.port = UInt32(open.port)
-$0.node = open.node?.rawValue ?? ""
- }
+            .with {
+                $0.network = "\(open.network)"
+                $0.port = UInt32(open.port)
+                $0.node = open.node?.rawValue ?? ""
+            }
         }
         reply.defaultImage = policy.scripts?.image ?? ""
         reply.runsOnNodes = policy.scripts?.runsOnNodes ?? false
@@ -64,11 +64,11 @@ $0.node = open.node?.rawValue ?? ""
             }
         }
         reply.imageRules = policy.imageRules.map { rule in
-            .with { 
-$0.scope = rule.scope
-$0.key = rule.key ?? ""
-$0.signatures = rule.signatures ?? ""
- }
+            .with {
+                $0.scope = rule.scope
+                $0.key = rule.key ?? ""
+                $0.signatures = rule.signatures ?? ""
+            }
         }
         reply.owners = policy.ownerRules.filter { isShown($0.user) }.map { rule in
             .with {

@@ -260,8 +260,8 @@ struct CheckpointArchiveHandler: Sendable {
         } catch let refusal as Refusal {
             // Only a refusal proves that the import failed. After other errors, garbage collection decides.
             await bestEffort("remove a refused checkpoint import", of: imported.job) {
- try await checkpoints?.images.remove(job: imported.job, generation: imported.entry.generation)
-}
+                try await checkpoints?.images.remove(job: imported.job, generation: imported.entry.generation)
+            }
             throw refusal
         }
     }

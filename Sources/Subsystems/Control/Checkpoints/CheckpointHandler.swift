@@ -282,7 +282,7 @@ private final class HolderChecks: Sendable {
                 .with { holder in
                     holder.node = copy.node.rawValue
                     holder.checkedBytes = check.progress.checked
-holder.totalBytes = check.progress.total
+                    holder.totalBytes = check.progress.total
                     let member = copy.member.map { "member \($0): " } ?? ""
                     holder.problem = (problem ?? check.result?.problem).map { member + $0 } ?? ""
                     holder.state =

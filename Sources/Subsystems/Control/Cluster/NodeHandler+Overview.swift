@@ -26,7 +26,9 @@ extension NodeHandler {
         var first = FirstOf<JobSortKey>(Self.deadlineLimit, by: <)
         for group in [JobGroup.active, .waitingDeadline] {
             state.visit(group) { job in
-                if let deadline = job.deadline, visible.includes(job) { first.add(JobSortKey(time: deadline, id: job.id)) }
+                if let deadline = job.deadline, visible.includes(job) {
+                    first.add(JobSortKey(time: deadline, id: job.id))
+                }
                 guard job.state.mayHaveContainer, job.role.runsOnNode else { return true }
                 reply.vcpus.allocated += job.allocation.rawValue
                 reply.memoryBytes.allocated += Double(job.memoryLimit?.rawValue ?? 0)

@@ -101,7 +101,9 @@ struct NodeHandler: Sendable {
     }
 
     private func wireNode() async -> WireNode {
-        let jobs = await liveness.confirmedRunning(replica.state.activeJobs(on: node.node).filter { $0.node == node.node })
+        let jobs = await liveness.confirmedRunning(
+            replica.state.activeJobs(on: node.node).filter { $0.node == node.node }
+        )
         let statuses = await controller.allRuntimeStatuses
         let use = await controller.use
         let reading = await resources.reading

@@ -139,10 +139,10 @@ extension StatusHandler {
         }
         if let own = trust?.tls.certificate, own.renewal(at: now()) == .expired {
             expired.append(
-                .with { 
-$0.node = node.node.rawValue
-$0.notAfterUnixSeconds = own.notAfter.seconds
- }
+                .with {
+                    $0.node = node.node.rawValue
+                    $0.notAfterUnixSeconds = own.notAfter.seconds
+                }
             )
         }
         return expired

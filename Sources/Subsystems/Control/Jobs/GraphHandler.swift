@@ -46,11 +46,11 @@ struct GraphHandler: Sendable {
         {
             let record = records.remove(at: next)
             let summary = record.wireSummary(status: nil, now: now())
-            var job = WireGraphJob.with { 
-$0.name = summary.name
-$0.id = summary.id
-$0.state = summary.state
- }
+            var job = WireGraphJob.with {
+                $0.name = summary.name
+                $0.id = summary.id
+                $0.state = summary.state
+            }
             if summary.hasCounts { job.counts = summary.counts }
             job.after = (record.flow?.awaited ?? []).compactMap { awaited in
                 positions[awaited.job].map { WireGraphEdge(from: $0, awaited.reference, awaited.on) }
@@ -85,11 +85,11 @@ $0.state = summary.state
 
 extension WireGraphEdge {
     fileprivate init(from: Int, _ job: String, _ on: JobSpecification.Dependency.Condition) {
-        self = .with { 
-$0.from = UInt32(from)
-$0.job = job
-$0.on = on.rawValue
- }
+        self = .with {
+            $0.from = UInt32(from)
+            $0.job = job
+            $0.on = on.rawValue
+        }
     }
 }
 

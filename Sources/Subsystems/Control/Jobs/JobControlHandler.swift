@@ -54,7 +54,7 @@ struct JobControlHandler: Sendable {
         let changed = try await apply(control, for: jobs.map(\.id))
         let names = jobs.filter { changed.contains($0.id) }.map(\.name)
         reply.changedCount = UInt32(names.count)
-reply.unchangedCount = UInt32(jobs.count - names.count)
+        reply.unchangedCount = UInt32(jobs.count - names.count)
         reply.changed = Array(names.prefix(Self.listedLimit))
         if control.verb == .pause || control.verb == .resume {
             reply.pending = try await pending(changed.union(jobs.map(\.id)))
@@ -124,7 +124,9 @@ reply.unchangedCount = UInt32(jobs.count - names.count)
                 "name 1 to \(Self.batchLimit) jobs, or choose them with --label, --state or --user"
             )
         }
-        var jobs = request.jobs.isEmpty ? state.liveJobs.filter { $0.role.countsAsJob && !$0.specification.type.isApplied } : []
+        var jobs =
+            request.jobs.isEmpty
+            ? state.liveJobs.filter { $0.role.countsAsJob && !$0.specification.type.isApplied } : []
         for name in request.jobs {
             if let range = try await lookup.ownRange(name, call) {
                 jobs += try await lookup.liveJobs(in: range, limit: max(0, Self.batchLimit - jobs.count))

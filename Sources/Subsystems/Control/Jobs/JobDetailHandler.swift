@@ -151,10 +151,10 @@ struct JobDetailHandler: Sendable {
         var silent: [NodeID] = []
         if let others = others?.asked(by: call) {
             let asked = places.nodes.filter { $0 != node.node }
-            let nodeRequest = WireJobExplainRequest.with { 
-$0.job.nameOrID = record.id.rawValue
-$0.limit = 1
- }
+            let nodeRequest = WireJobExplainRequest.with {
+                $0.job.nameOrID = record.id.rawValue
+                $0.limit = 1
+            }
             let reported = await others.gather(asked) { node in
                 try await others.ask(.jobExplain, nodeRequest, of: node).samples
             }

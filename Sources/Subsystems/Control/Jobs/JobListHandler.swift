@@ -28,7 +28,9 @@ struct JobListHandler: Sendable {
     /// All active jobs, and as many waiting jobs as fit into one reply.
     static func overview(of state: ClusterState, for viewer: Visibility) -> [JobRecord] {
         let waiting = state.waitingJobs.lazy.filter(viewer.includes).prefix(JobSummaries.unpagedLimit)
-        return (state.activeJobs.filter { viewer.includes($0) && $0.role.countsAsJob } + waiting).sorted { $0.sortKey < $1.sortKey }
+        return (state.activeJobs.filter { viewer.includes($0) && $0.role.countsAsJob } + waiting).sorted {
+            $0.sortKey < $1.sortKey
+        }
     }
 
     /// One page of jobs, in the order of submission.
@@ -64,7 +66,8 @@ struct JobListHandler: Sendable {
             // An array's row covers its tasks without a container, and a gang's row covers its members.
             states.contains(job.shownState) && job.role.isListed && (array != nil || job.role.countsAsJob)
                 && viewer.includes(job)
-                && (array.map { job.parent == $0 } ?? (!job.role.isSummarizedByParent || job.state.mayHaveContainer || job.isOnHold))
+                && (array.map { job.parent == $0 }
+                    ?? (!job.role.isSummarizedByParent || job.state.mayHaveContainer || job.isOnHold))
         }
         func add(_ group: JobGroup, limit: Int) {
             var left = limit

@@ -32,7 +32,8 @@ struct JobRowsHandler: Sendable {
         func wants(_ job: JobRecord) -> Bool {
             (request.users.isEmpty || request.users.contains(job.submitter.rawValue))
                 && job.specification.name.hasPrefix(request.namePrefix) && viewer.includes(job) && job.role.countsAsJob
-                && (job.role.isRunnable || job.role.hasQueueEntry) && (!job.specification.type.isApplied || !request.jobs.isEmpty)
+                && (job.role.isRunnable || job.role.hasQueueEntry)
+                && (!job.specification.type.isApplied || !request.jobs.isEmpty)
                 && job.ended.map { end in since.map { $0 <= end } ?? false } ?? true
         }
     }
@@ -55,7 +56,10 @@ struct JobRowsHandler: Sendable {
             let jobs = named.values.filter { job in job.arrayID.flatMap { named[$0] } == nil }
             return try await send(jobs.map { listing.state.job($0.id) ?? $0 }, listing)
         }
-        try await send(listing.state.jobs(in: listing.since == nil ? .live : .all).lazy.filter { !$0.role.isSummarizedByParent }, listing)
+        try await send(
+            listing.state.jobs(in: listing.since == nil ? .live : .all).lazy.filter { !$0.role.isSummarizedByParent },
+            listing
+        )
         if let since = listing.since, listing.state.lastArchived > 0 { try await sendArchived(since: since, listing) }
     }
 
@@ -93,7 +97,8 @@ struct JobRowsHandler: Sendable {
         guard let tasks = array.tasks, let indices = array.specification.array?.indices else { return }
         let children = Array(listing.state.jobs(in: .children(of: array.id)))
         let apart = children.filter {
-            !$0.awaitsFirstPlacement || $0.hold != array.hold || $0.specification.scheduling != array.specification.scheduling
+            !$0.awaitsFirstPlacement || $0.hold != array.hold
+                || $0.specification.scheduling != array.specification.scheduling
         }
         try await send(apart, listing)
         let listed = Set(apart.compactMap { $0.index.flatMap(indices.position(of:)) })

@@ -66,7 +66,8 @@ struct JobSearchHandler: Sendable {
         return first.elements.compactMap { state.job(jobs[$0]) }
             // An array whose tasks have all started has left the queue.
             .filter {
-                $0.shownState == .queued || $0.tasks?.implicitCount ?? 0 > 0 || state.count(of: .queuedChildren(of: $0.id)) > 0
+                $0.shownState == .queued || $0.tasks?.implicitCount ?? 0 > 0
+                    || state.count(of: .queuedChildren(of: $0.id)) > 0
             }
             .map { JobOrder.Key(sortKey: $0.sortKey) }
     }

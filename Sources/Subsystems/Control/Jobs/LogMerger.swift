@@ -29,7 +29,7 @@ actor LogMerger {
     func add(_ lines: [WireLogLine], from source: Int) async throws {
         let (signal, drained) = AsyncStream.makeStream(of: Void.self)
         sources[source].lines = lines[...]
-sources[source].drained = drained
+        sources[source].drained = drained
         try await merge()
         for await _ in signal {}
         try Task.checkCancellation()

@@ -44,8 +44,12 @@ struct MigrateHandler: Sendable {
             // The job resumed on the destination, but the post-copy of its memory failed.
             throw RPCFailure(.unavailable, "The migration of '\(name)' did not succeed. \(end.sentence)")
         }
-        func measurement(_ name: String) -> Double? { migrationEntries.lazy.flatMap(\.numbers).first { $0.name == name }?.value }
-        reply.message = measurement("pageWaitSeconds") == nil ? first.sentence : migrationEntries.map(\.sentence).joined(separator: " ")
+        func measurement(_ name: String) -> Double? {
+            migrationEntries.lazy.flatMap(\.numbers).first { $0.name == name }?.value
+        }
+        reply.message =
+            measurement("pageWaitSeconds") == nil
+            ? first.sentence : migrationEntries.map(\.sentence).joined(separator: " ")
         reply.downtimeSeconds = (measurement("downtimeSeconds") ?? 0) + (measurement("pageWaitSeconds") ?? 0)
         reply.totalSeconds = measurement("totalSeconds") ?? 0
         reply.rawBytes = UInt64(max(0, measurement("rawBytes") ?? 0))
@@ -69,7 +73,11 @@ struct MigrateHandler: Sendable {
     /// Chooses the destination and starts the migration.
     ///
     /// It waits for periodic checkpoints, so that the user need not time the request between them.
-    private func startMigration(of job: JobID, to requestedNode: String, by user: UserID) async throws -> StartedMigration {
+    private func startMigration(
+        of job: JobID,
+        to requestedNode: String,
+        by user: UserID
+    ) async throws -> StartedMigration {
         var checkpointCount = 0
         while true {
             let record = try await lookup.wait(for: job) { $0.state != .checkpointing }
@@ -91,7 +99,11 @@ struct MigrateHandler: Sendable {
         }
     }
 
-    private func plan(_ record: JobRecord, to requestedNode: String, by user: UserID) async throws -> (Command, StartedMigration) {
+    private func plan(
+        _ record: JobRecord,
+        to requestedNode: String,
+        by user: UserID
+    ) async throws -> (Command, StartedMigration) {
         let name = record.specification.name
         let state = await replica.state
         if let obstacle = MigrationPlan.obstacle(to: record) {
@@ -127,7 +139,13 @@ struct MigrateHandler: Sendable {
         let number = (record.lastMigration ?? 0) + 1
         return (
             .migration(.beginMigration(order)),
-            StartedMigration(number: number, from: from, to: to, reason: choice.reason, lastDecision: state.lastDecision)
+            StartedMigration(
+                number: number,
+                from: from,
+                to: to,
+                reason: choice.reason,
+                lastDecision: state.lastDecision
+            )
         )
     }
 }

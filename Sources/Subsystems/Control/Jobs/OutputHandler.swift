@@ -187,11 +187,11 @@ extension WireLogLine {
     /// Stands for the output on a node that is lost.
     static func gap(on node: NodeID, at seconds: Double) -> WireLogLine {
         let text = "godwit: what the job wrote on node \(node) is missing here until that node is back"
-        return .with { 
-$0.text = Data(text.utf8)
-$0.isStderr = true
-$0.timeUnixSeconds = seconds
- }
+        return .with {
+            $0.text = Data(text.utf8)
+            $0.isStderr = true
+            $0.timeUnixSeconds = seconds
+        }
     }
 }
 

@@ -39,7 +39,7 @@ struct ResizeHandler: Sendable {
         try await requireQuota(for: resize, of: record)
         let refusal = "'\(record.specification.name)' was not resized"
         let command = Command.job(.requestResize(resize))
-let acceptance = try await deadlines.propose(keepingGuarantees: [command], else: refusal, "Ask for less")[0]
+        let acceptance = try await deadlines.propose(keepingGuarantees: [command], else: refusal, "Ask for less")[0]
         let (took, problem) = await controller.applyNow(record.id, memory: memory)
         let after = await replica.state.job(record.id) ?? record
         if let problem {
@@ -110,16 +110,16 @@ let acceptance = try await deadlines.propose(keepingGuarantees: [command], else:
                     ? "node \(record.node) has" : "the largest node that may run it, \(record.node), has"
             }
             memory = (mostMemory.memory, subject(mostMemory))
-vcpus = (mostCPUs.vcpus, subject(mostCPUs))
+            vcpus = (mostCPUs.vcpus, subject(mostCPUs))
         }
         let name = record.specification.name
         let others = state.activeJobs.filter { $0.id != record.id && $0.state.mayHaveContainer && $0.node == holder }
         let pinned = record.pinnedAllocation ?? .zero
         if holder != nil, case .pin(let wanted) = resize.allocation, wanted > pinned, wanted <= vcpus.limit {
             let fixed = others.compactMap {
-$0.specification.type.requiresAllCPUs ? $0.heldAllocation : $0.pinnedAllocation
-}
-let held = fixed.reduce(VCPUCount.zero, +)
+                $0.specification.type.requiresAllCPUs ? $0.heldAllocation : $0.pinnedAllocation
+            }
+            let held = fixed.reduce(VCPUCount.zero, +)
             let viewer = state.visibility(for: .present)
             let holder = others.first { $0.pinnedAllocation != nil && viewer.includes($0) }?.specification.name
             guard held == .zero || wanted + held <= vcpus.limit else {
@@ -132,11 +132,13 @@ let held = fixed.reduce(VCPUCount.zero, +)
             }
         }
         if let wanted = resize.memory, wanted > memory.limit {
-            let reason = "'\(name)' cannot have \(wanted) of memory: \(memory.subject) \(memory.limit) for jobs; ask for less"
+            let reason =
+                "'\(name)' cannot have \(wanted) of memory: \(memory.subject) \(memory.limit) for jobs; ask for less"
             throw RPCFailure(.invalid, reason)
         }
         if case .pin(let wanted) = resize.allocation, wanted > vcpus.limit {
-            let reason = "'\(name)' cannot be held at \(wanted) vCPUs: \(vcpus.subject) \(vcpus.limit) for jobs; ask for less"
+            let reason =
+                "'\(name)' cannot be held at \(wanted) vCPUs: \(vcpus.subject) \(vcpus.limit) for jobs; ask for less"
             throw RPCFailure(.invalid, reason)
         }
     }

@@ -16,7 +16,7 @@ extension JobRecord {
         }
         if let function {
             summary.kind = "function"
-summary.state = shownState.rawValue
+            summary.state = shownState.rawValue
             summary.counts.done = UInt32(clamping: function.completed)
         }
         guard let counts else { return }

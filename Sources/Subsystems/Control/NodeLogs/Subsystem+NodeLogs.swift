@@ -18,10 +18,12 @@ extension Subsystem {
             }
             let last = request.tailLines == 0 ? nil : Int(request.tailLines)
             try await lines.read(last: last, follows: request.follow) { batch in
-                try await replies.send(.with { 
-$0.lines = batch.lines
-$0.missedLines = UInt64(batch.missedCount)
- })
+                try await replies.send(
+                    .with {
+                        $0.lines = batch.lines
+                        $0.missedLines = UInt64(batch.missedCount)
+                    }
+                )
             }
         }
         return Subsystem("logs", routes: [route])

@@ -186,7 +186,10 @@ struct ServiceHandler: Sendable {
 
     private func warnings(about specification: JobSpecification, _ state: ClusterState) async -> [String] {
         let size = await jobs.sizeWarning(Work(jobs: [specification]))
-        let ingress = state.missingIngressMessage(for: specification.service?.routes ?? [], within: specification.allowedSites)
+        let ingress = state.missingIngressMessage(
+            for: specification.service?.routes ?? [],
+            within: specification.allowedSites
+        )
         return (size.isEmpty ? [] : [size]) + (ingress.map { [$0] } ?? [])
     }
 
@@ -266,7 +269,9 @@ struct ServiceHandler: Sendable {
                 !service.settings.routes.contains($0)
             }
             try requireClaims(added ?? [], of: service.record.submitter, call, state)
-            if let lack = state.job(service.record.id).flatMap(state.missingSecretMessage) { throw RPCFailure(.conflict, lack) }
+            if let lack = state.job(service.record.id).flatMap(state.missingSecretMessage) {
+                throw RPCFailure(.conflict, lack)
+            }
         }
         _ = try await replica.commit(command)
         state = await replica.state

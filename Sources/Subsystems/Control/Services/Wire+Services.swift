@@ -140,13 +140,13 @@ extension JobRecord {
     fileprivate var wireInstance: WireService.Instance {
         .with { wire in
             wire.id = id.rawValue
-wire.name = specification.name
-wire.message = message
+            wire.name = specification.name
+            wire.message = message
             wire.node = (state == .queued ? assignedNode : node)?.rawValue ?? ""
             wire.address = address.map { "\($0.address)" } ?? ""
             wire.version = UInt32(clamping: instance?.version ?? 0)
             wire.restarts = UInt32(clamping: instance?.restarts ?? 0)
-wire.lastFailure = instance?.lastFailure ?? ""
+            wire.lastFailure = instance?.lastFailure ?? ""
             wire.state =
                 if isAsleep { "asleep" } else if instance?.retirement != nil { "retiring" } else if isServing {
                     "ready"

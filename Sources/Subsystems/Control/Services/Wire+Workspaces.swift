@@ -55,9 +55,11 @@ extension ServiceView {
 }
 
 extension WorkspaceTemplate {
-    var wire: WireWorkspaceTemplate { .with { 
-$0.name = name
-$0.summary = summary
-$0.text = text
- } }
+    var wire: WireWorkspaceTemplate {
+        .with {
+            $0.name = name
+            $0.summary = summary
+            $0.text = text
+        }
+    }
 }

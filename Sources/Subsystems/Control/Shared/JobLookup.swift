@@ -74,7 +74,9 @@ package struct JobLookup: Sendable {
 
     /// For a task, its index and its current array, which a restart may have replaced; otherwise the job itself.
     func arrayOrItself(_ record: JobRecord) async throws -> (record: JobRecord, index: Int?) {
-        guard record.role.isTask, let (name, index) = splitIndex(record.specification.name) else { return (record, nil) }
+        guard record.role.isTask, let (name, index) = splitIndex(record.specification.name) else {
+            return (record, nil)
+        }
         let newest = try await replica.resolve("\(record.submitter)/\(name)")
         if let parent = record.parent, newest.tasks?.rounds.contains(parent) != true {
             return (try await replica.resolve(parent.rawValue), index)

@@ -134,12 +134,12 @@ extension WireSharesReply {
 
 extension Amounts {
     fileprivate var wire: WireAmounts {
-        .with { 
-$0.vcpus = vcpus
-$0.memoryBytes = memory
-$0.gpus = gpus
-$0.jobs = jobs
- }
+        .with {
+            $0.vcpus = vcpus
+            $0.memoryBytes = memory
+            $0.gpus = gpus
+            $0.jobs = jobs
+        }
     }
 }
 

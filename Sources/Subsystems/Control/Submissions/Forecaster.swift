@@ -61,10 +61,10 @@ struct Forecaster: Sendable {
 
 extension Estimate {
     var wire: WireEstimate {
-        .with { 
-$0.position = UInt32(clamping: position)
-$0.startUnixSeconds = start ?? 0
-$0.isRough = isRough
- }
+        .with {
+            $0.position = UInt32(clamping: position)
+            $0.startUnixSeconds = start ?? 0
+            $0.isRough = isRough
+        }
     }
 }

@@ -82,11 +82,11 @@ struct RestartHandler: Sendable {
             let names = dependents.prefix(5).map(\.specification.name).joined(separator: ", ")
             message += " Restarted to follow it: \(names)\(dependents.count > 5 ? " and others" : "")."
         }
-        return .with { 
-$0.id = result?.id.rawValue ?? ""
-$0.name = name
-$0.message = message
- }
+        return .with {
+            $0.id = result?.id.rawValue ?? ""
+            $0.name = name
+            $0.message = message
+        }
     }
 
     func trigger(_ request: WireJobTriggerRequest, _ call: RPCCall) async throws -> WireJobTriggerReply {
@@ -95,11 +95,11 @@ $0.message = message
         // A request that was repeated after a change of leader has started the newest run.
         let newest = try await replica.job(schedule.id)?.flow?.schedule?.last ?? 0
         let run = try await replica.resolve((acceptance.submitted ?? schedule.id.child(newest)).rawValue)
-        return .with { 
-$0.id = run.id.rawValue
-$0.name = run.specification.name
-$0.message = run.message
- }
+        return .with {
+            $0.id = run.id.rawValue
+            $0.name = run.specification.name
+            $0.message = run.message
+        }
     }
 
     private struct Restart {
@@ -212,8 +212,11 @@ $0.message = run.message
         return try await submitter.workflow(record.specification.name, of: all, on: schedule)
     }
 
-    private func resubmission(_ record: JobRecord, after earlier: [Submission], _ restart: Restart) async throws -> Submission
-    {
+    private func resubmission(
+        _ record: JobRecord,
+        after earlier: [Submission],
+        _ restart: Restart
+    ) async throws -> Submission {
         var job = record.specification
         let name = job.name.prefix { $0 != "[" }
         if let given = restart.given.first(where: { $0.name == name }) {

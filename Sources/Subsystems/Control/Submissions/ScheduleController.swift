@@ -28,7 +28,10 @@ struct ScheduleController: LeaderController {
     }
 
     /// The status of a new schedule, and a message that lists its first runs.
-    static func initialStatus(of schedule: JobSpecification.Schedule, at now: Timestamp) throws -> (ScheduleStatus, String) {
+    static func initialStatus(
+        of schedule: JobSpecification.Schedule,
+        at now: Timestamp
+    ) throws -> (ScheduleStatus, String) {
         let rules = schedule.zone.flatMap(zone)
         if let name = schedule.zone, rules == nil {
             let remedy =
