@@ -86,7 +86,7 @@ struct FileServiceTests {
             #expect(FileSystem.exists(copy))
             try FileSystem.removeAll(copy)
             let job = try await second.runJob(
-                with: #""files": [{"from": "./in", "to": "/in", "sha256": "\#(digest)"}]"#
+                with: #""files": [{"from": "/sent", "to": "/in", "sha256": "\#(digest)"}]"#
             )
             let supplies = try await second.fileServices.files.supplies(of: job.id, environment: [])
             #expect(supplies.files == [ContainerFile(.shared(copy), at: "/in")])
