@@ -99,7 +99,7 @@ struct CheckpointOperationTests {
         checkpoint.tick(now: limit)
         #expect(checkpoint.drainEffects() == [.cancelDump, .restoreQuota, .thaw, .removeWorkFiles])
         #expect(checkpoint.phase == .undoing)
-        // The overtaken answer changes nothing.
+        // A late event is ignored.
         checkpoint.receive(.frozen, now: limit)
         checkpoint.receive(.dumped, now: limit)
         checkpoint.receive(.layerCaptured, now: limit)
@@ -180,7 +180,7 @@ struct CheckpointOperationTests {
         for _ in 0..<10_000 where outcome == nil {
             for effect in checkpoint.drainEffects() {
                 #expect(outcome == nil, "\(effect) after the end")
-                // Calm comes at last: after an hour all steps succeed.
+                // The faults end after an hour.
                 let fails = Int.random(in: 0..<4, using: &generator) == 0 && now < origin + .seconds(3600)
                 let answers = fails ? Bool.random(using: &generator) : true
                 func answer(_ event: CheckpointEvent, _ phase: CheckpointPhase) {

@@ -16,7 +16,7 @@ struct CopyTransferTests {
         transfer.receive(.received(byteCount: 60, number: 1), now: Self.at(2))
         transfer.receive(.failed(reason: "the line is gone", number: 1), now: Self.at(3))
         #expect(transfer.drainEffects() == [.ask(Self.b, offset: 60, number: 2)])
-        // Late words of the first change nothing.
+        // Late events from the first source are ignored.
         transfer.receive(.received(byteCount: 40, number: 1), now: Self.at(3))
         transfer.receive(.begun(dataLength: 100, number: 2), now: Self.at(4))
         transfer.receive(.received(byteCount: 40, number: 2), now: Self.at(5))

@@ -2,7 +2,7 @@ import Checkpointing
 import ClusterModel
 import Testing
 
-/// The two sides of a move: what each does next, and what neither does unasked.
+/// The state machines of a migration's source and destination.
 struct MigrationOperationTests {
     private static let start = ContinuousClock().systemEpoch
     private static let request = MigrationSourceRequest(
@@ -11,7 +11,7 @@ struct MigrationOperationTests {
         incarnation: Incarnation(rawValue: 1)
     )
 
-    /// Tells events, one second after the other, and gives all effects.
+    /// Delivers events a second apart, and returns all effects.
     private func tell(
         _ operation: inout MigrationSourceOperation,
         _ events: [MigrationSourceEvent]
@@ -52,8 +52,7 @@ struct MigrationOperationTests {
         #expect(!operation.request.isLazy)
     }
 
-    /// Each step may fail or never end before the hand-over was proposed: the container is thawed and the state hears
-    /// of it.
+    /// If any step before the hand-over fails or times out, the container is thawed and the abort is proposed.
     @Test(arguments: 0..<4, [true, false])
     func beforeTheHandOverAFailureThaws(_ step: Int, isSilent: Bool) {
         var operation = MigrationSourceOperation(Self.request, now: Self.start)
@@ -153,7 +152,7 @@ struct MigrationOperationTests {
         #expect(operation.drainEffects() == [.hangUp, .cleanUp])
     }
 
-    /// Whoever follows the memory that is still to come concludes; until then the source is needed.
+    /// With post-copy, the caller reports completion once all memory has arrived.
     @Test func aLazyDestinationEndsWhenItsContainerRuns() {
         for isKnownEarly in [true, false] {
             var operation = MigrationDestinationOperation(
@@ -223,7 +222,7 @@ struct MigrationOperationTests {
         #expect(operation.drainEffects() == [.announce])
     }
 
-    /// A source that is gone, slow or refuses costs the frames and not the move.
+    /// If the source is gone, slow or refuses, buffered packets are lost but the migration succeeds.
     @Test(arguments: [false, true])
     func framesThatCannotBeHadAreNotWaitedFor(_ isSilent: Bool) {
         var operation = arrived()

@@ -1,7 +1,7 @@
 import Checkpointing
 import Testing
 
-/// CRIU's list of open files is understood, and changed only where a program could not go on otherwise.
+/// Parsing CRIU's list of open files, and patching only what would break a restore.
 struct OpenFilesTests {
     /// `files.img` of CRIU 4.2 with a periodic timer of 10 ms that had expired once and was not read yet.
     static let timer =

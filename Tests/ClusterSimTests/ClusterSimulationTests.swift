@@ -40,7 +40,7 @@ struct ClusterSimulationTests {
         #expect(total.snapshots > 0)
     }
 
-    /// A node that one leader found lost runs on under the next, whether or not that one has the entry which says so.
+    /// A node that one leader declared lost keeps running under the next, whether or not that leader has the entry.
     @Test func `What a leader decided about a node does no harm in the next reign`() {
         var options = ClusterSimulation.Options()
         options.profile = .reigns

@@ -81,7 +81,7 @@ struct ElasticReplayTests {
         #expect(cloud.busySeconds >= 0.8 * (cloud.paidSeconds - cloud.lateSeconds))
     }
 
-    /// The books are kept a second time, from the sentences alone.
+    /// The billing is recomputed from the log messages alone.
     @Test(arguments: UInt64(1)...40)
     func failingProvidersLoseNoJobAndLeaveNoMachine(seed: UInt64) throws {
         var random = SeededGenerator(seed: seed)

@@ -1,7 +1,7 @@
 import ClusterSim
 import Testing
 
-/// Across changes of leader no task or turn is lost, skipped or started twice.
+/// No task or scheduled run is lost, skipped or started twice across leader changes.
 struct FlowSimulationTests {
     private func run(_ seed: UInt64, _ profile: ClusterProfile.Name, _ bugs: ClusterBugs = []) -> ClusterRunReport {
         var options = ClusterSimulation.Options()

@@ -4,7 +4,7 @@ import FoundationEssentials
 import Queueing
 import Testing
 
-/// What a real agent answered; a question that it was not asked finds nothing.
+/// Recorded answers of a real agent; any other query finds nothing.
 private struct RecordedCluster: ClusterSource {
     var answers: [String: String] = [:]
 

@@ -1,7 +1,7 @@
 import ClusterSim
 import Testing
 
-/// What the shipped times promise; `godwit-sim leader` measures more runs.
+/// Failover with the default timeouts; `godwit-sim leader` measures more runs.
 struct LeaderStudyTests {
     private func study(
         _ measure: LeaderStudy.Measure,

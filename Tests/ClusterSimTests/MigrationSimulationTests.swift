@@ -1,7 +1,7 @@
 import ClusterSim
 import Testing
 
-/// One job moves about while everything fails: never two of it run, and in the end exactly one does.
+/// Migration under faults: a job never runs twice, and in the end runs exactly once.
 struct MigrationSimulationTests {
     private static let origin = ContinuousClock().systemEpoch
     /// The number of fixed seeds.
@@ -55,7 +55,7 @@ struct MigrationSimulationTests {
             var simulation = MigrationSimulation(
                 seed: seed,
                 mistake: mistake,
-                // Two that run are seen by the frames first, where there are any.
+                // With an address, the packet checks would detect two running containers first.
                 hasAddress: mistake.symptom != "run at once",
                 origin: Self.origin
             )
@@ -67,7 +67,7 @@ struct MigrationSimulationTests {
         Issue.record("\(mistake) was not found by \(Self.seedLimit) seeds from \(first) on")
     }
 
-    /// Whoever sends to the job's address notices no move: all arrives, once and in order, though nobody sends again.
+    /// Every packet arrives once and in order, without retransmission.
     @Test func withoutFaultsNoFrameIsLostOverAMove() {
         var (moved, frames) = (0, 0)
         for seed in 0..<Self.seeds / 3 {

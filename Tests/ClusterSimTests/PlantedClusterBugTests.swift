@@ -4,7 +4,7 @@ import Testing
 
 @testable import Raft
 
-/// The simulation finds what it is there to find: each mistake, planted alone, shows within a bounded number of seeds.
+/// The simulation detects each injected bug within a bounded number of seeds.
 struct PlantedClusterBugTests {
     /// No mistake may need more seeds than this.
     private static let seedLimit: UInt64 = 200

@@ -3,7 +3,7 @@ import Elasticity
 import MachineRules
 import Queueing
 
-/// A fleet with its line; jobs of pool 0 may run anywhere, and nothing happens unless a test says so.
+/// A fleet and its queue, in which jobs of pool 0 may run anywhere and only the test causes events.
 struct FleetFixture {
     var fleet: Fleet
     var queue = SchedulingQueue()
@@ -11,7 +11,7 @@ struct FleetFixture {
     private(set) var plan = Plan()
     private var count = 0
 
-    /// Of one vCPU unless it is changed.
+    /// A class of machines with one vCPU by default.
     static func machineClass(
         _ name: String,
         maximum: Int = 4,
@@ -48,7 +48,7 @@ struct FleetFixture {
         }
     }
 
-    /// A machine that is on from the beginning, with a job that runs so long.
+    /// Adds a machine that is on from the start, optionally with a running job.
     mutating func adopt(_ name: String, busyFor seconds: Double? = nil) {
         let machine = number(name)
         fleet.adopt(machine, now: 0)

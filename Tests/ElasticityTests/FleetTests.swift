@@ -3,7 +3,7 @@ import MachineRules
 import Queueing
 import Testing
 
-/// How machines go, fail and cost.
+/// Scale-down, failures and budgets.
 struct FleetTests {
     @Test func idleMachinesGoDownToTheMinimum() {
         var fixture = FleetFixture(FleetFixture.machineClass("a") { $0.minimum = 1 })

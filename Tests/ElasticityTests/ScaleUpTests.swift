@@ -94,8 +94,8 @@ struct ScaleUpTests {
         #expect(fixture.reconcile(at: 400) == "")
     }
 
-    /// The obvious way: second by second, each free machine takes the next job; who still waits when a new machine
-    /// would be ready gets one.
+    /// A reference model: each second, every free machine takes the next job; jobs still waiting after a boot get a
+    /// machine.
     private func oracle(free: [Int], lengths: [Int], boot: Int) -> Int {
         var (free, waiting) = (free, lengths[...])
         for second in 0...boot {

@@ -3,7 +3,7 @@ import ClusterState
 import Placement
 import Testing
 
-/// A cluster in words; seconds count from an arbitrary moment.
+/// A cluster state with shorthand for building it; times are seconds from an arbitrary origin.
 struct Bench {
     var state = ClusterState()
 

@@ -4,7 +4,7 @@ import Placement
 import Testing
 
 struct ChoiceTests {
-    // MARK: What must hold
+    // MARK: Filters
 
     @Test func everyNodeIsToldWhyNot() {
         var bench = Bench()
@@ -142,7 +142,7 @@ struct ChoiceTests {
         }
         bench.plan()
         #expect(bench.place(of: 1) == Bench.node(1))
-        // Another one is nowhere in time; it goes where it is least late, and says so.
+        // A second job is late everywhere, so it goes where it is least late.
         let choice = bench.choice {
             $0.resources.cpus = 4
             $0.objective = .cpuTime(amount: .seconds(180), frame: .seconds(60))
@@ -152,7 +152,7 @@ struct ChoiceTests {
         #expect(choice.reason.contains("none of 2 nodes can meet its deadline"))
     }
 
-    /// Mean rates say no, the schedule says yes: the short one first, then the long one.
+    /// The mean rates exceed the capacity, but running the short job first meets both deadlines.
     @Test func aTightScheduleIsFoundExactly() {
         var bench = Bench()
         bench.node(1) { $0.vcpus = 1 }
@@ -184,7 +184,7 @@ struct ChoiceTests {
         #expect(choice.meetsDeadline == true)
     }
 
-    // MARK: What is best
+    // MARK: Scoring
 
     private func nodesUsed(_ bench: Bench, _ jobs: ClosedRange<Int>) -> [NodeID: Int] {
         jobs.reduce(into: [:]) { counts, number in
@@ -241,7 +241,7 @@ struct ChoiceTests {
         bench.plan()
         #expect(nodesUsed(bench, 1...4) == [Bench.node(2): 4])
         #expect(bench.place(of: 5) == Bench.node(1))
-        // When the others are full that is no reason to leave it idle.
+        // The GPU node is used once the others are full.
         for number in 6...9 { bench.job(number) }
         bench.plan()
         #expect(nodesUsed(bench, 6...9)[Bench.node(1)] != nil)

@@ -4,25 +4,25 @@ import Foundation
 import Placement
 import Testing
 
-/// A cluster whose leader scales, with a provider and agents in virtual time; `node1` stays and takes no jobs.
+/// An autoscaling cluster with a simulated provider and agents; `node1` is permanent and takes no jobs.
 struct Cloud {
     enum Fault: CaseIterable { case refuses, fails, hangs }
 
     var bench = Bench()
     var fault: Fault?
-    /// Of jobs that name no longest run.
+    /// The run time of jobs without a time limit.
     var length = 100.0
     /// Seconds from the order until a machine joins.
     var boot = 30.0
-    /// What machines say otherwise than their class.
+    /// Changes what joining machines report, so that they can differ from their class.
     var build: (inout NodeRegistration) -> Void = { _ in }
     private(set) var now = 0.0
     /// All decisions with their moments.
     private(set) var decisions: [(time: Double, text: String)] = []
     private(set) var estimator = ""
-    /// What the last array was told of machines at its submission.
+    /// The autoscaling message from the last array's admission.
     private(set) var offer: String?
-    /// What the plan has told jobs.
+    /// The history notes that the plan has added to jobs.
     private(set) var notes: [String] = []
     /// The machines that the provider runs, with the moments at which their agents join; nil when they have.
     private(set) var running: [NodeID: Double?] = [:]
@@ -44,7 +44,7 @@ struct Cloud {
         }
     }
 
-    /// Of up to three machines of 4 vCPUs that boot in 30 s and go after 60 s, or as it was set before.
+    /// Updates a class, or creates one of up to three 4-vCPU machines with a 30 s boot and a 60 s idle timeout.
     @discardableResult
     mutating func set(_ name: String = "a", _ change: (inout ClassSettings) -> Void = { _ in }) -> String? {
         var new = ClassSettings(name: name, site: SiteID(rawValue: "north"))
@@ -66,7 +66,7 @@ struct Cloud {
         ask(.scale(verb, name: name, count: count, by: Bench.user, time: time))
     }
 
-    /// Submits a job that fills a machine for so long, or one with so much work to do within some time.
+    /// Submits a job that fills a machine, with either a time limit or CPU work and a deadline.
     @discardableResult
     mutating func submit(
         runs: Double = 100,

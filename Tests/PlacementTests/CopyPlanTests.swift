@@ -57,7 +57,7 @@ extension Bench {
         }
     }
 
-    /// A node has no room for the first checkpoint of the first job.
+    /// A node declines the first job's first checkpoint for lack of space.
     mutating func decline(by node: NodeID, at seconds: Double) {
         apply(
             .copy(
@@ -225,7 +225,7 @@ struct CopyPlanTests {
         #expect(bench.newest(1)?.wantedCopies == [])
         bench.copyPlan(suspects: [second], at: 220)
         #expect(bench.newest(1)?.wantedCopies == [first])
-        // However often it declines, the pause has an end.
+        // The backoff is capped.
         var moment = 230.0
         for _ in 0..<20 {
             bench.decline(by: first, at: moment)
@@ -234,7 +234,7 @@ struct CopyPlanTests {
             #expect(bench.newest(1)?.wantedCopies == [first])
             moment += 601
         }
-        // Who was never asked comes first, wherever it stands otherwise.
+        // A node that never declined comes first, whatever its other ranks.
         bench.node(4)
         bench.decline(by: first, at: moment)
         bench.copyPlan(at: moment + 700)
@@ -388,7 +388,7 @@ struct DrainPlanTests {
     @Test("jobs leave a drained node a few at a time, as long as another node can take them")
     func few() {
         var bench = Bench()
-        // Of before jobs could move while they run.
+        // A node from a release without live migration.
         bench.node(1) { $0.speaks = 5 }
         bench.node(2) { ($0.memory, $0.speaks) = (.gibibytes(2), 5) }
         for number in 1...4 { bench.runningJob(number, on: 1) { $0.resources.memory = .gibibytes(1) } }

@@ -43,7 +43,7 @@ extension Bench {
     }
 }
 
-/// Which jobs move where, and what is said when they cannot.
+/// The choice of migrations, and the reasons for refusing them.
 struct MigrationPlanTests {
     @Test func aWishIsANodeOrASiteOrNothing() {
         let bench = Bench.threeNodes()

@@ -3,7 +3,7 @@ import ClusterState
 import Placement
 import Testing
 
-/// A running job with an address of its own moves to where that address is to be had, and nowhere else.
+/// A job with its own address migrates only to nodes on that address's network.
 struct NetworkMigrationTests {
     private static let start = Timestamp(seconds: 1_700_000_000)
     private static let job = JobID(rawValue: "job1aaaaaaaa")

@@ -3,7 +3,7 @@ import ClusterState
 import Placement
 import Testing
 
-/// Jobs with an address of their own go where that address is to be had.
+/// Jobs with their own address are placed only on nodes that can provide it.
 struct NetworkPlacementTests {
     private static func network(_ subnet: String, _ range: String) throws -> NodeNetwork {
         NodeNetwork(subnet: try #require(IPv4Prefix(subnet)), range: try #require(IPv4Range(range)))

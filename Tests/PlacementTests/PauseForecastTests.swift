@@ -5,7 +5,7 @@ import Testing
 @testable import Placement
 
 extension Bench {
-    /// A job of node 1 that moved to node 2, and stood still for so long with so many bytes on the way.
+    /// Records a migration from node 1 to node 2 with a given downtime and size.
     fileprivate mutating func movedJob(
         _ number: Int,
         at seconds: Double,
@@ -43,7 +43,7 @@ extension Bench {
     }
 }
 
-/// What is known of a pause comes from the moves there were.
+/// Predicting downtime from earlier migrations.
 struct PauseForecastTests {
     @Test func beforeThereWasAMoveThereIsAnAssumption() {
         let pause = Bench.two.pause(of: 1, .mebibytes(200))
@@ -75,7 +75,7 @@ struct PauseForecastTests {
             last = pause.duration
         }
         #expect(last > .milliseconds(390) && last < .milliseconds(600), "\(last)")
-        // Of what is much larger than all that moved, the assumption tells more than they do.
+        // For a job far larger than all samples, the default model dominates.
         let large = bench.pause(of: 1, .gibibytes(1)).duration
         #expect(large > .seconds(5) && large < .seconds(12), "\(large)")
         bench.movedJob(13, at: 200, downtime: 2, .gibibytes(1))
@@ -94,7 +94,7 @@ struct PauseForecastTests {
         #expect(
             pause == PauseForecast.Pause(duration: .milliseconds(300), source: ", judging by the last 3 migrations,")
         )
-        // Its own move took everything along; that is not how it is done any more.
+        // The job's own migration was a full copy, but the latest ones use post-copy.
         #expect(bench.pause(of: 2, .gibibytes(2)).duration == .milliseconds(300))
         #expect(bench.pause(of: 5, .gibibytes(2)).duration == .milliseconds(700))
     }

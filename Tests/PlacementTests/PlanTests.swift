@@ -68,7 +68,7 @@ struct PlanTests {
         #expect((1...4).allSatisfy { bench.place(of: $0) == Bench.node(2) })
         #expect(bench.place(of: 5) == Bench.node(1), "a job that names the node waits there")
         #expect(bench.plan(at: 3) == [])
-        // Where nobody else can take it, a job stays rather than go round in circles.
+        // A job stays assigned if no other node can take it.
         bench.node(2) { $0.takesJobs = false }
         #expect(bench.plan(at: 4) == [])
         #expect((1...4).allSatisfy { bench.place(of: $0) == Bench.node(2) })
@@ -87,7 +87,7 @@ struct PlanTests {
         let commands = bench.plan(suspects: Set([first].compactMap { $0 }))
         #expect(commands.count == 1)
         #expect(bench.place(of: 1) == second)
-        // What runs there stays, and a node that only hesitates keeps what no other can take.
+        // Running jobs stay, and a suspect node keeps the jobs that no other can take.
         #expect(bench.plan(suspects: [Bench.node(1), Bench.node(2)]) == [])
         #expect(bench.place(of: 2) == second)
     }
@@ -204,7 +204,7 @@ struct PlanTests {
         }
     }
 
-    /// What `choose` means, in the plainest words: sums over the jobs of each node, one list, one sort.
+    /// A reference implementation of `choose`, without caches or fast paths.
     private static func obvious(_ job: PlacementCandidate, _ state: ClusterState, now: Timestamp) -> NodeID? {
         struct Option {
             var node: NodeRecord
@@ -254,7 +254,7 @@ struct PlanTests {
             options.append(option)
         }
         let keeping = options.filter(\.keeps)
-        // Which of several that cannot surely keep it is best is another question.
+        // The reference does not cover the case in which no node passes the cheap deadline test.
         guard !keeping.isEmpty else { return nil }
         let sites = Dictionary(grouping: state.nodes, by: \.site).mapValues { nodes in
             state.liveJobs.count { other in
@@ -316,8 +316,7 @@ struct PlanTests {
         #expect(compared > 10)
     }
 
-    /// Whatever happens, no node is promised more memory or devices than it has, every assignment is allowed, and plans
-    /// come to rest.
+    /// No node's memory or GPUs are ever overcommitted, every assignment is valid, and planning converges.
     @Test(arguments: seeds)
     func randomClustersComeToRest(seed: UInt64) throws {
         var source = Source(generator: SeededGenerator(seed: 1000 + seed))

@@ -15,7 +15,7 @@ extension Bench {
             criu: NodePlatform.Version(4, 2)
         )
         change(&platform)
-        // The cluster knows what that is when its nodes have said that they do.
+        // Platforms are stored only once the nodes have reported a state version that has them.
         node(number)
         node(number) { $0.platform = platform }
     }
@@ -49,7 +49,7 @@ extension Bench {
     fileprivate var views: [NodeView] { NodeView.all(of: state, suspects: [], now: Self.at(20)) }
 }
 
-/// A job's memory goes only where it can go on.
+/// A job is restored only on nodes that are compatible with its memory image.
 struct PlatformPlacementTests {
     @Test func aMoveNeverGoesToLessThanTheJobMayUse() {
         var bench = Bench.with(kind: 2)
@@ -63,7 +63,7 @@ struct PlatformPlacementTests {
         // The other way round it can.
         bench.runningJob(2, on: 2)
         #expect(bench.move(2).to == Bench.node(1))
-        // A drain says why, and stops nobody for nothing.
+        // A drain reports the obstacle, and evicts no job that could not resume.
         bench.apply(.node(.drain(node: Bench.node(1), restartsJobs: false, by: Bench.user, time: Bench.at(10))))
         #expect(MigrationPlan().commands(bench.state, now: Bench.at(20)).isEmpty)
         #expect(DrainPlan().commands(bench.state, now: Bench.at(20)).isEmpty)
@@ -168,7 +168,7 @@ struct PlatformPlacementTests {
             $0.resources.cpus = 1
             $0.objective = .cpuTime(amount: .seconds(60), frame: .seconds(600))
         }
-        // Node 2 may come back, and with it what was done.
+        // Node 2 may return with the checkpoint.
         bench.plan(at: 101)
         let waiting = bench.state.job(Bench.id(1))
         #expect(waiting?.message.contains("node1 has processors without avx512f, avx512vl, which the job") == true)
@@ -192,7 +192,7 @@ struct PlatformPlacementTests {
                 + "--from-beginning`."
         )
         #expect(bench.plan(at: 99_000).isEmpty, "the same is said once")
-        // Who owns the job may decide otherwise.
+        // The job's owner may choose to start over.
         bench.apply(
             .checkpoint(
                 .requestRestore(job: Bench.id(1), generation: .beginning, by: Bench.user, time: Bench.at(99_001))

@@ -42,7 +42,7 @@ extension Bench {
         }
     }
 
-    /// What the plan does when the trouble has lasted long enough.
+    /// The plan's steps after the grace period.
     fileprivate func rescue(suspects: Set<NodeID> = [], at seconds: Double = 100) -> [RescuePlan.Step] {
         var plan = RescuePlan()
         _ = plan.steps(state, suspects: suspects, now: Self.at(seconds))
@@ -129,7 +129,7 @@ struct RescuePlanTests {
         tight.dueJob(2, on: 1, work: 1194, within: 400)
         #expect(tight.rescue(at: 95).isEmpty)
         #expect(!tight.rescue(at: 90).isEmpty)
-        // And nobody goes to a node that hardly answers, or from one that must not be asked.
+        // Suspect nodes are excluded.
         #expect(tight.rescue(suspects: [Bench.node(2)], at: 90).isEmpty)
     }
 

@@ -27,7 +27,7 @@ struct ScalingPlanTests {
         for name in names { cloud.join(NodeID(rawValue: name)) }
     }
 
-    // MARK: What a waiting job is told
+    // MARK: Wait reasons
 
     @Test mutating func aJobIsToldWhichClassItWaitsFor() {
         cloud.fault = .hangs
@@ -206,7 +206,7 @@ struct ScalingPlanTests {
         #expect(spent?.day == 0 && (3.9...4.3).contains(spent?.month ?? 0))
     }
 
-    // MARK: Going
+    // MARK: Stopping machines
 
     @Test mutating func theOnlyCheckpointKeepsAMachine() {
         let job = cloud.submit(runs: 1000)
@@ -380,7 +380,7 @@ struct ScalingPlanTests {
         cloud.run(20, "a-1 booting")
     }
 
-    // MARK: Anything
+    // MARK: Random faults
 
     @Test(arguments: 1...12 as ClosedRange<UInt64>) mutating func nothingIsLeftWhateverFails(seed: UInt64) throws {
         var random = SeededGenerator(seed: seed)

@@ -34,7 +34,7 @@ extension Bench {
         apply(.share(.setAccountShare(account, by: Self.user, time: Self.at(0))))
     }
 
-    /// Plans, and compares the beginnings of what the jobs say.
+    /// Plans, and compares the beginnings of the jobs' messages.
     fileprivate mutating func expect(
         at seconds: Double = 1,
         _ heads: String...,

@@ -32,7 +32,7 @@ struct SitePlanTests {
         .site(.setSite(SiteChange(site: south, partitionTimeout: .seconds(seconds), by: Bench.user, time: Bench.start)))
     }
 
-    /// These nodes ask, and the leader looks; gives what jobs are told.
+    /// Renews these nodes' leases, runs the plan, and returns the notes for jobs.
     @discardableResult
     private mutating func hear(_ nodes: Int..., at seconds: Double = 1) -> [String] {
         let moment = origin + .seconds(seconds)
@@ -41,7 +41,7 @@ struct SitePlanTests {
             .flatMap { bench.apply($0)?.decisions ?? [] }.map(\.decision.sentence)
     }
 
-    /// What node 2 keeps to, and what the leader supposes.
+    /// The timeout that node 2 applies, and the one that the leader assumes.
     private var times: [Double] {
         let state = bench.state
         return [state.timeout(keptBy: Bench.node(2), member: 2, at: south), state.timeout(supposedOf: state.nodes[1])]

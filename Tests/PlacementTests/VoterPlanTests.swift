@@ -36,7 +36,7 @@ extension [VoterMember] {
         for index in indices where self[index].member == number { body(&self[index]) }
     }
 
-    /// Follows the advice until there is none; the steps.
+    /// Applies the advised steps until there are none, and returns them.
     fileprivate mutating func settle(leader: UInt64 = 1, plan: VoterPlan = VoterPlan()) -> [VoterStep] {
         var steps: [VoterStep] = []
         while let step = plan.next(self, leader: leader).step, steps.count < 200 {
@@ -48,7 +48,7 @@ extension [VoterMember] {
 }
 
 struct VoterPlanTests {
-    /// With two voters the one that leaves is half of the quorum that lets it go.
+    /// With two voters, the departing one is needed for the quorum that demotes it.
     @Test func oneOfTwoThatLeavesKeepsItsVoteUntilItIsTaken() {
         var members = [member(1, isVoter: true), member(2, .left, isVoter: true), member(3, .live(.seconds(5)))]
         #expect(VoterPlan().next(members, leader: 1).step == nil)
@@ -95,7 +95,7 @@ struct VoterPlanTests {
         members.append(member(6, isVoter: true))
         members.change(6) { $0.mayVote = false }
         #expect(members.settle() == [.demote([4, 6])])
-        // Of two that are not wanted the one that does not answer goes first.
+        // Of two surplus voters, the silent one is demoted first.
         members = (1...3).map { member($0, isVoter: true) }
         members.change(2) { $0.mayVote = false }
         #expect(VoterPlan().next(members, leader: 1).step == .demote([2, 3]))
@@ -127,7 +127,7 @@ struct VoterPlanTests {
                 == "Node node3 does not vote any more: it has not answered for 5 min."
         )
         #expect(members.settle() == [.demote([3]), .promote([6])])
-        // It comes back: it may listen.
+        // The member returns as a learner.
         members.change(3) { $0.health = .live(.seconds(1000)) }
         #expect(members.settle() == [])
     }
@@ -142,7 +142,7 @@ struct VoterPlanTests {
         #expect(members.settle() == [.demote([3]), .promote([6])])
         members.change(6) { $0.health = .revoked }
         #expect(members.settle() == [.demote([6]), .demote([5])])
-        // As long as it answers, its vote counts for taking it away.
+        // While the member responds, its vote counts towards its own demotion.
         var pair = [member(1, isVoter: true), member(2, isVoter: true)]
         pair.change(2) { ($0.health, $0.isAnswering) = (.revoked, true) }
         #expect(pair.settle() == [.demote([2])])
@@ -150,7 +150,7 @@ struct VoterPlanTests {
         oneDead.change(2) { ($0.health, $0.isAnswering) = (.revoked, true) }
         oneDead.change(3) { $0.health = .silent(.seconds(3)) }
         #expect(VoterPlan().next(oneDead, leader: 1).step == nil)
-        // Not where the others could not decide without it: then only they can.
+        // Nothing is advised if the other voters have no quorum without it.
         var two = [member(1, isVoter: true), member(2, isVoter: true), member(3)]
         two.change(2) { $0.health = .revoked }
         two.change(3) { $0.health = .revoked }
@@ -230,7 +230,7 @@ struct VoterPlanTests {
 
         mutating func below(_ bound: Int) -> Int { Int(generator.next() % UInt64(bound)) }
 
-        /// Time passes, and something may happen to somebody.
+        /// Advances time, and possibly changes a member's health.
         mutating func happen(after seconds: Int) {
             for index in members.indices {
                 switch members[index].health {
@@ -311,7 +311,7 @@ struct VoterPlanTests {
         }
         #expect(steps > 0)
 
-        // Calm: everybody is there for long.
+        // End the faults: all members have been live for a long time.
         for index in history.members.indices {
             if history.members[index].health != .left { history.members[index].health = .live(.seconds(10_000)) }
             history.members[index].isCaughtUp = true

@@ -46,7 +46,7 @@ struct WaitingReasonTests {
         bench.job(15, at: 3) { $0.resources.memory = .gibibytes(8) }
         let first = "Waits for memory: it needs 8 GiB; node1 has the most free, 1 GiB of 8 GiB."
         #expect(Self.messages(bench.plan(at: 3)) == [first])
-        // Others end one after the other, and a node that hesitates has no more room than before.
+        // Other jobs end one by one, and a suspect node has no more capacity than before.
         let places = (1...14).map { bench.place(of: $0) }
         for node in [Bench.node(1), Bench.node(2)] {
             for number in (1...14).filter({ places[$0 - 1] == node }).prefix(3) {
@@ -65,7 +65,7 @@ struct WaitingReasonTests {
                 #expect(bench.plan(suspects: [Bench.node(1)], at: 4) == [])
             }
         }
-        // A node that says it in its own words gets no answer.
+        // The leader does not overwrite a reason that the node reported.
         let own = "Waits for memory: it asks for 8 GiB, and 4 GiB of 8 GiB are promised to other jobs."
         let cause = Reason(.insufficientMemory, numbers: ["neededBytes": 0x1p33])
         bench.apply(.job(.waiting(job: Bench.id(15), reason: own, time: Bench.at(5), cause: cause)))

@@ -77,7 +77,7 @@ struct FluidScheduleTests {
             #expect(latest.isFeasible == (flow >= total - 1e-7), "\(demands) on \(capacity): \(flow) of \(total)")
             #expect(abs(latest.excess - (total - flow)) < 1e-6, "\(demands) on \(capacity)")
             guard latest.isFeasible else { continue }
-            // The least that must be done before the first deadline: with less capacity there, something has no room.
+            // With less than the minimum rates before the first deadline, the schedule must be infeasible.
             let least = latest.rates.reduce(0, +)
             #expect(MaximumFlow.placed(demands, capacity: capacity, first: least) >= total - 1e-6)
             if least > 0.01 {

@@ -3,7 +3,7 @@ import Testing
 
 @testable import Queueing
 
-/// What a pass means, in the plainest words: one list, sums over everything, every moment tried.
+/// A reference implementation of a scheduling pass, with one list, no indices and a search over all times.
 private struct Oracle {
     struct Hold {
         var id: JobID?
@@ -31,7 +31,7 @@ private struct Oracle {
         )
     }
 
-    /// On a node, or without one in the quota.
+    /// Whether a job fits on a node, or in its quota if `node` is nil.
     func fits(_ job: QueueEntry, on node: Int?, at start: Double) -> Bool {
         let others = holds.filter {
             (node == nil ? $0.account == job.account : $0.node == node) && !($0.isDistant && job.isPreemptible)

@@ -6,7 +6,7 @@ import Testing
 
 /// One service on simulated nodes and proxies, with the real state machine, scheduler, scaler and rollout.
 ///
-/// Every tick checks the promises of a rollout, so a test only has to drive it.
+/// Every tick checks the rollout's invariants, so a test only has to drive it.
 struct ServiceWorld {
     /// What the program of a version does.
     enum Program: String, CaseIterable { case good, crashes, neverReady, failsRequests }
