@@ -19,7 +19,7 @@ import Testing
 /// `StoredSchema.txt` lists every stored key and case. With `GODWIT_RECORD=1` new lines are added to it; lines are
 /// removed only by hand.
 struct StoredSchemaTests {
-    /// The types that one release writes and another reads. All that they contain is found by the explorer.
+    /// The types that one release writes and another reads; the explorer finds the types inside them.
     private let roots: KeyValuePairs<String, any Decodable.Type> = [
         // The replicated state. Shared types come first, to give them short paths.
         "reason": Reason.self,

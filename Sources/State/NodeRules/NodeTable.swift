@@ -230,6 +230,7 @@ extension NodeTable {
 
     /// Records the labels that administrators gave a node, and of its queues, and returns whether anything changed.
     package mutating func bind(_ node: NodeID, labels: [Label], queues: [QueueID], rank: Int?) -> Bool {
+        // A node that is unknown or has left needs no update.
         let isChanged = try? change(node) {
             $0.machineRank = rank
             $0.givenLabels = labels.isEmpty ? nil : labels

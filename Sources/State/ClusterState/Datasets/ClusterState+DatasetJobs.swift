@@ -25,6 +25,7 @@ extension ClusterState {
     mutating func reconcileDatasets(after command: Command, creating new: [Dataset], into acceptance: inout Acceptance)
     {
         guard !datasets.all.isEmpty || !new.isEmpty, let time = command.time else { return }
+        // `admitDatasets` has already tried these on a copy of the state.
         for dataset in new where (try? datasets.create(dataset)) != nil {
             log([DatasetEvent(created: dataset)], by: dataset.owner, at: time)
         }
