@@ -11,16 +11,16 @@ struct CopyTransferTests {
     @Test("what comes from one holder is continued from the next")
     func continued() {
         var transfer = CopyTransfer(sources: [Self.a, Self.b], now: Self.start)
-        #expect(transfer.drainEffects() == [.ask(Self.a, offset: 0, number: 1)])
+        #expect(transfer.drainEffects() == [.request(Self.a, offset: 0, number: 1)])
         transfer.receive(.begun(dataLength: 100, number: 1), now: Self.at(1))
         transfer.receive(.received(byteCount: 60, number: 1), now: Self.at(2))
         transfer.receive(.failed(reason: "the line is gone", number: 1), now: Self.at(3))
-        #expect(transfer.drainEffects() == [.ask(Self.b, offset: 60, number: 2)])
+        #expect(transfer.drainEffects() == [.request(Self.b, offset: 60, number: 2)])
         // Late events from the first source are ignored.
         transfer.receive(.received(byteCount: 40, number: 1), now: Self.at(3))
         transfer.receive(.begun(dataLength: 100, number: 2), now: Self.at(4))
         transfer.receive(.received(byteCount: 40, number: 2), now: Self.at(5))
-        #expect(transfer.drainEffects() == [.hangUp, .store])
+        #expect(transfer.drainEffects() == [.cancelRequest, .store])
         transfer.receive(.stored, now: Self.at(6))
         #expect(transfer.drainEffects() == [.finished(.held(from: [Self.a, Self.b]))])
         #expect(transfer.isFinished && transfer.deadline == nil)
@@ -29,47 +29,47 @@ struct CopyTransferTests {
     @Test("what came while the checkpoint was written is continued")
     func early() {
         var transfer = CopyTransfer(sources: [Self.a, Self.b], early: (Self.b, 40), now: Self.start)
-        #expect(transfer.drainEffects() == [.ask(Self.b, offset: 40, number: 1)])
+        #expect(transfer.drainEffects() == [.request(Self.b, offset: 40, number: 1)])
         transfer.receive(.begun(dataLength: 100, number: 1), now: Self.at(1))
         transfer.receive(.received(byteCount: 60, number: 1), now: Self.at(2))
-        #expect(transfer.drainEffects() == [.hangUp, .store])
+        #expect(transfer.drainEffects() == [.cancelRequest, .store])
         transfer.receive(.stored, now: Self.at(3))
         #expect(transfer.drainEffects() == [.finished(.held(from: [Self.b]))])
 
         var whole = CopyTransfer(sources: [Self.a], early: (Self.a, 100), now: Self.start)
         _ = whole.drainEffects()
         whole.receive(.begun(dataLength: 100, number: 1), now: Self.at(1))
-        #expect(whole.drainEffects() == [.hangUp, .store])
+        #expect(whole.drainEffects() == [.cancelRequest, .store])
         var foreign = CopyTransfer(sources: [Self.a], early: (Self.b, 100), now: Self.start)
-        #expect(foreign.drainEffects() == [.ask(Self.a, offset: 0, number: 1)], "of a node that does not have it")
+        #expect(foreign.drainEffects() == [.request(Self.a, offset: 0, number: 1)], "of a node that does not have it")
     }
 
     @Test("early data that is of no use, or does not open, is fetched again before anyone is blamed")
     func badEarly() {
         var transfer = CopyTransfer(sources: [Self.a], early: (Self.a, 40), now: Self.start)
         _ = transfer.drainEffects()
-        transfer.receive(.earlyIsOfNoUse(number: 1), now: Self.at(1))
-        #expect(transfer.drainEffects() == [.hangUp, .discard, .ask(Self.a, offset: 0, number: 2)])
+        transfer.receive(.prefixUnusable(number: 1), now: Self.at(1))
+        #expect(transfer.drainEffects() == [.cancelRequest, .discard, .request(Self.a, offset: 0, number: 2)])
 
         var damaged = CopyTransfer(sources: [Self.a], early: (Self.a, 40), now: Self.start)
         damaged.receive(.begun(dataLength: 40, number: 1), now: Self.at(1))
         _ = damaged.drainEffects()
         damaged.receive(.rejected(reason: "region 1"), now: Self.at(2))
-        #expect(damaged.drainEffects() == [.discard, .ask(Self.a, offset: 0, number: 2)])
+        #expect(damaged.drainEffects() == [.discard, .request(Self.a, offset: 0, number: 2)])
         damaged.receive(.begun(dataLength: 40, number: 2), now: Self.at(3))
         damaged.receive(.received(byteCount: 40, number: 2), now: Self.at(3))
         damaged.receive(.rejected(reason: "region 1"), now: Self.at(4))
-        #expect(damaged.drainEffects().contains(.blame(Self.a, reason: "region 1")))
+        #expect(damaged.drainEffects().contains(.reportCorrupt(Self.a, reason: "region 1")))
     }
 
     @Test("a holder with another index is blamed, and the next is asked from the beginning")
     func wrongIndex() {
         var transfer = CopyTransfer(sources: [Self.a, Self.b], now: Self.start)
-        transfer.receive(.isWrong(reason: "another index", number: 1), now: Self.at(1))
+        transfer.receive(.corrupt(reason: "another index", number: 1), now: Self.at(1))
         #expect(
             transfer.drainEffects() == [
-                .ask(Self.a, offset: 0, number: 1), .hangUp, .blame(Self.a, reason: "another index"), .discard,
-                .ask(Self.b, offset: 0, number: 2),
+                .request(Self.a, offset: 0, number: 1), .cancelRequest, .reportCorrupt(Self.a, reason: "another index"), .discard,
+                .request(Self.b, offset: 0, number: 2),
             ]
         )
     }
@@ -84,12 +84,12 @@ struct CopyTransferTests {
         transfer.receive(.received(byteCount: 5, number: 2), now: Self.at(1))
         transfer.receive(.rejected(reason: "region 1"), now: Self.at(2))
         let effects = transfer.drainEffects()
-        #expect(!effects.contains { if case .blame = $0 { true } else { false } })
-        #expect(effects.suffix(2) == [.discard, .ask(Self.b, offset: 0, number: 3)])
+        #expect(!effects.contains { if case .reportCorrupt = $0 { true } else { false } })
+        #expect(effects.suffix(2) == [.discard, .request(Self.b, offset: 0, number: 3)])
         transfer.receive(.begun(dataLength: 10, number: 3), now: Self.at(3))
         transfer.receive(.received(byteCount: 10, number: 3), now: Self.at(3))
         transfer.receive(.rejected(reason: "region 1"), now: Self.at(4))
-        #expect(transfer.drainEffects().contains(.blame(Self.b, reason: "region 1")))
+        #expect(transfer.drainEffects().contains(.reportCorrupt(Self.b, reason: "region 1")))
     }
 
     @Test("a silent holder is given up after its limit; the same one is asked again after a pause")
@@ -99,20 +99,20 @@ struct CopyTransferTests {
         transfer.tick(now: Self.at(29))
         #expect(transfer.drainEffects().isEmpty)
         transfer.tick(now: Self.at(30))
-        #expect(transfer.drainEffects() == [.hangUp])
+        #expect(transfer.drainEffects() == [.cancelRequest])
         #expect(transfer.deadline == Self.at(31))
         transfer.tick(now: Self.at(31))
-        #expect(transfer.drainEffects() == [.ask(Self.a, offset: 0, number: 2)])
+        #expect(transfer.drainEffects() == [.request(Self.a, offset: 0, number: 2)])
     }
 
     @Test("no room here ends it at once, and nothing stays")
     func noRoom() {
         var transfer = CopyTransfer(sources: [Self.a, Self.b], now: Self.start)
         _ = transfer.drainEffects()
-        transfer.receive(.noRoom(reason: "2 GiB needed"), now: Self.at(1))
+        transfer.receive(.noSpace(reason: "2 GiB needed"), now: Self.at(1))
         #expect(
             transfer.drainEffects() == [
-                .hangUp, .discard, .finished(.failed(.declined(reason: "2 GiB needed"))),
+                .cancelRequest, .discard, .finished(.failed(.declined(reason: "2 GiB needed"))),
             ]
         )
     }
@@ -122,7 +122,7 @@ struct CopyTransferTests {
         var transfer = CopyTransfer(sources: [], now: Self.start)
         #expect(
             transfer.drainEffects() == [
-                .hangUp, .discard, .finished(.failed(.unreachable(reason: "no active node has it"))),
+                .cancelRequest, .discard, .finished(.failed(.unreachable(reason: "no active node has it"))),
             ]
         )
     }
@@ -147,11 +147,11 @@ struct CopyTransferTests {
             now += .milliseconds(100)
             for effect in transfer.drainEffects() {
                 switch effect {
-                case .ask(let node, let offset, let number):
+                case .request(let node, let offset, let number):
                     #expect(offset == pieces.reduce(0) { $0 + $1.bytes })
                     asked = names.firstIndex(of: node).map { ($0, number) }
                     transfer.receive(.begun(dataLength: length, number: number), now: now)
-                case .hangUp: asked = nil
+                case .cancelRequest: asked = nil
                 case .discard: pieces = []
                 case .store:
                     #expect(pieces.reduce(0) { $0 + $1.bytes } == length)
@@ -159,7 +159,7 @@ struct CopyTransferTests {
                         pieces.contains(where: \.isBad) ? .rejected(reason: "a region") : .stored,
                         now: now
                     )
-                case .blame(let node, _):
+                case .reportCorrupt(let node, _):
                     blamed.insert(node)
                     #expect(names.firstIndex(of: node).map { isBad[$0] } == true, "a good holder is blamed")
                 case .finished(let end): outcome = end

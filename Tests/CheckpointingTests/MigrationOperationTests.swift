@@ -67,7 +67,7 @@ struct MigrationOperationTests {
         let rest = tell(&operation, step > 0 ? [.thawed] : [])
         #expect((effects + rest).contains { if case .giveUp = $0 { true } else { false } })
         operation.receive(.isOurs(reason: "given up"), now: Self.start)
-        #expect(operation.isFinished && !operation.holdsStill)
+        #expect(operation.isFinished && !operation.keepsFrozen)
     }
 
     @Test func onceTheHandOverIsProposedOnlyTheStateThaws() {
@@ -81,11 +81,11 @@ struct MigrationOperationTests {
             operation.receive(.cancelled(reason: "the agent stops"), now: Self.start)
             operation.receive(.failed(during: .handingOver, reason: "no answer"), now: Self.start)
             operation.tick(now: Self.start + .seconds(10_000))
-            #expect(!operation.drainEffects().contains(.thaw) && operation.holdsStill)
+            #expect(!operation.drainEffects().contains(.thaw) && operation.keepsFrozen)
             operation.receive(.handedOver, now: Self.start)
             operation.tick(now: Self.start + .seconds(20_000))
             operation.receive(.cancelled(reason: "the agent stops"), now: Self.start)
-            #expect(!operation.drainEffects().contains(.thaw) && operation.holdsStill)
+            #expect(!operation.drainEffects().contains(.thaw) && operation.keepsFrozen)
             operation.receive(.isOurs(reason: "the destination failed"), now: Self.start)
             #expect(operation.drainEffects() == [.stopServing, .restoreQuota, .thaw])
             operation.receive(.thawed, now: Self.start)

@@ -14,11 +14,11 @@ struct FlowSimulationTests {
     func `All work is done once`(profile: ClusterProfile.Name) {
         let reports = (0..<2).map { run($0, profile) }
         #expect(reports.flatMap(\.violations) == [])
-        #expect(reports.contains { $0.statistics.reigns > 1 && $0.statistics.containers >= 15 })
+        #expect(reports.contains { $0.statistics.terms > 1 && $0.statistics.containers >= 15 })
     }
 
     @Test(arguments: [
-        (ClusterBugs.countsTurnsFromReign, "skipped"), (.beginsArraysAnew, "started twice"),
+        (ClusterBugs.countsRunsFromElection, "skipped"), (.beginsArraysAnew, "started twice"),
         (.takesBegunTasksForDone, "lost"),
     ])
     func `Each planted mistake is found`(bug: ClusterBugs, finding: String) {

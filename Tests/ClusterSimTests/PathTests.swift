@@ -40,12 +40,12 @@ struct PathTests {
         var expected = (path: [0, 1, 2], outage: 250, words: "")
         switch fault {
         case "death": (world.dead, expected) = ([2], ([0, 3], 250, "The direct link"))
-        case "one way": (world.lines[0][2], expected.words) = (nil, "outgoing at site s0 and incoming at site s1")
+        case "one way": (world.links[0][2], expected.words) = (nil, "outgoing at site s0 and incoming at site s1")
         case "loss":
-            world.lines[2][0]?.loss = 0.2
+            world.links[2][0]?.loss = 0.2
             (expected.outage, expected.words) = (0, "from g2 (site s1) to g0 (site s0) loses")
         case "data":
-            world.lines[0][2]?.carriesData = false
+            world.links[0][2]?.carriesData = false
             (expected.outage, expected.words) = (1600, "has dropped packets")
         default:
             world.drain(2, true)

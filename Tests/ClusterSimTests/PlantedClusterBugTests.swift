@@ -88,7 +88,7 @@ struct PlantedClusterBugTests {
         ),
         Planted(
             description: "authority counted from the answer",
-            bugs: .countsAuthorityFromAnswer,
+            bugs: .countsLeaseFromAnswer,
             profile: .pauses,
             finding: "two at once"
         ),
@@ -107,7 +107,7 @@ struct PlantedClusterBugTests {
         ),
         Planted(
             description: "silence counted from before the reign",
-            bugs: .keepsLivenessOverReigns,
+            bugs: .keepsLivenessOverTerms,
             profile: .elections,
             firstSeed: 9,
             finding: "two at once"
@@ -161,7 +161,7 @@ struct PlantedClusterBugTests {
             finding: "two at once"
         ),
         Planted(description: "lowered at once", bugs: .lowersAtOnce, profile: .sites, finding: "two at once"),
-        Planted(description: "long promise kept", bugs: .keepsLongPromise, profile: .sites, finding: "two at once"),
+        Planted(description: "long promise kept", bugs: .keepsLongLease, profile: .sites, finding: "two at once"),
         Planted(description: "votes twice in a term", raft: .votesTwice, profile: .elections, firstSeed: 114),
         Planted(description: "keeps conflicting entries", raft: .keepsConflicts, profile: .partitions),
         Planted(description: "commits what it has not compared", raft: .commitsUnmatched, profile: .partitions),

@@ -140,7 +140,7 @@ struct SharesTests {
             try await control.submit("bo", "name: many, array: 2, \(objective)")
             for (name, hasNoPromise) in [("one", false), ("many[1]", true)] {
                 let record = try await control.bench.replica.state.resolve(name)
-                #expect(await control.bench.controller.view(record, in: ClusterState()).hasNoPromise == hasNoPromise)
+                #expect(await control.bench.controller.view(record, in: ClusterState()).isUnadmitted == hasNoPromise)
             }
         }
     }

@@ -162,7 +162,7 @@ extension QoSControllerTests {
     func keepsPromisesFirst() {
         var controller = QoSController()
         var jobs = [job("first", cpuTime(60, within: 40)), job("second", cpuTime(70, within: 50))]
-        jobs[1].hasNoPromise = true
+        jobs[1].isUnadmitted = true
         for second in 0..<15 {
             let allocations = controller.decide(jobs: jobs, capacity: 2, now: start + .seconds(second))
             for index in jobs.indices {

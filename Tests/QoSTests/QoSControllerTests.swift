@@ -79,7 +79,7 @@ struct QoSControllerTests {
     @Test("Shares of the published rule leave an admitted deadline what it needs", arguments: [false, true])
     func paperBesideAPromise(hasNoPromise: Bool) {
         var (controller, due) = (QoSController(), job("due", cpuTime(150, within: 100)))
-        due.hasNoPromise = hasNoPromise
+        due.isUnadmitted = hasNoPromise
         let others = (1...4).map {
             var paper = job("paper-\($0)", cpuTime(1, within: 1000))
             paper.policy = .paper

@@ -18,15 +18,15 @@ package enum CopyTransferEffect: Sendable, Equatable {
     /// Request the index, and the data from `offset` on.
     ///
     /// The answers `begun`, `received`, `ended` and `failed` carry the same request number.
-    case ask(NodeID, offset: UInt64, number: Int)
+    case request(NodeID, offset: UInt64, number: Int)
     /// Cancel the current request.
-    case hangUp
+    case cancelRequest
     /// Discard the data received so far.
     case discard
     /// Verify every region, then flush the copy and move it into place; answered by `stored` or `rejected`.
     case store
     /// Report to the catalog that this node's copy is corrupt.
-    case blame(NodeID, reason: String)
+    case reportCorrupt(NodeID, reason: String)
     /// The final effect, which reports the outcome.
     case finished(CopyTransferOutcome)
 }
@@ -70,16 +70,16 @@ package enum CopyTransferEvent: Sendable, Equatable {
     /// The source is unreachable or broke off; the data so far remains usable.
     case failed(reason: String, number: Int)
     /// The source sent something that does not match the catalog.
-    case isWrong(reason: String, number: Int)
+    case corrupt(reason: String, number: Int)
     /// The local disk is full or cannot be written.
-    case noRoom(reason: String)
+    case noSpace(reason: String)
     case stored
     /// A region failed verification.
     case rejected(reason: String)
     /// A region failed verification and may lie in reused local data, so everything must be fetched.
-    case sharedIsWrong
+    case reusedDataCorrupt
     /// The data that was streamed before the index does not match it, so everything must be fetched.
-    case earlyIsOfNoUse(number: Int)
+    case prefixUnusable(number: Int)
     /// The copy is no longer needed.
     case cancelled
 }
@@ -93,7 +93,7 @@ package enum CopyTransferEvent: Sendable, Equatable {
 /// transfer restarts with one source at a time, so that only a corrupt source is blamed.
 package struct CopyTransfer: Sendable {
     private enum State: Sendable, Equatable {
-        case asking(source: Int)
+        case requesting(source: Int)
         case receiving(source: Int, length: UInt64)
         case pausing
         case storing
@@ -117,7 +117,7 @@ package struct CopyTransfer: Sendable {
     private var next = 0
     private var number = 0
     private var damage: String?
-    private var trouble = "no active node has it"
+    private var lastError = "no active node has it"
     private var effects: [CopyTransferEffect] = []
 
     /// Starts a transfer from a list of distinct sources.
@@ -139,7 +139,7 @@ package struct CopyTransfer: Sendable {
             next = source
             hasEarly = true
         }
-        ask(now: now)
+        request(now: now)
     }
 
     /// Whether the operation has reached a final state.
@@ -156,8 +156,8 @@ package struct CopyTransfer: Sendable {
         guard !isFinished else { return }
         switch (state, event) {
         case (_, .cancelled): finish(.failed(.cancelled))
-        case (_, .noRoom(let reason)): finish(.failed(.declined(reason: reason)))
-        case (.asking(let source), .begun(let length, self.number)):
+        case (_, .noSpace(let reason)): finish(.failed(.declined(reason: reason)))
+        case (.requesting(let source), .begun(let length, self.number)):
             state = .receiving(source: source, length: length)
             deadline = now + limits.stall
             if offset == length { storeAll(now: now) }
@@ -168,23 +168,23 @@ package struct CopyTransfer: Sendable {
             if offset >= length { storeAll(now: now) }
         case (.receiving(let source, _), .ended(self.number)):
             // The source's data file is shorter than the index says.
-            sourceIsWrong(source, "it ends at byte \(offset) of its data", now: now)
-        case (.asking(let source), .ended(self.number)): sourceIsWrong(source, "it sent no index", now: now)
-        case (.asking(let source), .failed(let reason, self.number)),
+            sourceIsCorrupt(source, "it ends at byte \(offset) of its data", now: now)
+        case (.requesting(let source), .ended(self.number)): sourceIsCorrupt(source, "it sent no index", now: now)
+        case (.requesting(let source), .failed(let reason, self.number)),
             (.receiving(let source, _), .failed(let reason, self.number)):
             sourceFailed(source, reason, now: now)
-        case (.asking(let source), .isWrong(let reason, self.number)),
-            (.receiving(let source, _), .isWrong(let reason, self.number)):
-            sourceIsWrong(source, reason, now: now)
+        case (.requesting(let source), .corrupt(let reason, self.number)),
+            (.receiving(let source, _), .corrupt(let reason, self.number)):
+            sourceIsCorrupt(source, reason, now: now)
         case (.storing, .stored): finish(.held(from: contributors.map { sources[$0] }))
         case (.storing, .rejected(let reason)): rejected(reason, now: now)
-        case (.storing, .sharedIsWrong):
+        case (.storing, .reusedDataCorrupt):
             startAgain()
-            ask(now: now)
-        case (.asking, .earlyIsOfNoUse(self.number)):
-            effects.append(.hangUp)
+            request(now: now)
+        case (.requesting, .prefixUnusable(self.number)):
+            effects.append(.cancelRequest)
             startAgain()
-            ask(now: now)
+            request(now: now)
         default: break
         }
     }
@@ -193,10 +193,10 @@ package struct CopyTransfer: Sendable {
     package mutating func tick(now: ContinuousClock.Instant) {
         guard let deadline, now >= deadline else { return }
         switch state {
-        case .asking(let source), .receiving(let source, _):
-            effects.append(.hangUp)
+        case .requesting(let source), .receiving(let source, _):
+            effects.append(.cancelRequest)
             sourceFailed(source, "node \(sources[source]) sent nothing for \(limits.stall.text)", now: now)
-        case .pausing: ask(now: now)
+        case .pausing: request(now: now)
         case .storing: finish(.failed(.declined(reason: "writing the copy took longer than \(limits.store.text)")))
         case .finished: self.deadline = nil
         }
@@ -205,34 +205,34 @@ package struct CopyTransfer: Sendable {
     private mutating func storeAll(now: ContinuousClock.Instant) {
         state = .storing
         deadline = now + limits.store
-        effects += [.hangUp, .store]
+        effects += [.cancelRequest, .store]
     }
 
     private mutating func rejected(_ reason: String, now: ContinuousClock.Instant) {
         // A streamed prefix may differ from the source's final data, so fetch that before blaming the source.
         if !hasEarly, contributors.count == 1, let only = contributors.first {
-            return sourceIsWrong(only, reason, now: now)
+            return sourceIsCorrupt(only, reason, now: now)
         }
         if contributors.count > 1 { isSingle = true }
         startAgain()
-        ask(now: now)
+        request(now: now)
     }
 
     private mutating func sourceFailed(_ source: Int, _ reason: String, now: ContinuousClock.Instant) {
-        trouble = reason
+        lastError = reason
         failures[source] += 1
         next = source + 1
         if isSingle, offset > 0 { startAgain() }
         pause(now: now)
     }
 
-    private mutating func sourceIsWrong(_ source: Int, _ reason: String, now: ContinuousClock.Instant) {
+    private mutating func sourceIsCorrupt(_ source: Int, _ reason: String, now: ContinuousClock.Instant) {
         isExcluded[source] = true
         damage = "the copy on node \(sources[source]): \(reason)"
-        effects += [.hangUp, .blame(sources[source], reason: reason)]
+        effects += [.cancelRequest, .reportCorrupt(sources[source], reason: reason)]
         startAgain()
         next = source + 1
-        ask(now: now)
+        request(now: now)
     }
 
     private mutating func startAgain() {
@@ -244,7 +244,7 @@ package struct CopyTransfer: Sendable {
 
     private mutating func pause(now: ContinuousClock.Instant) {
         // Try a fresh source at once, and one that has failed only after a delay.
-        if let source = candidate(), failures[source] == 0 { return ask(now: now) }
+        if let source = candidate(), failures[source] == 0 { return request(now: now) }
         state = .pausing
         deadline = now + limits.pause
     }
@@ -256,21 +256,21 @@ package struct CopyTransfer: Sendable {
         }.min { failures[$0] < failures[$1] }
     }
 
-    private mutating func ask(now: ContinuousClock.Instant) {
+    private mutating func request(now: ContinuousClock.Instant) {
         guard let source = candidate() else {
-            let isEachWrong = !sources.isEmpty && isExcluded.allSatisfy { $0 }
-            return finish(.failed(isEachWrong ? .damaged(reason: damage ?? trouble) : .unreachable(reason: trouble)))
+            let areAllCorrupt = !sources.isEmpty && isExcluded.allSatisfy { $0 }
+            return finish(.failed(areAllCorrupt ? .damaged(reason: damage ?? lastError) : .unreachable(reason: lastError)))
         }
         number += 1
-        state = .asking(source: source)
+        state = .requesting(source: source)
         deadline = now + limits.stall
-        effects.append(.ask(sources[source], offset: offset, number: number))
+        effects.append(.request(sources[source], offset: offset, number: number))
     }
 
     private mutating func finish(_ outcome: CopyTransferOutcome) {
         state = .finished
         deadline = nil
-        if case .failed = outcome { effects += [.hangUp, .discard] }
+        if case .failed = outcome { effects += [.cancelRequest, .discard] }
         effects.append(.finished(outcome))
     }
 }

@@ -69,7 +69,7 @@ extension ImageIndex {
         writer.reserve(128 + files.reduce(0) { $0 + 64 + $1.regions.count * (hasHashes ? 79 : 47) })
         writer.append(Self.magic)
         let hasSources = !sources.isEmpty
-        writer.append(UInt16(isIntertwined ? 3 : hasSources ? 2 : 1))
+        writer.append(UInt16(needsVersion3 ? 3 : hasSources ? 2 : 1))
         writer.append(
             (hasHashes ? Self.hashesFlag : 0) | (isSealed ? Self.sealedFlag : 0) | (hasSources ? Self.sourcesFlag : 0)
         )
@@ -115,7 +115,7 @@ extension ImageIndex {
     }
 
     /// Whether the index needs format version 3, because a region has parts or several regions share an extent.
-    private var isIntertwined: Bool {
+    private var needsVersion3: Bool {
         var own: Set<UInt64> = []
         for region in files.lazy.flatMap(\.regions) where region.encoding != .zero {
             if region.encoding == .composed || region.source == 0 && !own.insert(region.storedOffset).inserted {
@@ -142,7 +142,7 @@ extension ImageIndex {
             throw .invalid(place: "index", problem: "\(reader.remaining) bytes follow the last file")
         }
         if let problem = index.problem() { throw problem }
-        guard version >= 3 || !index.isIntertwined else {
+        guard version >= 3 || !index.needsVersion3 else {
             throw .invalid(
                 place: "index",
                 problem: "stored bytes are described twice or in parts, which version \(version) cannot say"

@@ -230,7 +230,7 @@ package struct MigrationDestinationOperation: Sendable {
             }
         case .restoring: giveUp("CRIU did not end within its limit", now: now)
         case .connecting:
-            if attempts == 0 { frameless("the source did not answer within \(limits.takeFrames.text)") }
+            if attempts == 0 { skipBufferedFrames("the source did not answer within \(limits.takeFrames.text)") }
             connect(now: now)
         case .cleaningUp:
             effects.append(.cleanUp)
@@ -249,7 +249,7 @@ package struct MigrationDestinationOperation: Sendable {
             deadline = now + limits.fetchPause
         case .fetching, .restoring: giveUp(why, now: now)
         case .connecting where attempts == 0:
-            frameless(why)
+            skipBufferedFrames(why)
             connect(now: now)
         case .connecting: deadline = now + .milliseconds(200)
         case .cleaningUp, .stopping: deadline = now + .milliseconds(500)
@@ -263,7 +263,7 @@ package struct MigrationDestinationOperation: Sendable {
     }
 
     /// Continues without the source's buffered packets, which the peers will retransmit.
-    private mutating func frameless(_ why: String) {
+    private mutating func skipBufferedFrames(_ why: String) {
         effects += [
             .hangUp,
             .warn("Packets that reached the source during the migration are lost, and must be retransmitted: \(why)"),

@@ -190,7 +190,7 @@ package struct MigrationSourceOperation: Sendable {
     package var isFinished: Bool { phase == .finished }
 
     /// Whether this operation keeps the container frozen.
-    package var holdsStill: Bool {
+    package var keepsFrozen: Bool {
         switch phase {
         case .preparing, .givingUp, .finished: false
         case .freezing, .dumping, .capturingLayer, .handingOver, .holding, .thawing, .releasing: !isGone

@@ -52,17 +52,17 @@ package struct CallPlanner: Sendable {
         }
         let live = state.jobs(in: .children(of: function.id)).filter { $0.caller == nil }
         var busy = Set(live.flatMap { $0.call?.names ?? [] })
-        let room = min(2 * settings.atOnce - live.count, Self.stepLimit)
+        let freeSlots = min(2 * settings.atOnce - live.count, Self.stepLimit)
         var steps: [Step] = []
         for failed in state.jobs(in: .dueCalls(of: function.id)) {
-            guard steps.count < room else { break }
+            guard steps.count < freeSlots else { break }
             guard busy.isDisjoint(with: failed.call?.names ?? []) else { continue }
             busy.formUnion(failed.call?.names ?? [])
             steps.append(.retry(failed))
         }
         guard !state.isStalled(function) else { return steps }
         var rest = backlog
-        while steps.count < room {
+        while steps.count < freeSlots {
             var batch: [Listing.Item] = []
             while batch.count < settings.batchFiles, let item = rest.popFirst() {
                 if !handled.contains(item.key), busy.insert(item.nameHash).inserted { batch.append(item) }

@@ -50,7 +50,7 @@ package enum FluidSchedule {
             let start = first > 0 ? max(0, demands[first - 1].deadline) : 0
             let length = end - start
             if length > 0 {
-                let floor = water(&breakpoints, levels, demands, from: first, length: length, budget: capacity * length)
+                let floor = waterLevel(&breakpoints, levels, demands, from: first, length: length, budget: capacity * length)
                 for active in first..<count {
                     let lowered = max(levels[active] - length, min(levels[active], floor))
                     if start == 0 { rates[active] = demands[active].limit * (levels[active] - lowered) / length }
@@ -70,7 +70,7 @@ package enum FluidSchedule {
     }
 
     /// The level down to which an interval of this length and budget can lower the active demands.
-    private static func water(
+    private static func waterLevel(
         _ breakpoints: inout [(level: Double, slope: Double)],
         _ levels: [Double],
         _ demands: [FluidDemand],

@@ -49,7 +49,7 @@ extension JobEvent {
             sentence =
                 "It will miss its deadline\(overrun.amount("at least")): even on the \(VCPUCount(work.limit(0.5))) vCPUs that it"
                 + " can use, \(overrun.comparison)."
-        } else if isSurrendered, job.hasNoPromise == true {
+        } else if isSurrendered, job.isUnadmitted == true {
             sentence = "It will probably miss its deadline\(overrun.amount("about")); that deadline was not admitted."
         } else if isSurrendered {
             sentence =
@@ -98,7 +98,7 @@ extension JobEvent {
         _ job: JobView,
         from told: Double?,
         to outcome: QoSController.Outcome,
-        in situation: QoSController.Situation
+        in context: QoSController.Context
     ) -> Self {
         let amount = VCPUCount(outcome.allocation)
         let verb: String
@@ -116,13 +116,13 @@ extension JobEvent {
             numbers.append(.init(name: "deadlineSeconds", value: work.left))
             if let required = work.required { numbers.append(.init(name: "requiredVCPUs", value: required)) }
         }
-        return Self(.resized, reason: nil, "\(verb): \(explanation(job, outcome, situation)).", numbers: numbers)
+        return Self(.resized, reason: nil, "\(verb): \(explanation(job, outcome, context)).", numbers: numbers)
     }
 
     private static func explanation(
         _ job: JobView,
         _ outcome: QoSController.Outcome,
-        _ situation: QoSController.Situation
+        _ context: QoSController.Context
     ) -> String {
         switch outcome.cause {
         case .paper: return "the paper policy says so"
@@ -137,10 +137,10 @@ extension JobEvent {
                 + (isShort ? ", but deadlines and other instances leave no more" : "")
         case .bestEffort(let held):
             let others =
-                situation.jobs.contains { $0.guarantee != nil } ? "services and deadlines" : "jobs with deadlines"
+                context.jobs.contains { $0.guarantee != nil } ? "services and deadlines" : "jobs with deadlines"
             return
-                "it has no deadline, and \(others) need \(VCPUCount(held)) of \(VCPUCount(situation.capacity)) vCPUs"
-        case .surrendered where job.hasNoPromise == true:
+                "it has no deadline, and \(others) need \(VCPUCount(held)) of \(VCPUCount(context.capacity)) vCPUs"
+        case .surrendered where job.isUnadmitted == true:
             return "its deadline was not admitted, so it gets only idle CPU"
         case .surrendered: return "its deadline cannot be met together with the others, so it gets only idle CPU"
         case .overdue: return "its deadline has passed, so it gets only idle CPU"

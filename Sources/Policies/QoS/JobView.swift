@@ -48,7 +48,7 @@ package struct JobView: Sendable, Codable, Equatable {
     /// What the job is guaranteed now; nil before the first decision.
     package var allocation: VCPUCount?
     /// Whether the deadline was not admitted, so that it must not endanger any that was.
-    package var hasNoPromise: Bool?
+    package var isUnadmitted: Bool?
     /// Whether its container can use CPU now: not queued, frozen, suspended or between two containers.
     package var isRunning: Bool
 

@@ -12,7 +12,7 @@ extension QoSController {
         now: Timestamp
     ) -> Admission {
         let total = max(0.01, capacity.rawValue)
-        let room = Room(jobs, capacity: total, now: now, controller: self)
+        let headroom = Headroom(jobs, capacity: total, now: now, controller: self)
         guard let deadline = candidate.deadline,
             let work = RemainingWork(
                 candidate,
@@ -21,7 +21,7 @@ extension QoSController {
                 configuration: configuration
             )
         else {
-            let available = room.leftNow
+            let available = headroom.leftNow
             return Admission(
                 verdict: .bestEffort,
                 reason: "It has no deadline and uses idle CPU.",
@@ -39,14 +39,14 @@ extension QoSController {
             )
         }
         let demand = work.demand(0.5)
-        let end = room.earliestEnd(demand)
-        let available = room.meanRate(until: demand.deadline, limit: demand.limit)
+        let end = headroom.earliestEnd(demand)
+        let available = headroom.meanRate(until: demand.deadline, limit: demand.limit)
         let required = demand.work / demand.deadline
-        let isFeasible = room.fits(demand)
-        let length = isFeasible ? room.predictedEnd(demand) : end + configuration.deadlineGuard.inSeconds
+        let isFeasible = headroom.fits(demand)
+        let length = isFeasible ? headroom.predictedEnd(demand) : end + configuration.deadlineGuard.inSeconds
         return Admission(
             verdict: isFeasible ? .feasible : .infeasible,
-            reason: sentence(work, demand, end: end, available: available, room, isFeasible: isFeasible, now: now),
+            reason: message(work, demand, end: end, available: available, headroom, isFeasible: isFeasible, now: now),
             predictedEnd: end.isFinite && length.isFinite ? now + .seconds(saturating: length) : nil,
             deadline: deadline,
             required: VCPUCount(required),
@@ -58,26 +58,26 @@ extension QoSController {
     static func capacity(
         _ capacity: Double,
         besideServicesAmong jobs: [JobView],
-        keeping promised: [FluidDemand],
+        keeping admitted: [FluidDemand],
         total: Double
     ) -> Double {
-        let spare = capacity - promised.reduce(0.05 * total) { $0 + $1.work / $1.deadline }
+        let spare = capacity - admitted.reduce(0.05 * total) { $0 + $1.work / $1.deadline }
         return capacity - max(0, min(spare, jobs.reduce(0) { $0 + ($1.guarantee?.rawValue ?? 0) }))
     }
 
-    private func sentence(
+    private func message(
         _ work: RemainingWork,
         _ demand: FluidDemand,
         end: Double,
         available: Double,
-        _ room: Room,
+        _ headroom: Headroom,
         isFeasible: Bool,
         now: Timestamp
     ) -> String {
         let needs = "the job needs \(VCPUCount(demand.work / demand.deadline)) vCPUs on average"
         if isFeasible {
             let more = "\((configuration.workUncertainty * 100).text(decimals: 0)) % more work than declared"
-            let reserve = room.fits(work.demand(1)) ? "even with" : "but not with"
+            let reserve = headroom.fits(work.demand(1)) ? "even with" : "but not with"
             return "The deadline can be kept, \(reserve) \(more): \(needs), and \(VCPUCount(available)) are free."
         }
         guard end.isFinite else {
@@ -96,8 +96,8 @@ extension QoSController {
 }
 
 /// The CPU of a node that remains beside its existing deadlines.
-private struct Room {
-    let promised: [FluidDemand]
+private struct Headroom {
+    let admitted: [FluidDemand]
     let capacity: Double
     /// The vCPUs that no job needs at the moment.
     let leftNow: Double
@@ -126,14 +126,14 @@ private struct Room {
             weights: demands.map(\.weight),
             capacity: capacity
         )
-        promised = zip(demands, kept).filter(\.1).map(\.0.demand)
-        self.capacity = QoSController.capacity(capacity, besideServicesAmong: jobs, keeping: promised, total: total)
-        leftNow = max(0, self.capacity - FluidSchedule.latest(promised, capacity: self.capacity).rates.reduce(0, +))
+        admitted = zip(demands, kept).filter(\.1).map(\.0.demand)
+        self.capacity = QoSController.capacity(capacity, besideServicesAmong: jobs, keeping: admitted, total: total)
+        leftNow = max(0, self.capacity - FluidSchedule.latest(admitted, capacity: self.capacity).rates.reduce(0, +))
     }
 
     private func with(_ demand: FluidDemand) -> (all: [FluidDemand], position: Int) {
-        let position = promised.firstIndex { $0.deadline > demand.deadline } ?? promised.count
-        var all = promised
+        let position = admitted.firstIndex { $0.deadline > demand.deadline } ?? admitted.count
+        var all = admitted
         all.insert(demand, at: position)
         return (all, position)
     }

@@ -20,8 +20,8 @@ extension QoSController {
     ///    unadmitted deadlines, and finally to best-effort jobs by weight.
     ///
     /// The allocations never add up to more than `free`, and a later step never reduces an earlier one's.
-    mutating func plan(_ indices: [Int], free: Double, _ situation: Situation, _ outcomes: inout [Outcome]) {
-        let jobs = situation.jobs
+    mutating func plan(_ indices: [Int], free: Double, _ context: Context, _ outcomes: inout [Outcome]) {
+        let jobs = context.jobs
         var candidates: [Candidate] = []
         var overdue: [Int] = []
         var bestEffort: [Int] = []
@@ -30,7 +30,7 @@ extension QoSController {
             let work = RemainingWork(
                 jobs[index],
                 width: memory.width,
-                now: situation.now,
+                now: context.now,
                 startingSince: memory.startingSince,
                 configuration: configuration
             )
@@ -50,7 +50,7 @@ extension QoSController {
         let minimum = configuration.minimumAllocation
         let unkept = (bestEffort + overdue).filter { jobs[$0].isRunning }.count
         var capacity = max(free - minimum * Double(unkept), 0.5 * free)
-        select(&candidates, capacity: capacity, situation)
+        select(&candidates, capacity: capacity, context)
         let surrendered = candidates.filter { !$0.isKept }
         capacity = max(capacity - minimum * Double(surrendered.filter { jobs[$0.index].isRunning }.count), 0.5 * free)
         let kept = candidates.filter(\.isKept)
@@ -63,7 +63,7 @@ extension QoSController {
             given[index] = min(minimum, free / Double(max(1, indices.count)))
             left -= given[index]
         }
-        func limit(_ index: Int) -> Double { jobs[index].limit(capacity: situation.capacity) }
+        func limit(_ index: Int) -> Double { jobs[index].limit(capacity: context.capacity) }
         func usable(_ index: Int) -> Double { min(limit(index), memories[jobs[index].id]?.usable ?? limit(index)) }
         func give(_ amount: Double, to index: Int) {
             let more = min(amount, left)
@@ -94,8 +94,8 @@ extension QoSController {
 
         // The kept deadlines have their reserve, so spare CPU helps most where it may still avert a miss. That does not
         // apply to a deadline that was never admitted.
-        func isAnnounced(_ index: Int) -> Bool { jobs[index].hasNoPromise ?? false }
-        for index in surrendered.map(\.index) where jobs[index].isRunning && !isAnnounced(index) {
+        func isUnadmitted(_ index: Int) -> Bool { jobs[index].isUnadmitted ?? false }
+        for index in surrendered.map(\.index) where jobs[index].isRunning && !isUnadmitted(index) {
             give(usable(index) - given[index], to: index)
         }
         let sharing = quantile >= 1 && bestEffort.contains { jobs[$0].isRunning }
@@ -111,7 +111,7 @@ extension QoSController {
             }
             give(usable(index) - given[index], to: index)
         }
-        for index in surrendered.map(\.index).filter(isAnnounced) + overdue where jobs[index].isRunning {
+        for index in surrendered.map(\.index).filter(isUnadmitted) + overdue where jobs[index].isRunning {
             give(usable(index) - given[index], to: index)
         }
         let sharers = (ahead + bestEffort).filter { jobs[$0].isRunning }
@@ -120,7 +120,7 @@ extension QoSController {
         let everybody = indices.filter { jobs[$0].isRunning }
         share(left, among: everybody, limits: everybody.map { limit($0) - given[$0] }, jobs, &given, &left)
 
-        apply(given, to: indices, free: free, situation, &outcomes)
+        apply(given, to: indices, free: free, context, &outcomes)
         for (position, candidate) in kept.enumerated() {
             outcomes[candidate.index].cause = .kept(
                 needed: candidate.work.allocation(forRate: needed[position]),
@@ -132,7 +132,7 @@ extension QoSController {
         let held = (candidates.map(\.index) + services).reduce(0) { $0 + outcomes[$1].allocation }
         for index in bestEffort { outcomes[index].cause = .bestEffort(held: held) }
         for index in services { outcomes[index].cause = .service }
-        predict(candidates.map { ($0.index, $0.work, $0.isKept) }, overdue, capacity: capacity, situation, outcomes)
+        predict(candidates.map { ($0.index, $0.work, $0.isKept) }, overdue, capacity: capacity, context, outcomes)
     }
 
     private func share(
@@ -177,25 +177,25 @@ extension QoSController {
     }
 
     /// Gives up the deadlines of least total weight under overload, and reinstates them when capacity returns.
-    private mutating func select(_ candidates: inout [Candidate], capacity: Double, _ situation: Situation) {
-        let jobs = situation.jobs
+    private mutating func select(_ candidates: inout [Candidate], capacity: Double, _ context: Context) {
+        let jobs = context.jobs
         func fits(_ chosen: [Candidate], _ quantile: Double) -> Bool {
             FluidSchedule.latest(chosen.map { $0.work.demand(quantile) }, capacity: capacity).isFeasible
         }
-        func hasNoPromise(_ candidate: Candidate) -> Bool { jobs[candidate.index].hasNoPromise ?? false }
-        func isRoomForAll() -> Bool {
+        func isUnadmitted(_ candidate: Candidate) -> Bool { jobs[candidate.index].isUnadmitted ?? false }
+        func allFit() -> Bool {
             // Unadmitted deadlines may not use the reserve of admitted ones.
-            let demands = candidates.map { $0.work.demand(hasNoPromise($0) ? 0.5 : 1) }
+            let demands = candidates.map { $0.work.demand(isUnadmitted($0) ? 0.5 : 1) }
             return FluidSchedule.latest(demands, capacity: capacity).isFeasible
         }
-        if candidates.contains(where: hasNoPromise), !isRoomForAll() {
+        if candidates.contains(where: isUnadmitted), !allFit() {
             // Select among the admitted deadlines alone; the others get only spare CPU.
-            var promised = candidates.filter { !hasNoPromise($0) }
-            select(&promised, capacity: capacity, situation)
-            let kept = Set(promised.filter(\.isKept).map(\.index))
+            var admitted = candidates.filter { !isUnadmitted($0) }
+            select(&admitted, capacity: capacity, context)
+            let kept = Set(admitted.filter(\.isKept).map(\.index))
             for position in candidates.indices {
                 candidates[position].isKept = kept.contains(candidates[position].index)
-                guard hasNoPromise(candidates[position]) else { continue }
+                guard isUnadmitted(candidates[position]) else { continue }
                 memories[jobs[candidates[position].index].id]?.isSurrendered = true
             }
             return
@@ -206,9 +206,9 @@ extension QoSController {
         let isAllKept = candidates.allSatisfy(\.isKept)
         if isAllKept, fits(candidates, configuration.surrenderQuantile) { return }
         let isDue =
-            situation.isChanged || selected.map { situation.now - $0 >= configuration.selectionInterval } ?? true
+            context.isChanged || selected.map { context.now - $0 >= configuration.selectionInterval } ?? true
         if !isDue, fits(candidates.filter(\.isKept), configuration.surrenderQuantile) { return }
-        selected = situation.now
+        selected = context.now
         if fits(candidates, configuration.keepQuantile) {
             for position in candidates.indices { candidates[position].isKept = true }
         } else {
@@ -228,14 +228,14 @@ extension QoSController {
         _ given: [Double],
         to indices: [Int],
         free: Double,
-        _ situation: Situation,
+        _ context: Context,
         _ outcomes: inout [Outcome]
     ) {
-        let jobs = situation.jobs
+        let jobs = context.jobs
         let running = indices.filter { jobs[$0].isRunning }
         let present = running.map { jobs[$0].allocation?.rawValue ?? -1 }
         let isQuiet =
-            !situation.isChanged
+            !context.isChanged
             && zip(running, present).allSatisfy { abs(given[$0] - $1) < configuration.holdBand }
             && abs(present.reduce(0, +) - running.reduce(0) { $0 + given[$1] }) < 1e-6
         guard !isQuiet else { return }
@@ -246,24 +246,24 @@ extension QoSController {
         _ candidates: [(index: Int, work: RemainingWork, isKept: Bool)],
         _ overdue: [Int],
         capacity: Double,
-        _ situation: Situation,
+        _ context: Context,
         _ outcomes: [Outcome]
     ) {
-        let jobs = situation.jobs
+        let jobs = context.jobs
         let isDue =
-            situation.isChanged || predicted.map { situation.now - $0 >= configuration.predictionInterval } ?? true
+            context.isChanged || predicted.map { context.now - $0 >= configuration.predictionInterval } ?? true
         guard isDue else { return }
-        predicted = situation.now
+        predicted = context.now
         var all = candidates
         for index in overdue {
             if let work = outcomes[index].work { all.append((index, work, false)) }
         }
         all.sort { ($0.work.due, jobs[$0.index].id) < ($1.work.due, jobs[$1.index].id) }
         let left = Self.capacity(
-            min(capacity, max(0.01, situation.reach)),
+            min(capacity, max(0.01, context.reach)),
             besideServicesAmong: jobs.filter(\.isRunning),
             keeping: all.filter(\.isKept).map { $0.work.demand(0.5) },
-            total: situation.capacity
+            total: context.capacity
         )
         let ends = FluidSchedule.ends(
             all.map { one in
@@ -275,7 +275,7 @@ extension QoSController {
             capacity: left
         )
         for (one, end) in zip(all, ends) {
-            memories[jobs[one.index].id]?.predictedEnd = end.isFinite ? situation.now + .seconds(saturating: end) : nil
+            memories[jobs[one.index].id]?.predictedEnd = end.isFinite ? context.now + .seconds(saturating: end) : nil
         }
     }
 }

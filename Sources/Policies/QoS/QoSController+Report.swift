@@ -2,27 +2,27 @@ package import JobModel
 
 extension QoSController {
     /// Computes each job's condition, predicted end and history events.
-    mutating func report(_ situation: Situation, _ outcomes: inout [Outcome], isGoverned: [Bool]) {
-        for index in situation.jobs.indices {
-            let job = situation.jobs[index]
+    mutating func report(_ context: Context, _ outcomes: inout [Outcome], isOutsidePlan: [Bool]) {
+        for index in context.jobs.indices {
+            let job = context.jobs[index]
             if outcomes[index].work == nil, job.objective != nil {
-                let width = memories[job.id]?.width ?? job.firstWidth(capacity: situation.capacity)
+                let width = memories[job.id]?.width ?? job.firstWidth(capacity: context.capacity)
                 outcomes[index].work = RemainingWork(
                     job,
                     width: width,
-                    now: situation.now,
+                    now: context.now,
                     startingSince: memories[job.id]?.startingSince,
                     configuration: configuration
                 )
             }
             guard var memory = memories[job.id] else { continue }
-            outcomes[index].desired = desired(job, outcomes[index].work, situation.now)
-            if isGoverned[index] { memory.predictedEnd = prediction(job, outcomes[index], situation) }
+            outcomes[index].desired = desired(job, outcomes[index].work, context.now)
+            if isOutsidePlan[index] { memory.predictedEnd = prediction(job, outcomes[index], context) }
             outcomes[index].predictedEnd = memory.predictedEnd
             if let work = outcomes[index].work {
-                judge(job, work, situation, &memory, &outcomes[index])
+                updateCondition(job, work, context, &memory, &outcomes[index])
             }
-            tell(job, situation, &memory, &outcomes[index])
+            reportAllocation(job, context, &memory, &outcomes[index])
             memories[job.id] = memory
         }
     }
@@ -38,7 +38,7 @@ extension QoSController {
         return (slack >= .zero ? .met : .missed, event.decision(for: job.id, at: end))
     }
 
-    func finish(_ job: JobView, _ situation: Situation, _ outcome: Outcome) -> JobAllocation {
+    func finish(_ job: JobView, _ context: Context, _ outcome: Outcome) -> JobAllocation {
         let slack = outcome.predictedEnd.flatMap { end in job.deadline.map { $0 - end } }
         return JobAllocation(
             job: job.id,
@@ -69,10 +69,10 @@ extension QoSController {
     }
 
     /// Predicts the end of a pinned job or one under the published policy, from its current rate.
-    private func prediction(_ job: JobView, _ outcome: Outcome, _ situation: Situation) -> Timestamp? {
+    private func prediction(_ job: JobView, _ outcome: Outcome, _ context: Context) -> Timestamp? {
         if job.policy == .paper, case .iterations(let count, let expected, let startOverhead, _) = job.objective {
             return PaperPolicy.predictedEnd(
-                now: situation.now,
+                now: context.now,
                 remainingIterations: max(0, count - job.completedIterations),
                 expected: expected,
                 startOverhead: startOverhead
@@ -80,18 +80,18 @@ extension QoSController {
         }
         guard let work = outcome.work, job.isRunning else { return nil }
         let rate = min(work.width, max(job.recentUsage?.rawValue ?? 0, outcome.allocation))
-        return rate > 0.001 ? situation.now + .seconds(saturating: work.work(0.5) / rate) : nil
+        return rate > 0.001 ? context.now + .seconds(saturating: work.work(0.5) / rate) : nil
     }
 
     /// Sets the condition, and reports when a deadline becomes at risk, is safe again, or has passed.
-    private func judge(
+    private func updateCondition(
         _ job: JobView,
         _ work: RemainingWork,
-        _ situation: Situation,
+        _ context: Context,
         _ memory: inout Memory,
         _ outcome: inout Outcome
     ) {
-        let now = situation.now
+        let now = context.now
         func note(_ event: JobEvent) { outcome.decisions.append(event.decision(for: job.id, at: now)) }
         if work.left <= 0 {
             outcome.condition = .missed
@@ -106,8 +106,8 @@ extension QoSController {
         }
         let late = (memory.predictedEnd ?? now) - now > .seconds(saturating: work.left)
         let predicted = memory.predictedEnd.map { ($0 - now).inSeconds } ?? work.left
-        let isDoubtful = memory.isSurrendered || (late && job.isRunning)
-        if isDoubtful {
+        let looksLate = memory.isSurrendered || (late && job.isRunning)
+        if looksLate {
             memory.safeSince = nil
             let since = memory.riskSince ?? now
             memory.riskSince = since
@@ -153,19 +153,19 @@ extension QoSController {
     // MARK: Changes of allocation
 
     /// Reports a change of allocation if it is large, and not too soon after the last report.
-    private func tell(_ job: JobView, _ situation: Situation, _ memory: inout Memory, _ outcome: inout Outcome) {
+    private func reportAllocation(_ job: JobView, _ context: Context, _ memory: inout Memory, _ outcome: inout Outcome) {
         if case .paper = outcome.cause { return }
         guard job.isRunning else { return }
         let told = memory.told
         let change = abs(outcome.allocation - (told ?? 0))
         if let told {
             let isLarge = change >= max(configuration.toldChange, configuration.toldFraction * told)
-            let isSoon = memory.toldAt.map { situation.now - $0 < configuration.toldInterval } ?? false
-            guard isLarge, situation.isChanged || !isSoon else { return }
+            let isSoon = memory.toldAt.map { context.now - $0 < configuration.toldInterval } ?? false
+            guard isLarge, context.isChanged || !isSoon else { return }
         }
         memory.told = outcome.allocation
-        memory.toldAt = situation.now
-        let event = JobEvent.allocationChanged(job, from: told, to: outcome, in: situation)
-        outcome.decisions.append(event.decision(for: job.id, at: situation.now))
+        memory.toldAt = context.now
+        let event = JobEvent.allocationChanged(job, from: told, to: outcome, in: context)
+        outcome.decisions.append(event.decision(for: job.id, at: context.now))
     }
 }

@@ -58,7 +58,7 @@ package struct QoSController: Sendable, Codable, Equatable {
     }
 
     /// The inputs of one call.
-    struct Situation {
+    struct Context {
         let jobs: [JobView]
         let capacity: Double
         let now: Timestamp
@@ -85,31 +85,31 @@ package struct QoSController: Sendable, Codable, Equatable {
         outside: VCPUCount = .zero,
         now: Timestamp
     ) -> [JobAllocation] {
-        let situation = prepare(jobs, capacity: max(0.01, capacity.rawValue), outside: outside.rawValue, now: now)
+        let context = prepare(jobs, capacity: max(0.01, capacity.rawValue), outside: outside.rawValue, now: now)
         var outcomes = jobs.map { Outcome(allocation: $0.allocation?.rawValue ?? 0, job: $0.id) }
-        let isGoverned = jobs.map { $0.pinnedAllocation != nil || ($0.policy == .paper && $0.objective != nil) }
-        for (index, job) in jobs.enumerated() where isGoverned[index] {
+        let isOutsidePlan = jobs.map { $0.pinnedAllocation != nil || ($0.policy == .paper && $0.objective != nil) }
+        for (index, job) in jobs.enumerated() where isOutsidePlan[index] {
             if let pinned = job.pinnedAllocation {
                 outcomes[index].allocation = pinned.rawValue
                 outcomes[index].cause = .pinned
             } else {
-                paper(job, situation, &outcomes[index])
+                paper(job, context, &outcomes[index])
             }
         }
-        confinePaperShares(situation, &outcomes, isGoverned: isGoverned)
+        confinePaperShares(context, &outcomes, isOutsidePlan: isOutsidePlan)
         var reserved = 0.0
-        for (index, job) in jobs.enumerated() where isGoverned[index] {
-            let limit = job.limit(capacity: situation.capacity)
+        for (index, job) in jobs.enumerated() where isOutsidePlan[index] {
+            let limit = job.limit(capacity: context.capacity)
             // A pinned allocation is reserved in full, even above the job's own limit.
             let share = outcomes[index].allocation
             if job.isRunning { reserved += job.pinnedAllocation != nil ? share : min(share, limit) }
         }
         // Fixed shares come first, but never starve the others altogether.
-        let free = max(situation.capacity - reserved, 0.05 * situation.capacity)
-        let others = jobs.indices.filter { !isGoverned[$0] }
-        plan(others, free: free, situation, &outcomes)
-        report(situation, &outcomes, isGoverned: isGoverned)
-        return jobs.indices.map { finish(jobs[$0], situation, outcomes[$0]) }
+        let free = max(context.capacity - reserved, 0.05 * context.capacity)
+        let others = jobs.indices.filter { !isOutsidePlan[$0] }
+        plan(others, free: free, context, &outcomes)
+        report(context, &outcomes, isOutsidePlan: isOutsidePlan)
+        return jobs.indices.map { finish(jobs[$0], context, outcomes[$0]) }
     }
 
     /// The result for one job while it is being computed.
@@ -149,7 +149,7 @@ package struct QoSController: Sendable, Codable, Equatable {
         capacity: Double,
         outside: Double,
         now: Timestamp
-    ) -> Situation {
+    ) -> Context {
         let present = Set(jobs.map(\.id))
         memories = memories.filter { present.contains($0.key) }
         let newSignature = jobs.map {
@@ -164,7 +164,7 @@ package struct QoSController: Sendable, Codable, Equatable {
         }
         let isChanged = newSignature != signature
         signature = newSignature
-        var situation = Situation(
+        var context = Context(
             jobs: jobs,
             capacity: capacity,
             now: now,
@@ -178,9 +178,9 @@ package struct QoSController: Sendable, Codable, Equatable {
         let usage = jobs.reduce(0) { $0 + ($1.recentUsage?.rawValue ?? 0) }
         func withheld() -> Double { memories.values.reduce(0) { $0 + ($1.withheld ?? 0) } }
         let before = withheld()
-        for job in jobs { observe(job, situation, isSaturated: usage > 0.97 * capacity) }
-        if withheld() > before { situation.reach = max(usage, capacity - outside) }
-        return situation
+        for job in jobs { observe(job, context, isSaturated: usage > 0.97 * capacity) }
+        if withheld() > before { context.reach = max(usage, capacity - outside) }
+        return context
     }
 
     /// Adapts to how much of its allocation a job has used.
@@ -188,12 +188,12 @@ package struct QoSController: Sendable, Codable, Equatable {
     /// Cgroup weights are only approximate. A job that gets less than its allocation while its tasks wait for CPU is
     /// boosted. If a job leaves CPU unused, for example because it waits for I/O or has one thread, its usable estimate
     /// decays and other jobs get the difference. The estimate recovers as soon as the job uses what it has.
-    private mutating func observe(_ job: JobView, _ situation: Situation, isSaturated: Bool) {
-        let limit = job.limit(capacity: situation.capacity)
+    private mutating func observe(_ job: JobView, _ context: Context, isSaturated: Bool) {
+        let limit = job.limit(capacity: context.capacity)
         var memory =
-            memories[job.id] ?? Memory(usable: limit, width: job.firstWidth(capacity: situation.capacity))
+            memories[job.id] ?? Memory(usable: limit, width: job.firstWidth(capacity: context.capacity))
         let isBetween = job.isRunning && job.iterationStarted == nil
-        memory.startingSince = isBetween ? memory.startingSince ?? situation.now : nil
+        memory.startingSince = isBetween ? memory.startingSince ?? context.now : nil
         if let before = memory.limit, limit > before {
             memory.usable = limit
             memory.width = limit
@@ -217,8 +217,8 @@ package struct QoSController: Sendable, Codable, Equatable {
         let isStarved = job.cpuPressure.map { $0 > 0.3 } ?? false
         if isStarved {
             memory.boost = min(2, memory.boost * 1.05)
-            if situation.outside >= 0.1, situation.elapsed > 0 {
-                let missing = min(offered - usage, situation.outside) * situation.elapsed
+            if context.outside >= 0.1, context.elapsed > 0 {
+                let missing = min(offered - usage, context.outside) * context.elapsed
                 memory.withheld = (memory.withheld ?? 0) + missing
             }
             return
@@ -229,36 +229,36 @@ package struct QoSController: Sendable, Codable, Equatable {
         // For iterative jobs, the speed model estimates parallelism better than one sample can.
         if case .iterations = job.objective { return }
         /// The width after one second of decay.
-        func fallen(_ width: Double, halfLife: Double) -> Double {
+        func decayed(_ width: Double, halfLife: Double) -> Double {
             max(0.05, min(width, max(1.1 * usage, width * (1 - 0.69 / halfLife))))
         }
         // Decay slowly, so that a deadline is not given up because its job starts by reading input.
         let halfLife = 46.0
         if case .cpuTime(_, let frame) = job.objective {
-            memory.pace = fallen(memory.pace ?? memory.width, halfLife: min(halfLife, max(3, frame.inSeconds / 10)))
+            memory.pace = decayed(memory.pace ?? memory.width, halfLife: min(halfLife, max(3, frame.inSeconds / 10)))
         }
-        memory.width = fallen(memory.width, halfLife: halfLife)
+        memory.width = decayed(memory.width, halfLife: halfLife)
     }
 
     /// Caps the published policy's allocations, which ignore other jobs, at what admitted deadlines leave.
-    private func confinePaperShares(_ situation: Situation, _ outcomes: inout [Outcome], isGoverned: [Bool]) {
-        let jobs = situation.jobs
+    private func confinePaperShares(_ context: Context, _ outcomes: inout [Outcome], isOutsidePlan: [Bool]) {
+        let jobs = context.jobs
         let running = jobs.indices.filter { jobs[$0].isRunning }
-        let paper = running.filter { isGoverned[$0] && jobs[$0].pinnedAllocation == nil }
+        let paper = running.filter { isOutsidePlan[$0] && jobs[$0].pinnedAllocation == nil }
         guard !paper.isEmpty else { return }
         func need(_ index: Int) -> Double {
-            guard jobs[index].hasNoPromise != true,
-                let demand = demand(of: jobs[index], capacity: VCPUCount(situation.capacity), now: situation.now)
+            guard jobs[index].isUnadmitted != true,
+                let demand = demand(of: jobs[index], capacity: VCPUCount(context.capacity), now: context.now)
             else { return 0 }
             return min(demand.limit, Self.paperReserve * demand.work / demand.deadline)
         }
-        let promised = running.filter { !isGoverned[$0] }.map(need).reduce(0, +)
-        guard promised > 0 || running.contains(where: { jobs[$0].isHeldForArray == true || jobs[$0].isMember == true })
+        let admitted = running.filter { !isOutsidePlan[$0] }.map(need).reduce(0, +)
+        guard admitted > 0 || running.contains(where: { jobs[$0].isHeldForArray == true || jobs[$0].isMember == true })
         else { return }
         let pinned = running.reduce(0) { $0 + (jobs[$1].pinnedAllocation?.rawValue ?? 0) }
         let floors = paper.map { min(outcomes[$0].allocation, max(need($0), configuration.minimumAllocation)) }
         let extras = zip(paper, floors).map { outcomes[$0].allocation - $1 }
-        let left = max(0, floors.reduce(situation.capacity - pinned - promised, -))
+        let left = max(0, floors.reduce(context.capacity - pinned - admitted, -))
         let wanted = extras.reduce(0, +)
         guard wanted > left else { return }
         for (place, index) in paper.enumerated() {
@@ -271,10 +271,10 @@ package struct QoSController: Sendable, Codable, Equatable {
     /// The multiple of its mean rate that an admitted deadline keeps beside jobs under the published policy.
     private static let paperReserve = 1.1
 
-    private mutating func paper(_ job: JobView, _ situation: Situation, _ outcome: inout Outcome) {
+    private mutating func paper(_ job: JobView, _ context: Context, _ outcome: inout Outcome) {
         guard let objective = job.objective, var memory = memories[job.id] else { return }
         defer { memories[job.id] = memory }
-        let now = situation.now
+        let now = context.now
         let start = job.started ?? job.submitted
         let share = job.allocation?.rawValue ?? configuration.paperStart
         outcome.allocation = share

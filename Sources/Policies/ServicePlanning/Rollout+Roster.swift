@@ -13,7 +13,7 @@ extension Rollout {
     }
 
     /// The instances of a service, matched with its slots.
-    struct Roster {
+    struct Matching {
         /// How many instances should be available; canaries come on top.
         var required = 0
         /// The instances that fill a slot, including sleeping ones.
@@ -29,40 +29,40 @@ extension Rollout {
         func keeps(_ job: JobRecord) -> Bool { keptIDs.contains(job.id) }
     }
 
-    func roster() -> Roster {
+    func matchInstances() -> Matching {
         let candidates = service.instances.filter { $0.isDormant || $0.instance?.retirement == nil && !$0.isAsleep }
         let places = places(of: candidates)
         let slots = slots(at: places, candidates)
         var open = slots.reduce(into: [Slot: Int]()) { $0[$1, default: 0] += 1 }
-        var roster = Roster(required: places.count)
+        var matching = Matching(required: places.count)
         for job in byValue(candidates) {
             let slot = Slot(version: job.instance?.version ?? 0, node: place(of: job))
             if open[slot, default: 0] > 0, !isDisplaced(job) {
                 open[slot, default: 0] -= 1
-                roster.kept.append(job)
-                roster.keptIDs.insert(job.id)
+                matching.kept.append(job)
+                matching.keptIDs.insert(job.id)
             } else if !job.isDormant {
-                roster.surplus.append(job)
+                matching.surplus.append(job)
             }
         }
         for slot in slots where open[slot, default: 0] > 0 {
             open[slot, default: 0] -= 1
-            roster.missing.append(slot)
+            matching.missing.append(slot)
         }
-        roster.surplus.reverse()
-        guard service.bounds == .everyNode else { return roster }
+        matching.surplus.reverse()
+        guard service.bounds == .everyNode else { return matching }
         // Keep every node served: remove first where a successor is available, and add first where there is no
         // instance.
-        let served = Set(roster.kept.filter(isAvailable).map(place))
+        let served = Set(matching.kept.filter(isAvailable).map(place))
         let wanted = Set(places)
-        let occupied = Set((roster.kept + roster.surplus).map(place))
-        roster.misplaced = roster.surplus.filter { !wanted.contains(place(of: $0)) }
-        let rest = roster.surplus.filter { wanted.contains(place(of: $0)) }
-        roster.surplus =
+        let occupied = Set((matching.kept + matching.surplus).map(place))
+        matching.misplaced = matching.surplus.filter { !wanted.contains(place(of: $0)) }
+        let rest = matching.surplus.filter { wanted.contains(place(of: $0)) }
+        matching.surplus =
             rest.filter { served.contains(place(of: $0)) } + rest.filter { !served.contains(place(of: $0)) }
-        roster.missing =
-            roster.missing.filter { !occupied.contains($0.node) } + roster.missing.filter { occupied.contains($0.node) }
-        return roster
+        matching.missing =
+            matching.missing.filter { !occupied.contains($0.node) } + matching.missing.filter { occupied.contains($0.node) }
+        return matching
     }
 
     /// The node that an instance is bound to; nil unless the service runs on every node.

@@ -9,15 +9,15 @@ extension Rollout {
     private static let leaderGrace = Duration.seconds(10)
 
     /// The command that ends the present phase of the update; nil while that goes on.
-    func verdict(_ roster: Roster) -> ServiceCommand? {
+    func verdict(_ matching: Matching) -> ServiceCommand? {
         guard let update = status.update else { return nil }
         let id = service.record.id
         let version = status.target
-        let new = roster.kept.filter { $0.instance?.version == version }
+        let new = matching.kept.filter { $0.instance?.version == version }
         if update.phase != .paused, let failure = failure(of: update, new) {
             return .failUpdate(service: id, version: version, failure: failure, time: now)
         }
-        guard !roster.missing.contains(where: { $0.version == version }), new.allSatisfy(isAvailable) else {
+        guard !matching.missing.contains(where: { $0.version == version }), new.allSatisfy(isAvailable) else {
             return nil
         }
         switch update.phase {
@@ -40,18 +40,18 @@ extension Rollout {
             guard let restarts = job.instance?.restarts, restarts >= Self.restartLimit, !isAvailable(job) else {
                 continue
             }
-            return .restarts(restarts, cause: job.trouble)
+            return .restarts(restarts, cause: job.notReadyReason)
         }
         if now - load.since >= Self.leaderGrace {
             let stuck = new.first {
                 !$0.isServing && now - max(update.progressed, $0.stateSince) >= timeout(of: $0)
             }
             if let stuck {
-                let lacksRoom = [
+                let lacksCapacity = [
                     .insufficientMemory, .insufficientGPUs, .insufficientVCPUs, .insufficientDisk, .quotaReached,
                 ].contains(stuck.waitReason?.code)
-                let remedy = lacksRoom && policy.surge > 0 && fallback != nil ? " \(UpdatePolicy.surgeRemedy)." : ""
-                return .noProgress(after: timeout(of: stuck), cause: stuck.trouble + remedy)
+                let remedy = lacksCapacity && policy.surge > 0 && fallback != nil ? " \(UpdatePolicy.surgeRemedy)." : ""
+                return .noProgress(after: timeout(of: stuck), cause: stuck.notReadyReason + remedy)
             }
         }
         // The errors before a rollback are those of the version that it removes.
@@ -110,7 +110,7 @@ extension ServiceLoad.Counts {
 
 extension JobRecord {
     /// Why an instance is not ready.
-    var trouble: String {
+    var notReadyReason: String {
         // A queued instance reports its wait reason, unless it is in backoff after a failure.
         let cause = state == .queued && notBefore == nil ? message : instance?.lastFailure ?? message
         return state == .running && instance?.lastFailure == nil ? "Its readiness check has not passed." : cause

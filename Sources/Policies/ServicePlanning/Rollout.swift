@@ -38,13 +38,13 @@ struct Rollout {
     /// The next commands, to be proposed in order; none if the service is as it should be.
     func steps() -> [ServiceCommand] {
         if service.record.lock != nil, !service.isRemoving { return service.instances.compactMap(stepWhileLocked) }
-        let roster = roster()
+        let matching = matchInstances()
         // A change of target or phase invalidates the matching, so it is the only step of its pass.
-        if !service.isRemoving, let verdict = verdict(roster) ?? restartForSecret() { return [verdict] }
-        let retired = retirements(roster)
+        if !service.isRemoving, let verdict = verdict(matching) ?? restartForSecret() { return [verdict] }
+        let retired = retirements(matching)
         let sleeper = retired.first { shouldSleep($0) }?.id
-        return roster.kept.compactMap(revival)
-            + additions(roster, retiring: retired)
+        return matching.kept.compactMap(revival)
+            + additions(matching, retiring: retired)
             + retired.map {
                 .retireInstance(
                     job: $0.id,
@@ -53,7 +53,7 @@ struct Rollout {
                     cause: displacement(of: $0)
                 )
             }
-            + service.instances.filter { !roster.keeps($0) }.compactMap(disposal)
+            + service.instances.filter { !matching.keeps($0) }.compactMap(disposal)
     }
 
     /// A locked service stays as it is, but its instances must not hold up a drain or a reservation.
@@ -68,32 +68,32 @@ struct Rollout {
     /// Whether an instance counts towards the number that must be ready.
     func isAvailable(_ job: JobRecord) -> Bool {
         guard job.isServing, let since = job.instance?.readySince, now - since >= policy.readyFor else { return false }
-        return job.node.map(nodes.doubted.contains) != true
+        return job.node.map(nodes.suspects.contains) != true
     }
 
     // MARK: Retiring
 
     /// The surplus instances that can go now without leaving too few.
-    private func retirements(_ roster: Roster) -> [JobRecord] {
+    private func retirements(_ matching: Matching) -> [JobRecord] {
         // Outside of an update, an instance is replaced before it goes if there may be a surge.
-        let floor = roster.required - (status.update != nil || policy.surge == 0 ? policy.unavailable : 0)
-        var available = (roster.kept + roster.surplus).count(where: isAvailable)
+        let floor = matching.required - (status.update != nil || policy.surge == 0 ? policy.unavailable : 0)
+        var available = (matching.kept + matching.surplus).count(where: isAvailable)
         // Counts the surplus instances even if they are unavailable, since they may recover before their replacements.
-        var standing = roster.kept.count(where: isAvailable) + roster.surplus.count
-        return roster.misplaced
-            + roster.surplus.filter { job in
+        var remaining = matching.kept.count(where: isAvailable) + matching.surplus.count
+        return matching.misplaced
+            + matching.surplus.filter { job in
                 // An instance that is being restored, migrated or checkpointed goes to sleep afterwards.
                 if mustKeepMemory(job) { return job.state == .running && job.request == nil }
                 if isAvailable(job) {
                     guard available > floor else { return false }
                     available -= 1
-                } else if job.isServing && job.node.map(nodes.doubted.contains) != true {
+                } else if job.isServing && job.node.map(nodes.suspects.contains) != true {
                     // The instance has only just become ready, and may be the only one that serves.
                     guard available >= floor else { return false }
                 } else if mayRecover(job) {
-                    guard standing > floor else { return false }
+                    guard remaining > floor else { return false }
                 }
-                standing -= 1
+                remaining -= 1
                 return true
             }
     }
@@ -175,18 +175,18 @@ struct Rollout {
 
     // MARK: Adding
 
-    private func additions(_ roster: Roster, retiring retired: [JobRecord]) -> [ServiceCommand] {
+    private func additions(_ matching: Matching, retiring retired: [JobRecord]) -> [ServiceCommand] {
         guard service.mayAddInstances else { return [] }
         let leaving = service.instances.count { $0.instance?.retirement?.purpose == .stop } + retired.count
-        let staying = roster.kept + roster.surplus.filter { job in !retired.contains { $0.id == job.id } }
-        let limit = roster.kept.count + roster.missing.count + policy.surge
+        let staying = matching.kept + matching.surplus.filter { job in !retired.contains { $0.id == job.id } }
+        let limit = matching.kept.count + matching.missing.count + policy.surge
         // Without a surge, instances may not overlap at all, as when they share a volume. With one, terminating and
         // unreachable instances do not block their successors, up to twice the limit in total.
-        let room =
+        let headroom =
             policy.surge == 0
             ? limit - service.instances.count
             : min(limit - staying.count { !isOnSilentNode($0) }, 2 * limit - staying.count - leaving)
-        return roster.missing.prefix(max(0, min(room, Self.batchLimit))).enumerated().map { offset, slot in
+        return matching.missing.prefix(max(0, min(headroom, Self.batchLimit))).enumerated().map { offset, slot in
             .addInstance(
                 service: service.record.id,
                 index: status.lastInstance + 1 + offset,

@@ -8,7 +8,7 @@ package struct ServicePlanner: Sendable {
     private static let silenceLimit = Duration.seconds(3)
 
     private var scaler = ServiceScaler()
-    private var doubtedSince: [NodeID: Timestamp] = [:]
+    private var suspectSince: [NodeID: Timestamp] = [:]
 
     package init() {}
 
@@ -16,12 +16,12 @@ package struct ServicePlanner: Sendable {
     package mutating func commands(
         _ state: ClusterState,
         load: ServiceLoad,
-        doubted: Set<NodeID>,
+        suspects: Set<NodeID>,
         now: Timestamp
     ) -> [ServiceCommand] {
-        doubtedSince = Dictionary(uniqueKeysWithValues: doubted.map { ($0, doubtedSince[$0] ?? now) })
-        let silent = doubtedSince.filter { now - $0.value >= Self.silenceLimit }.keys
-        let nodes = ServiceNodes(state, doubted: doubted, silent: Set(silent), now: now)
+        suspectSince = Dictionary(uniqueKeysWithValues: suspects.map { ($0, suspectSince[$0] ?? now) })
+        let silent = suspectSince.filter { now - $0.value >= Self.silenceLimit }.keys
+        let nodes = ServiceNodes(state, suspects: suspects, silent: Set(silent), now: now)
         var commands: [ServiceCommand] = []
         lazy var called = state.calledServices
         for var service in state.services {
@@ -49,7 +49,7 @@ package struct ServicePlanner: Sendable {
 /// The node status that rollouts need, computed once for all services.
 struct ServiceNodes {
     /// Unresponsive nodes, whose instances do not count as available.
-    let doubted: Set<NodeID>
+    let suspects: Set<NodeID>
     /// Nodes that have been suspect for so long that their instances are replaced.
     let silent: Set<NodeID>
     /// The nodes whose proxies must drain an instance before it is stopped.
@@ -61,15 +61,15 @@ struct ServiceNodes {
     /// Where instances could migrate to; empty unless a node is being drained.
     let views: [NodeView]
 
-    init(_ state: ClusterState, doubted: Set<NodeID>, silent: Set<NodeID>, now: Timestamp) {
-        self.doubted = doubted
+    init(_ state: ClusterState, suspects: Set<NodeID>, silent: Set<NodeID>, now: Timestamp) {
+        self.suspects = suspects
         self.silent = silent
         let active = state.members.filter { $0.state == .active }
         ingress = active.filter(\.isIngress).map(\.node)
         hasSilentIngress = state.nodes.contains {
-            $0.isIngress && ($0.state == .lost || $0.state == .active && doubted.contains($0.node))
+            $0.isIngress && ($0.state == .lost || $0.state == .active && suspects.contains($0.node))
         }
-        reservedInstances = ReservationPlan.instancesToReplace(state, suspects: doubted, now: now)
-        views = active.contains(where: \.isDraining) ? NodeView.all(of: state, suspects: doubted, now: now) : []
+        reservedInstances = ReservationPlan.instancesToReplace(state, suspects: suspects, now: now)
+        views = active.contains(where: \.isDraining) ? NodeView.all(of: state, suspects: suspects, now: now) : []
     }
 }

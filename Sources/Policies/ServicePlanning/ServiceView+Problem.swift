@@ -18,7 +18,7 @@ extension ServiceView {
         }
         let hint = "See `godwit service explain \(name)`."
         if ready < wanted, let stuck {
-            let cause = stuck.trouble.hasSuffix(".") ? stuck.trouble : stuck.trouble + "."
+            let cause = stuck.notReadyReason.hasSuffix(".") ? stuck.notReadyReason : stuck.notReadyReason + "."
             return Problem(
                 Reason(.serviceNotReady, job: record.id, numbers: ["ready": Double(ready), "desired": Double(wanted)]),
                 message:

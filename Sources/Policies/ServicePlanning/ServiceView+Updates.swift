@@ -38,13 +38,13 @@ extension ServiceView {
                     + "database; `checkpoint: {recovery: restart}` prevents that"
             )
         }
-        if lacksRoomForSurge(in: state, now: now) {
+        if lacksCapacityForSurge(in: state, now: now) {
             warnings.append("no node can take a new instance beside the old ones now. " + UpdatePolicy.surgeRemedy)
         }
         return warnings
     }
 
-    private func lacksRoomForSurge(in state: ClusterState, now: Timestamp) -> Bool {
+    private func lacksCapacityForSurge(in state: ClusterState, now: Timestamp) -> Bool {
         guard updatePolicy.unavailable == 0, instances.contains(where: \.isServing) else { return false }
         return Placement.choose(
             PlacementCandidate(record, now: now),

@@ -14,10 +14,10 @@ package struct SpreadPlan: Sendable {
     package init() {}
 
     /// Returns at most one migration; `suspects` are the nodes that currently do not respond.
-    package mutating func command(_ state: ClusterState, doubted: Set<NodeID>, now: Timestamp) -> Command? {
+    package mutating func command(_ state: ClusterState, suspects: Set<NodeID>, now: Timestamp) -> Command? {
         // Autoscaled machines are no destinations, because an instance would keep them running.
         let open = state.members.filter {
-            $0.acceptsAssignments && $0.takesJobs && $0.machineRank == nil && !doubted.contains($0.node)
+            $0.acceptsAssignments && $0.takesJobs && $0.machineRank == nil && !suspects.contains($0.node)
         }
         let uneven = state.services.filter { Self.isUneven($0, over: open) }
         let ids = uneven.map(\.record.id)
@@ -26,7 +26,7 @@ package struct SpreadPlan: Sendable {
             return nil
         }
         unevenSince[service.record.id] = now
-        return Self.migration(of: service, to: open, state, doubted: doubted, now: now).map {
+        return Self.migration(of: service, to: open, state, suspects: suspects, now: now).map {
             .migration(.beginMigration($0))
         }
     }
@@ -44,14 +44,14 @@ package struct SpreadPlan: Sendable {
         of service: ServiceView,
         to nodes: [NodeRecord],
         _ state: ClusterState,
-        doubted: Set<NodeID>,
+        suspects: Set<NodeID>,
         now: Timestamp
     ) -> MigrationOrder? {
         let plan = MigrationPlan()
-        let views = NodeView.all(of: state, suspects: doubted, now: now)
+        let views = NodeView.all(of: state, suspects: suspects, now: now)
         let onNode = counts(of: service.instances.compactMap(\.node))
         let onSite = counts(of: service.instances.compactMap { $0.node.flatMap(state.node)?.site })
-        var skipped = doubted
+        var skipped = suspects
         for job in service.instances.reversed() where job.failedMigrations?.count ?? 0 < 2 {
             guard let source = job.node.flatMap(state.node), let count = onNode[source.node], count >= 2,
                 skipped.insert(source.node).inserted

@@ -51,12 +51,12 @@ package struct IterativeTraceRun: Sendable {
         var controller: QoSController
         var node: NodeSimulator
         /// The vCPUs committed to each application: what its deadline requires, or its share under `paper`.
-        var promised: [JobID: Double] = [:]
+        var committed: [JobID: Double] = [:]
 
         func load(without job: JobID) -> Double {
             node.residents.reduce(0) { sum, resident in
                 let id = resident.job.declared.id
-                return resident.ended == nil && id != job ? sum + (promised[id] ?? 1) : sum
+                return resident.ended == nil && id != job ? sum + (committed[id] ?? 1) : sum
             }
         }
     }
@@ -71,7 +71,7 @@ package struct IterativeTraceRun: Sendable {
         for job in trace.applications.map(job) {
             let site = least(sites, for: job.declared.id, now: nil)
             sites[site].node.add(job, allocation: policy == .paper ? configuration.paperStart : 0)
-            sites[site].promised[job.declared.id] =
+            sites[site].committed[job.declared.id] =
                 policy == .paper
                 ? configuration.paperStart : job.declared.declaredCPUSeconds / (job.declared.deadline?.seconds ?? 1)
             visited[job.declared.id] = [site]
@@ -122,7 +122,7 @@ package struct IterativeTraceRun: Sendable {
                     continue
                 }
                 sites[target].node.insert(sites[from].node.remove(index))
-                sites[target].promised[id] = sites[from].promised[id]
+                sites[target].committed[id] = sites[from].committed[id]
             }
         }
     }
@@ -179,7 +179,7 @@ extension IterativeTraceRun.Site {
             node.set(allocation: allocation.allocation.rawValue, of: index, isCeiling: isCapped)
             let isPaper = node.residents[index].job.declared.policy == .paper
             let need = isPaper ? allocation.allocation : (allocation.required ?? allocation.allocation)
-            promised[allocation.job] = need.rawValue
+            committed[allocation.job] = need.rawValue
         }
         return allocations.flatMap(\.decisions)
     }

@@ -110,7 +110,7 @@ extension ClusterProfile.Name: ExpressibleByArgument {}
 extension ClusterStatistics {
     fileprivate var summary: String {
         "\(jobs) jobs, \(acknowledged) acknowledged, \(reads) reads, \(containers) containers, \(fenced) fenced, \(thawed) thawed, \(lost) lost, "
-            + "\(reigns) reigns, \(voterChanges) voter changes, \(crashes) crashes, \(snapshots) snapshots, \(committed) entries, \(milliseconds / 1000) s"
+            + "\(terms) reigns, \(voterChanges) voter changes, \(crashes) crashes, \(snapshots) snapshots, \(committed) entries, \(milliseconds / 1000) s"
     }
 
     /// The injected faults, counted by kind.
@@ -130,7 +130,7 @@ extension ClusterStatistics {
         left.fenced += right.fenced
         left.thawed += right.thawed
         left.lost += right.lost
-        left.reigns += right.reigns
+        left.terms += right.terms
         left.voterChanges += right.voterChanges
         left.crashes += right.crashes
         left.snapshots += right.snapshots

@@ -113,8 +113,8 @@ actor CopyFetch {
 
     private func carryOut(_ effect: CopyTransferEffect) async {
         switch effect {
-        case .ask(let node, let offset, let number): ask(node, from: offset, number)
-        case .hangUp:
+        case .request(let node, let offset, let number): ask(node, from: offset, number)
+        case .cancelRequest:
             step?.cancel()
             await step?.value
             step = nil
@@ -123,7 +123,7 @@ actor CopyFetch {
             offset = 0
             early = 0
         case .store: store()
-        case .blame(let node, let reason): await onBlame(node, reason)
+        case .reportCorrupt(let node, let reason): await onBlame(node, reason)
         case .finished(let end): outcome = end
         }
     }
@@ -145,11 +145,11 @@ actor CopyFetch {
                 try await link.fetchCopy(request, from: node) { piece in try await self.take(piece, number) }
                 receive(.ended(number: number))
             } catch let failure as RPCFailure where failure.code == .notFound {
-                receive(.isWrong(reason: failure.message, number: number))
+                receive(.corrupt(reason: failure.message, number: number))
             } catch CopyProblem.damaged(let reason) {
-                receive(.isWrong(reason: reason, number: number))
+                receive(.corrupt(reason: reason, number: number))
             } catch let problem as CopyProblem {
-                receive(.noRoom(reason: problem.description))
+                receive(.noSpace(reason: problem.description))
             } catch {
                 receive(.failed(reason: "\(error)", number: number))
             }
@@ -176,7 +176,7 @@ actor CopyFetch {
                 metrics?.spared.increment(by: Int64(clamping: copy.spared))
                 let dataLength = try await copy.begin(index: index, seal: seal)
                 guard offset == 0 || early == 0 || copy.kept == early else {
-                    receive(.earlyIsOfNoUse(number: number))
+                    receive(.prefixUnusable(number: number))
                     throw CancellationError()
                 }
                 early = 0
@@ -206,11 +206,11 @@ actor CopyFetch {
             } catch CopyProblem.damaged(let reason) {
                 if shares, incoming?.held.isEmpty == false {
                     shares = false
-                    return receive(.sharedIsWrong)
+                    return receive(.reusedDataCorrupt)
                 }
                 receive(.rejected(reason: reason))
             } catch {
-                receive(.noRoom(reason: "\(error)"))
+                receive(.noSpace(reason: "\(error)"))
             }
         }
     }

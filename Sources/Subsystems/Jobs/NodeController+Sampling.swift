@@ -109,7 +109,7 @@ extension NodeController {
         if record.heldAllocation != record.pinnedAllocation, !isFixed { view.isHeldForArray = true }
         view.guarantee = state.guarantee(of: record)
         view.isStarting = record.instance.map { $0.readySince == nil && $0.retirement == nil }
-        view.hasNoPromise = record.admission.map {
+        view.isUnadmitted = record.admission.map {
             record.specification.objective != nil && [.infeasible, .bestEffort].contains($0.verdict)
         }
         view.started = record.firstStarted

@@ -39,13 +39,13 @@ package struct ClusterBugs: OptionSet, Sendable {
     /// Only the agent enforces the lease, and not the containers' supervisors.
     package static let fencesInAgentOnly = ClusterBugs(rawValue: 1 << 25)
     /// A lease counts from the reply's arrival instead of from the request.
-    package static let countsAuthorityFromAnswer = ClusterBugs(rawValue: 1 << 26)
+    package static let countsLeaseFromAnswer = ClusterBugs(rawValue: 1 << 26)
     /// A lease takes effect before the log index in its grant is applied.
     package static let ignoresIndexOfGrant = ClusterBugs(rawValue: 1 << 27)
     /// A node is declared lost after half of the time.
     package static let declaresLostEarly = ClusterBugs(rawValue: 1 << 28)
     /// A new leader counts silence from before its term.
-    package static let keepsLivenessOverReigns = ClusterBugs(rawValue: 1 << 29)
+    package static let keepsLivenessOverTerms = ClusterBugs(rawValue: 1 << 29)
     /// A leader grants leases without confirming its leadership.
     package static let grantsWithoutConfirmation = ClusterBugs(rawValue: 1 << 30)
     /// A restarted agent does not look for the containers that it started before.
@@ -65,7 +65,7 @@ package struct ClusterBugs: OptionSet, Sendable {
     /// A leader relies on a lowered partition timeout before the site's nodes have confirmed it.
     package static let lowersAtOnce = ClusterBugs(rawValue: 1 << 35)
     /// A node confirms a lowered timeout without shortening the leases that its supervisors hold.
-    package static let keepsLongPromise = ClusterBugs(rawValue: 1 << 36)
+    package static let keepsLongLease = ClusterBugs(rawValue: 1 << 36)
 
     // Membership.
     /// Messages from a revoked node are still accepted.
@@ -75,7 +75,7 @@ package struct ClusterBugs: OptionSet, Sendable {
 
     // Arrays and schedules.
     /// A new leader computes a schedule's next run from the current time.
-    package static let countsTurnsFromReign = ClusterBugs(rawValue: 1 << 48)
+    package static let countsRunsFromElection = ClusterBugs(rawValue: 1 << 48)
     /// A new leader forgets an array's progress.
     package static let beginsArraysAnew = ClusterBugs(rawValue: 1 << 49)
     /// A new leader treats the tasks that its predecessor assigned as done.

@@ -2,7 +2,7 @@ import JobModel
 import ClusterState
 
 /// What a client sees of a job.
-struct JobGlance: Sendable, Equatable {
+struct ObservedJob: Sendable, Equatable {
     let id: JobID
     let isFinal: Bool
     /// The value that the last resize wrote, or 0 if there was none.
@@ -18,7 +18,7 @@ struct JobGlance: Sendable, Equatable {
 /// An agent's answer to a client.
 enum ClientResponse {
     case outcome(Outcome)
-    case view(JobGlance?)
+    case view(ObservedJob?)
     /// The outcome is unknown, and the client should try another agent.
     case unavailable
 }
@@ -140,8 +140,8 @@ extension ClusterSimulation {
         guard let pending = clients[number].pending, clients[number].attempt == attempt else { return }
         switch response {
         case .unavailable: retry(number, pending)
-        case .view(let glance):
-            let result = glance.map { $0.isFinal ? RegisterOperation.Result.ended : .value($0.value) }
+        case .view(let observed):
+            let result = observed.map { $0.isFinal ? RegisterOperation.Result.ended : .value($0.value) }
             finish(number, pending, result ?? .absent)
         case .outcome(.accepted(let acceptance)):
             statistics.acknowledged += 1

@@ -20,7 +20,7 @@ extension ClusterSimulation {
         return busy.isEmpty ? someAgent() : busy[draw(0..<busy.count)]
     }
 
-    func inflictFault() {
+    func injectFault() {
         guard now >= quietUntil else { return }
         // A group with a partitioned voter never becomes quiescent.
         let awaitsRest = profile.name == .rest && !agents.contains { $0.raft?.isQuiescent == true }
@@ -189,9 +189,9 @@ extension ClusterSimulation {
         guard case .deposeAtLoss(let alone) = trap, agents[alone].node == node, now < faultsEnd else { return }
         trap = nil
         // One member may still receive the proposal, and become the next leader.
-        let heir = someAgent()
+        let successor = someAgent()
         cut(isSymmetric: true) { from, _ in from == leader }
-        if draw(0..<2) == 0 { cut.remove([leader, heir]) }
+        if draw(0..<2) == 0 { cut.remove([leader, successor]) }
         // Allow time for an election, and for the node to start a job under the new leader.
         schedule(.reunion(stopping: alone), after: Int64(draw(1000..<2600)) * millisecond)
         quietUntil = now + 5000 * millisecond

@@ -72,7 +72,7 @@ package final class ClusterSimulation {
     private(set) var agents: [SimulatedAgent] = []
     var clients: [SimulatedClient] = []
     var submitted: [String] = []
-    var values = ValueBook()
+    var values = ValueTable()
     var checkers: ClusterCheckers
     var statistics = ClusterStatistics()
     /// Messages that each agent has sent.
@@ -274,7 +274,7 @@ package final class ClusterSimulation {
         case .again(let client): again(client)
         case .fault:
             guard now < faultsEnd else { return }
-            inflictFault()
+            injectFault()
             schedule(.fault, after: Int64.random(in: 1...(2 * profile.faultInterval), using: &generator))
         case .restart(let number): agents[number].start()
         case .powerLoss(let number): if now < faultsEnd { losePower(number) }
@@ -422,7 +422,7 @@ package struct ClusterStatistics: Sendable {
     /// Proposals that settle a site's partition timeout.
     package var settled = 0
     /// Terms that had a leader.
-    package var reigns = 0
+    package var terms = 0
     /// Changes of who votes that the voter plan asked for.
     package var voterChanges = 0
     /// Agents that were killed and machines that lost their power.

@@ -124,10 +124,10 @@ extension ClusterSimulation {
                 write(until: limit) { self.everyNodeIsAnswered(except: leader, since: elected) }
             )
         case .spurious, .spuriousOnStreams:
-            let reigns = statistics.reigns
+            let reigns = statistics.terms
             _ = write(until: start + Int64(minutes) * 60 * second) { false }
             let terms = agents.compactMap { $0.raft?.term.rawValue }.max() ?? 0
-            return Double(max(statistics.reigns - reigns, Int(terms - term.rawValue)))
+            return Double(max(statistics.terms - reigns, Int(terms - term.rawValue)))
         }
     }
 
@@ -164,7 +164,7 @@ extension ClusterSimulation {
     private func everyNodeIsAnswered(except gone: SimulatedAgent, since moment: Int64) -> Bool {
         agents.allSatisfy { agent in
             guard agent.number != gone.number else { return true }
-            return agent.authority.deadline.map { $0 >= agent.clock.local(at: moment) + fencing.partitionTimeout }
+            return agent.lease.deadline.map { $0 >= agent.clock.local(at: moment) + fencing.partitionTimeout }
                 ?? false
         }
     }

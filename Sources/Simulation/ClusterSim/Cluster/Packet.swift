@@ -46,7 +46,7 @@ enum ClusterReply {
 }
 
 /// The party that waits for a reply.
-enum Asker {
+enum Requester {
     case nobody
     case agent(Int, number: UInt64)
     case client(Int, attempt: UInt64)

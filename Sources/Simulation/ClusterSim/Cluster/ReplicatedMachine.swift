@@ -13,7 +13,7 @@ struct ReplicatedMachine {
 }
 
 /// The table of commands and states that log entries and snapshots refer to.
-struct ValueBook {
+struct ValueTable {
     private(set) var commands: [Command] = []
     private var states: [ClusterState] = []
     /// The state before the first entry.

@@ -32,7 +32,7 @@ package struct RestStudy: Sendable, Encodable {
         for agent in world.agents { _ = world.values.founding.apply(.node(.registerNode(agent.registration))) }
         for agent in world.agents { agent.start() }
         // Allow time for an election, and for two idle periods.
-        _ = world.advance(to: (.seconds(5) + SimulatedCalm.delay + SimulatedCalm.period * 2).nanoseconds)
+        _ = world.advance(to: (.seconds(5) + SimulatedIdleBackoff.delay + SimulatedIdleBackoff.period * 2).nanoseconds)
         if let leading = world.agents.first(where: { $0.raft?.isLeader == true }) {
             watch(world, under: leading, for: seconds)
         } else {

@@ -39,7 +39,7 @@ enum ContainerStep {
 extension SimulatedAgent {
     /// The agent's periodic work.
     func beat() {
-        if world.now % (4 * world.beatInterval) < world.beatInterval || authority.deadline == nil { askForAuthority() }
+        if world.now % (4 * world.beatInterval) < world.beatInterval || lease.deadline == nil { requestLease() }
         register()
         control()
         lead()
@@ -100,7 +100,7 @@ extension SimulatedAgent {
                 kill(container.number)
             }
         }
-        if bugs.contains(.fencesInAgentOnly), authority.deadline != nil, !authority.mayRun(at: now) {
+        if bugs.contains(.fencesInAgentOnly), lease.deadline != nil, !lease.mayRun(at: now) {
             for container in containers { kill(container.number) }
         }
     }
@@ -155,7 +155,7 @@ extension SimulatedAgent {
     // MARK: Containers
 
     private var deadlineForSupervisors: ContinuousClock.Instant? {
-        bugs.contains(.ignoresFence) || bugs.contains(.fencesInAgentOnly) ? nil : authority.deadline
+        bugs.contains(.ignoresFence) || bugs.contains(.fencesInAgentOnly) ? nil : lease.deadline
     }
 
     private func create(_ job: JobRecord) {
@@ -175,7 +175,7 @@ extension SimulatedAgent {
         guard let deadline = deadlineForSupervisors else { return }
         for index in containers.indices where !containers[index].isForgotten {
             guard let fence = containers[index].fence else { continue }
-            let isTooLate = !authority.allows(fence, at: now) && !bugs.contains(.keepsLongPromise)
+            let isTooLate = !lease.allows(fence, at: now) && !bugs.contains(.keepsLongLease)
             if fence < deadline || isTooLate { containers[index].fence = deadline }
             if isTooLate { scheduleFence(containers[index]) }
         }

@@ -94,8 +94,8 @@ extension SimulatedAgent {
 
     /// Forwards the decisions that were not appended, which is the bug ``ClusterBugs/handsDecisionsOn``.
     func proposeAgain() {
-        let decisions = unmade
-        unmade = []
+        let decisions = staleDecisions
+        staleDecisions = []
         for decision in decisions where now < decision.until {
             propose(decision.bytes, for: .decision(decision.bytes, until: decision.until))
         }

@@ -32,28 +32,28 @@ final class SimulatedAgent {
     var starvation: Starvation?
     private var nextTick: Int64 = .max
     /// The highest term that the process has reported as durable, or loaded from disk.
-    private var saidTerm = Term.zero
+    private var durableTerm = Term.zero
     private var work: [Ready] = []
     var machine = ReplicatedMachine()
     private var previousState = ClusterState()
-    var authority: NodeLease
+    var lease: NodeLease
     var liveness: NodeLiveness?
-    var calm = SimulatedCalm()
+    var idleBackoff = SimulatedIdleBackoff()
     var sitePlan = SitePlan()
     var timing: TimingPlan
     /// The member that this leader is about to revoke.
     var excluded: RaftMemberID?
     /// Since when each node has asked this leader without a break.
     var answeringSince: [NodeID: ContinuousClock.Instant] = [:]
-    private var waiting: [LogIndex: (term: Term, asker: Asker)] = [:]
-    private var reads: [UInt64: Asker] = [:]
-    private var readers: [(index: LogIndex, asker: Asker)] = []
-    private var forwarded: [UInt64: Asker] = [:]
+    private var waiting: [LogIndex: (term: Term, requester: Requester)] = [:]
+    private var reads: [UInt64: Requester] = [:]
+    private var readers: [(index: LogIndex, requester: Requester)] = []
+    private var forwarded: [UInt64: Requester] = [:]
     private var lastNumber: UInt64 = 0
     /// When each proposal may be retried if it has had no effect.
     var cooldowns: [String: ContinuousClock.Instant] = [:]
     /// The uncommitted decisions from an earlier term of this agent.
-    var unmade: [(bytes: [UInt8], until: ContinuousClock.Instant)] = []
+    var staleDecisions: [(bytes: [UInt8], until: ContinuousClock.Instant)] = []
 
     /// A process that runs `share` of each `period` only, in nanoseconds.
     struct Starvation {
@@ -78,7 +78,7 @@ final class SimulatedAgent {
         timing = TimingPlan(builtIn: world.raftConfiguration.electionTimeout)
         identity = "spiffe://cluster/site/\(site)/node/node-\(number + 1)"
         disk = SimulatedDisk(founding: membership, bugs: world.options.bugs)
-        authority = NodeLease(configuration: world.fencing)
+        lease = NodeLease(configuration: world.fencing)
     }
 
     /// The identity in the agent's certificate.
@@ -111,10 +111,10 @@ final class SimulatedAgent {
             state: world.values.state(durable.snapshot.data) ?? ClusterState()
         )
         previousState = machine.state
-        authority = NodeLease(configuration: world.fencing)
+        lease = NodeLease(configuration: world.fencing)
         followState()
-        (liveness, calm, nextTick, busyUntil) = (nil, SimulatedCalm(), .max, world.now)
-        saidTerm = durable.hardState.term
+        (liveness, idleBackoff, nextTick, busyUntil) = (nil, SimulatedIdleBackoff(), .max, world.now)
+        durableTerm = durable.hardState.term
         if bugs.contains(.forgetsContainers) {
             for index in containers.indices { containers[index].isForgotten = true }
         }
@@ -138,7 +138,7 @@ final class SimulatedAgent {
         readers = []
         forwarded = [:]
         cooldowns = [:]
-        unmade = []
+        staleDecisions = []
         if losesPower {
             loseContainers()
         } else if world.rests {
@@ -179,15 +179,15 @@ final class SimulatedAgent {
     }
 
     private func noteLeadership() {
-        calm.leaderIs(raft?.leader, at: now)
+        idleBackoff.leaderIs(raft?.leader, at: now)
         guard raft?.isLeader == true, let raft else { return }
         // A sole voter leads before its term is durable, but sends nothing until then, so a crash there is harmless.
-        if saidTerm >= raft.term { world.checkers.noteLeader(member, term: raft.term, log: disk.log) }
+        if durableTerm >= raft.term { world.checkers.noteLeader(member, term: raft.term, log: disk.log) }
         guard liveness?.term != raft.term else { return }
-        world.statistics.reigns += 1
+        world.statistics.terms += 1
         answeringSince = [:]
         excluded = nil
-        if bugs.contains(.keepsLivenessOverReigns), let old = liveness {
+        if bugs.contains(.keepsLivenessOverTerms), let old = liveness {
             liveness = NodeLiveness(
                 configuration: world.fencing,
                 term: raft.term,
@@ -224,7 +224,7 @@ final class SimulatedAgent {
         guard !work.isEmpty else { return }
         let ready = work.removeFirst()
         raft?.persisted(ready.number, now: now)
-        saidTerm = max(saidTerm, ready.hardState?.term ?? .zero)
+        durableTerm = max(durableTerm, ready.hardState?.term ?? .zero)
         if !bugs.contains(.sendsEarly) { send(ready.messages) }
         if let snapshot = ready.snapshot {
             world.statistics.snapshots += 1
@@ -273,17 +273,17 @@ final class SimulatedAgent {
                     command = .job(.started(job: job, incarnation: incarnation, time: clock.wall(at: world.now)))
                 }
                 outcome = machine.state.apply(command)
-                if case .node(.nodeLost(node, _, _)) = command, outcome?.acceptance != nil { authority.withdraw() }
+                if case .node(.nodeLost(node, _, _)) = command, outcome?.acceptance != nil { lease.withdraw() }
             }
             world.checkers.noteApplied(entry, outcome: outcome, state: machine.state, by: number)
             world.mix(entry.index &+ machine.state.lastDecision << 32)
             store(outcome?.acceptance?.decisions ?? [])
             guard let waiter = waiting.removeValue(forKey: entry.index) else { continue }
             if waiter.term == entry.term, let outcome {
-                answer(waiter.asker, .outcome(outcome))
+                answer(waiter.requester, .outcome(outcome))
             } else {
                 // Another leader's entry took the place; this one will never be committed.
-                answer(waiter.asker, .unavailable)
+                answer(waiter.requester, .unavailable)
             }
         }
         raft?.applied(through: last.index)
@@ -293,13 +293,13 @@ final class SimulatedAgent {
     }
 
     private func followState() {
-        calm.stir(at: now)
+        idleBackoff.noteActivity(at: now)
         raft?.mayQuiesce = world.rests
         let election = machine.state.sites.electionTimeout
         raft?.stretch(waiting: election.longer, leading: election.shorter)
         raft?.defersToOtherCandidates = machine.state.sites.firstJoined != nil
-        authority.keep(to: machine.state.timeout(keptBy: node, member: member.rawValue, at: site), at: now)
-        authority.applied(through: machine.applied)
+        lease.keep(to: machine.state.timeout(keptBy: node, member: member.rawValue, at: site), at: now)
+        lease.applied(through: machine.applied)
     }
 
     /// Adds decisions to the agent's own history, which a restart does not undo.
@@ -328,96 +328,96 @@ final class SimulatedAgent {
         case .request(let number, .propose(let bytes)): propose(bytes, for: .agent(sender, number: number))
         case .request(let number, .readIndex): requestRead(for: .agent(sender, number: number))
         case .reply(let number, let reply):
-            if let asker = forwarded.removeValue(forKey: number) { answer(asker, reply) }
+            if let requester = forwarded.removeValue(forKey: number) { answer(requester, reply) }
         }
         drain()
     }
 
     /// Puts a command into the log, here or through the leader.
-    func propose(_ bytes: [UInt8], for asker: Asker) {
+    func propose(_ bytes: [UInt8], for requester: Requester) {
         guard isUp else { return }
         if let objection = world.values.command(bytes).flatMap(machine.state.objection) {
-            return answer(asker, .outcome(.refused(objection)))
+            return answer(requester, .outcome(.refused(objection)))
         }
         if raft?.isLeader == true {
             guard let receipt = try? self.raft?.propose([bytes], now: now),
                 case .appended(let term, let range) = receipt
-            else { return answer(asker, .unavailable) }
-            if bugs.contains(.acknowledgesBeforeCommit), acknowledgeEarly(bytes, to: asker) { return }
-            waiting[range.lowerBound] = (term, asker)
-        } else if case .agent = asker {
+            else { return answer(requester, .unavailable) }
+            if bugs.contains(.acknowledgesBeforeCommit), acknowledgeEarly(bytes, to: requester) { return }
+            waiting[range.lowerBound] = (term, requester)
+        } else if case .agent = requester {
             // Forward only once: the sender will soon learn of the new leader.
-            answer(asker, .unavailable)
+            answer(requester, .unavailable)
         } else {
-            forward(.propose(bytes), for: asker)
+            forward(.propose(bytes), for: requester)
         }
     }
 
-    private func acknowledgeEarly(_ bytes: [UInt8], to asker: Asker) -> Bool {
+    private func acknowledgeEarly(_ bytes: [UInt8], to requester: Requester) -> Bool {
         guard let command = world.values.command(bytes), case .job(.submit) = command else { return false }
         var state = machine.state
-        answer(asker, .outcome(state.apply(command)))
+        answer(requester, .outcome(state.apply(command)))
         return true
     }
 
-    private func forward(_ request: ClusterRequest, for asker: Asker) {
-        guard let leader = raft?.leader, leader != member else { return answer(asker, .unavailable) }
+    private func forward(_ request: ClusterRequest, for requester: Requester) {
+        guard let leader = raft?.leader, leader != member else { return answer(requester, .unavailable) }
         lastNumber += 1
         // Include the process number, so that request IDs are unique across restarts.
         let number = UInt64(life) << 32 | lastNumber
-        forwarded[number] = asker
+        forwarded[number] = requester
         world.send(.request(number: number, request), from: self.number, to: Int(leader.rawValue) - 1)
     }
 
     /// Begins a read of the newest state.
-    func requestRead(for asker: Asker) {
+    func requestRead(for requester: Requester) {
         guard let raft else { return }
-        if case .reader = asker, bugs.contains(.readsFromFollower), !raft.isLeader {
-            readers.append((0, asker))
+        if case .reader = requester, bugs.contains(.readsFromFollower), !raft.isLeader {
+            readers.append((0, requester))
             return serveReaders()
         }
         if raft.isLeader {
-            if bugs.contains(.readsWithoutConfirmation), !asker.isNode { return answer(asker, .index(machine.applied)) }
-            if bugs.contains(.grantsWithoutConfirmation), asker.isNode { return answer(asker, .index(raft.lastIndex)) }
+            if bugs.contains(.readsWithoutConfirmation), !requester.isNode { return answer(requester, .index(machine.applied)) }
+            if bugs.contains(.grantsWithoutConfirmation), requester.isNode { return answer(requester, .index(raft.lastIndex)) }
             lastNumber += 1
             let context = lastNumber
-            reads[context] = asker
+            reads[context] = requester
             var mode: ReadMode = world.profile.hasSoundClocks && context % 4 != 0 ? .lease : .quorum
-            if world.rests, asker.isNode { mode = .unhurried }
+            if world.rests, requester.isNode { mode = .unhurried }
             if mode == .lease { world.statistics.leaseReads += 1 }
             do throws(ReadError) { try self.raft?.requestRead(context, mode: mode, now: now) } catch {
                 reads[context] = nil
-                answer(asker, .unavailable)
+                answer(requester, .unavailable)
             }
-        } else if case .reader = asker {
-            forward(.readIndex, for: asker)
+        } else if case .reader = requester {
+            forward(.readIndex, for: requester)
         } else {
-            answer(asker, .unavailable)
+            answer(requester, .unavailable)
         }
     }
 
     private func take(_ read: ReadAnswer) {
-        guard let asker = reads.removeValue(forKey: read.context) else { return }
-        answer(asker, read.index.map { .index($0) } ?? .unavailable)
+        guard let requester = reads.removeValue(forKey: read.context) else { return }
+        answer(requester, read.index.map { .index($0) } ?? .unavailable)
     }
 
     private func serveReaders() {
         let served = readers.filter { $0.index <= machine.applied }
         readers.removeAll { $0.index <= machine.applied }
         for reader in served {
-            guard case .reader(let client, let attempt, let key) = reader.asker else { continue }
+            guard case .reader(let client, let attempt, let key) = reader.requester else { continue }
             let job = machine.state.job(submittedBy: ClusterSimulation.user, withKey: key).flatMap {
                 machine.state.job($0)
             }
-            world.respond(.view(job.map(JobGlance.init)), to: client, attempt: attempt, from: number)
+            world.respond(.view(job.map(ObservedJob.init)), to: client, attempt: attempt, from: number)
         }
     }
 
-    private func answer(_ asker: Asker, _ reply: ClusterReply) {
-        switch asker {
+    private func answer(_ requester: Requester, _ reply: ClusterReply) {
+        switch requester {
         case .nobody: break
         case .decision(let bytes, let until):
-            if case .unavailable = reply { unmade.append((bytes, until)) }
+            if case .unavailable = reply { staleDecisions.append((bytes, until)) }
         case .agent(let other, let number): world.send(.reply(number: number, reply), from: self.number, to: other)
         case .client(let client, let attempt):
             guard case .outcome(let outcome) = reply else {
@@ -428,7 +428,7 @@ final class SimulatedAgent {
             guard case .index(let index) = reply else {
                 return world.respond(.unavailable, to: client, attempt: attempt, from: number)
             }
-            readers.append((index, asker))
+            readers.append((index, requester))
             serveReaders()
         case .node(let other, let renewal):
             guard case .index = reply, let raft else { return }

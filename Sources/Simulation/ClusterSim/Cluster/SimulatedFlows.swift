@@ -44,7 +44,7 @@ extension SimulatedAgent {
     func flowCommands(isNewLeadership: Bool) -> [(String, Command)] {
         var commands: [(String, Command)] = []
         for case .flow(.processDueRun(let job, let due, var next, let time)) in machine.state.dueRuns(at: wall) {
-            if isNewLeadership, bugs.contains(.countsTurnsFromReign) { next = next.map { max($0, time) } }
+            if isNewLeadership, bugs.contains(.countsRunsFromElection) { next = next.map { max($0, time) } }
             commands.append(("\(job) \(due)", .flow(.processDueRun(job: job, due: due, next: next, time: time))))
         }
         for job in isNewLeadership ? machine.state.liveJobs : [] {

@@ -132,14 +132,14 @@ package struct ClassTable: Sendable {
             throw row.problem("memory", "'\(bare)' has no unit; write \(bare)GiB or \(bare)MiB")
         }
         let bytes = try row.number("memory", in: 1...0x1p44) { Double(try ByteCount(text: $0).rawValue) } ?? 0x1p44
-        let room = ResourceVector(
+        let capacity = ResourceVector(
             milliCPUs: Int64((cpus * 1000).rounded()),
             memoryBytes: Int64(bytes),
             gpus: Int64(try row.count("gpus", limit: 1024) ?? 0) * GPURequest.unitsPerDevice,
             // As `limits.containers` of an agent.
             jobs: 1000
         )
-        var settings = MachineClass(name: name, capacity: room, maximum: maximum, boot: boot)
+        var settings = MachineClass(name: name, capacity: capacity, maximum: maximum, boot: boot)
         let gpuBytes = try row.number("gpu_memory", in: 0x1p20...0x1p44) { Double(try ByteCount(text: $0).rawValue) }
         settings.gpuMemory = gpuBytes.map { ByteCount(rawValue: Int64($0)) }
         settings.minimum = try row.count("minimum", limit: maximum) ?? 0

@@ -9,14 +9,14 @@ package struct ElasticReplay {
         case submission
         case end(job: Int, run: Int)
         case answer(SimulatedProvider.Answer)
-        case look
+        case reconcile
     }
 
     /// The times of the last or next occurrence of recurring events.
     private struct Times {
         var charged = 0.0
         var looked = -Double.infinity
-        var nextLook = Double.infinity
+        var nextPass = Double.infinity
         /// When a job last ended.
         var progress = 0.0
         var submission = 0.0
@@ -32,8 +32,8 @@ package struct ElasticReplay {
     private var provider: SimulatedProvider
     private var reactive: ReactivePolicy
     private var events = EventQueue<Event>()
-    private var books: ReplayBooks
-    private var tell: ((Double, String) -> Void)?
+    private var statistics: ReplayStatistics
+    private var log: ((Double, String) -> Void)?
 
     private var now = 0.0
     /// The submission time of each job submitted so far.
@@ -74,7 +74,7 @@ package struct ElasticReplay {
         provider = SimulatedProvider(classes, machineCount: fleet.machines.count, seed: seed)
         reactive = ReactivePolicy(isSerial: policy == .serial)
         (isSetUp, residents) = (fleet.machines.map { _ in false }, fleet.machines.map { _ in [] })
-        books = ReplayBooks(prepared, of: trace, classes: classes, machineCount: fleet.machines.count)
+        statistics = ReplayStatistics(prepared, of: trace, classes: classes, machineCount: fleet.machines.count)
 
         queue.usesFirstFit = true
         for _ in 0..<prepared.accountCount { queue.addAccount() }
@@ -96,36 +96,36 @@ package struct ElasticReplay {
                 fleet.adopt(machine, now: 0)
                 welcome(machine)
             }
-            books.report.classes[kind].peak = count
+            statistics.report.classes[kind].peak = count
         }
     }
 
     /// Runs until all jobs have ended and scale-down is complete; `log` receives each order and warning.
-    package consuming func run(tell: ((Double, String) -> Void)? = nil) -> ReplayReport {
-        self.tell = tell
+    package consuming func run(log: ((Double, String) -> Void)? = nil) -> ReplayReport {
+        self.log = log
         expectSubmission()
-        wantLook(at: 0)
-        push(.look, at: 0)
+        requestPass(at: 0)
+        push(.reconcile, at: 0)
         while let first = events.firstTime, case let time = Double(bitPattern: UInt64(first)), !isOver(at: time) {
             now = time
             var hasChanged = false
             while events.firstTime == first, let (_, event) = events.pop() { hasChanged = handle(event) || hasChanged }
             if hasChanged {
                 pass()
-                if !fleet.isFixed { wantLook(at: now) }
+                if !fleet.isFixed { requestPass(at: now) }
             }
-            if now >= times.nextLook { look() }
-            books.sample(waiting: queue.waitingCount, running: runningCount, on: onCount, provider, now: now)
+            if now >= times.nextPass { reconcile() }
+            statistics.sample(waiting: queue.waitingCount, running: runningCount, on: onCount, provider, now: now)
         }
-        return books.close(provider)
+        return statistics.close(provider)
     }
 
     /// The number of jobs submitted so far.
     private var submitted: Int { submissions.count }
-    private var isDone: Bool { books.doneCount == jobs.count }
+    private var isDone: Bool { statistics.doneCount == jobs.count }
 
     private func isOver(at time: Double) -> Bool {
-        time > max(times.progress, times.submission) + ReplayBooks.stuckAfter + longestRun
+        time > max(times.progress, times.submission) + ReplayStatistics.stuckAfter + longestRun
     }
 
     /// Schedules an event, keyed by the time's bit pattern, which sorts like the time if that is not negative.
@@ -136,19 +136,19 @@ package struct ElasticReplay {
     /// Returns whether anything has changed.
     private mutating func handle(_ event: Event) -> Bool {
         switch event {
-        case .look: return false
+        case .reconcile: return false
         case .submission: submit()
         case .end(let job, let number):
             guard let run = runs[job], run.number == number else { return false }
             release(job)
             queue.recordRunTime(now - run.start, of: jobs[job].entry.account)
             let isOnTime = jobs[job].deadline.map { now <= submissions[job] + $0 } ?? false
-            books.end(waited: run.start - submissions[job], meetsDeadline: isOnTime, now: now)
+            statistics.end(waited: run.start - submissions[job], meetsDeadline: isOnTime, now: now)
             times.progress = now
-            if books.doneCount == submitted, !isDone, jobs[submitted].submitted == nil { expectSubmission() }
+            if statistics.doneCount == submitted, !isDone, jobs[submitted].submitted == nil { expectSubmission() }
         case .answer(let answer):
             // Ignore failures after the last job, or permanent machines would fail and restart forever.
-            guard !(isDone && answer.news == .lost) else { return false }
+            guard !(isDone && answer.event == .lost) else { return false }
             return hear(answer)
         }
         return true
@@ -194,7 +194,7 @@ package struct ElasticReplay {
             let isReady = machines.allSatisfy { isSetUp[$0] }
             push(.end(job: job, run: runCount), at: now + jobs[job].length + (isReady ? 0 : setup))
             for machine in machines {
-                books.arrive(on: machine, now: now)
+                statistics.arrive(on: machine, now: now)
                 fleet.hold(offer.entry.size, on: machine, now: now)
                 residents[machine].append(job)
                 isSetUp[machine] = true
@@ -210,22 +210,22 @@ package struct ElasticReplay {
         for machine in machines {
             residents[machine].removeAll { $0 == job }
             fleet.hold(jobs[job].entry.size, count: -1, on: machine, now: now)
-            books.leave(machine, kind: fleet.machines[machine].classIndex, now: now)
+            statistics.leave(machine, kind: fleet.machines[machine].classIndex, now: now)
         }
     }
 
     // MARK: Machines
 
-    private mutating func wantLook(at time: Double) {
+    private mutating func requestPass(at time: Double) {
         let time = max(time, times.looked + fleet.passInterval)
-        guard time < times.nextLook else { return }
-        times.nextLook = time
-        if time > now { push(.look, at: time) }
+        guard time < times.nextPass else { return }
+        times.nextPass = time
+        if time > now { push(.reconcile, at: time) }
     }
 
-    private mutating func look() {
+    private mutating func reconcile() {
         times.looked = now
-        times.nextLook = .infinity
+        times.nextPass = .infinity
         while let next = scheduled.last, next < submitted { scheduled.removeLast() }
         var upcoming = [(entry: QueueEntry, time: Double)]()
         var later = Double.infinity
@@ -240,13 +240,13 @@ package struct ElasticReplay {
         let demand = Demand(queue: queue, pools: poolsOfClass, upcoming: upcoming)
         let plan =
             policy == .reactive || policy == .serial
-            ? reactive.look(at: demand, &fleet, now: now) : fleet.reconcile(at: demand, now: now)
-        for warning in plan.warnings { tell?(now, warning.message) }
+            ? reactive.reconcile(at: demand, &fleet, now: now) : fleet.reconcile(at: demand, now: now)
+        for warning in plan.warnings { log?(now, warning.message) }
         for order in plan.orders { carryOut(order) }
         if plan.orders.contains(where: { $0.action == .undrain }) { pass() }
         // After the last job, only scale-down matters.
         guard !isDone || fleet.classes.indices.contains(where: hasSurplus) else { return }
-        wantLook(at: min(plan.deadline, later))
+        requestPass(at: min(plan.deadline, later))
     }
 
     /// Whether a class has machines that scale-down will stop.
@@ -257,21 +257,21 @@ package struct ElasticReplay {
 
     private mutating func carryOut(_ order: Order) {
         let kind = fleet.machines[order.machine].classIndex
-        tell?(now, fleet.message(for: order))
+        log?(now, fleet.message(for: order))
         switch order.action {
-        case .start, .wake: books.report.classes[kind].starts += 1
+        case .start, .wake: statistics.report.classes[kind].starts += 1
         case .drain: queue.close(order.machine)
         case .undrain: queue.open(order.machine, to: poolsOfClass[kind])
         case .suspend, .destroy:
             queue.close(order.machine)
             switch order.reason {
             case .notStopped: break
-            case .notJoined: books.report.classes[kind].failures += 1
+            case .notJoined: statistics.report.classes[kind].failures += 1
             default: onCount -= 1
             }
         }
         if let (answer, time) = provider.carryOut(order, kind: kind, now: now) { push(.answer(answer), at: time) }
-        books.count(provider, kind: kind)
+        statistics.count(provider, kind: kind)
     }
 
     private mutating func hear(_ answer: SimulatedProvider.Answer) -> Bool {
@@ -279,21 +279,21 @@ package struct ElasticReplay {
         let machine = fleet.machines[answer.machine]
         let since = provider.paidSince[number]
         guard provider.deliver(answer, kind: machine.classIndex, now: now) else { return false }
-        let order = fleet.receive(answer.news, of: number, now: now)
+        let order = fleet.receive(answer.event, of: number, now: now)
         guard fleet.machines[number].power != machine.power else { return false }
-        switch answer.news {
+        switch answer.event {
         case .joined: welcome(number)
-        case .stopped: if isDone { books.stopLate(kind: machine.classIndex, paidSince: since, now: now) }
-        case .failed: books.report.classes[machine.classIndex].failures += 1
+        case .stopped: if isDone { statistics.stopLate(kind: machine.classIndex, paidSince: since, now: now) }
+        case .failed: statistics.report.classes[machine.classIndex].failures += 1
         case .refused:
-            books.report.classes[machine.classIndex].failures += 1
-            tell?(now, "The provider refuses \(machine.name).")
+            statistics.report.classes[machine.classIndex].failures += 1
+            log?(now, "The provider refuses \(machine.name).")
         case .lost:
-            books.report.classes[machine.classIndex].failures += 1
+            statistics.report.classes[machine.classIndex].failures += 1
             for job in residents[number].sorted() {
                 release(job)
                 queue.add(entry(of: job, at: submissions[job]))
-                books.report.lostRuns += 1
+                statistics.report.lostRuns += 1
             }
         }
         if let order { carryOut(order) }

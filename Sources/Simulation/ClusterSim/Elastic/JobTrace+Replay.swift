@@ -19,12 +19,12 @@ extension JobTrace {
             let prepared = try ReplayJobs(self, classes: classes.map(\.settings), knowsLengths: knowsLengths)
             do throws(Refusal) {
                 let replay = try LeaderReplay(prepared, of: self, classes: classes, seed: seed)
-                return { (tell) throws(TableProblem) in try replay.run(tell: tell) }
+                return { (log) throws(TableProblem) in try replay.run(log: log) }
             } catch {
                 trace.notes.append("Jobs with deadlines hold their vCPUs here, and are not moved: \(error)")
             }
         }
         let replay = try ElasticReplay(trace, classes: classes, policy: policy, knowsLengths: knowsLengths, seed: seed)
-        return { replay.run(tell: $0) }
+        return { replay.run(log: $0) }
     }
 }

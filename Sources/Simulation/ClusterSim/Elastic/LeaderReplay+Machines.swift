@@ -24,8 +24,8 @@ struct ReplayedMachines {
     /// Machines that were asked for, and have not joined.
     var unjoined: Set<Int> = []
     var tokenCount = 0
-    var lastLook = -Double.infinity
-    var nextLook = 0.0
+    var lastPass = -Double.infinity
+    var nextPass = 0.0
 
     /// `pools` are the sets of classes that jobs may use.
     init(_ simulated: [SimulatedClass], pools: [[Int]], seed: UInt64) {
@@ -47,7 +47,7 @@ struct ReplayedMachines {
     static func label(pool: Int) -> Label { .init(key: "pool-\(pool)", value: "yes") }
 
     /// Schedules an autoscaling pass, at most one per second.
-    mutating func wantLook(at time: Double) { nextLook = min(nextLook, max(time, lastLook + 1)) }
+    mutating func requestPass(at time: Double) { nextPass = min(nextPass, max(time, lastPass + 1)) }
 }
 
 extension ClassSettings {
@@ -105,26 +105,26 @@ extension LeaderReplay {
         try apply(.machine(.decideMachines(decision)))
         for number in decision.machines.compactMap({ machines.numbers[$0.name] }) {
             machines.provider.make(number, kind: machines.kinds[number], now: 0)
-            books.count(machines.provider, kind: machines.kinds[number])
+            statistics.count(machines.provider, kind: machines.kinds[number])
             try join(number)
         }
     }
 
     /// Runs an autoscaling pass if one is due or 10 s have passed, and sends its orders to the provider.
     mutating func scale() throws(Refusal) {
-        guard seconds >= min(machines.nextLook, machines.lastLook + 10) else { return }
+        guard seconds >= min(machines.nextPass, machines.lastPass + 10) else { return }
         machines.observation.silences = Dictionary(uniqueKeysWithValues: nodes.keys.map { (machines.names[$0], .zero) })
         var count = machines.tokenCount
         let outcome = machines.plan.reconcile(at: state, machines.observation, now: now) {
             count += 1
             return "t\(count)"
         }
-        (machines.tokenCount, machines.lastLook, machines.nextLook) = (count, seconds, .infinity)
-        machines.wantLook(at: outcome.commands.isEmpty ? outcome.nextPass - Self.origin.seconds : seconds)
+        (machines.tokenCount, machines.lastPass, machines.nextPass) = (count, seconds, .infinity)
+        machines.requestPass(at: outcome.commands.isEmpty ? outcome.nextPass - Self.origin.seconds : seconds)
         for command in outcome.commands {
             try apply(command)
             guard case .machine(.decideMachines(let decision)) = command else { continue }
-            for sentence in decision.sentences { tell?(seconds, sentence) }
+            for sentence in decision.sentences { log?(seconds, sentence) }
         }
         for record in state.machines.all { try provide(record) }
     }
@@ -137,18 +137,18 @@ extension LeaderReplay {
         if record.power == .draining, machines.observation.reports[step] == nil, state.jobsLeft(on: record.name).isEmpty
         {
             machines.observation.reports[step] = .emptied(keeper: ReplayedMachines.leader)
-            machines.wantLook(at: seconds)
+            machines.requestPass(at: seconds)
         }
         guard machines.ordered.updateValue(step, forKey: number) != step else { return }
         let action: Order.Action
         switch record.power {
         case .booting:
             action = machines.classes[kind].suspends && machines.destroyed.remove(number) == nil ? .wake : .start
-            books.report.classes[kind].starts += 1
+            statistics.report.classes[kind].starts += 1
         case .stopping:
             action = record.suspends ? .suspend : .destroy
             if action == .destroy { machines.destroyed.insert(number) }
-            if machines.unjoined.remove(number) != nil { books.report.classes[kind].failures += 1 }
+            if machines.unjoined.remove(number) != nil { statistics.report.classes[kind].failures += 1 }
             try silence(number)
         case .off, .suspended, .on, .draining: return
         }
@@ -157,7 +157,7 @@ extension LeaderReplay {
         if let (answer, time) = machines.provider.carryOut(order, kind: kind, now: seconds) {
             push(.answer(answer), at: time)
         }
-        books.count(machines.provider, kind: kind)
+        statistics.count(machines.provider, kind: kind)
     }
 
     mutating func hear(_ answer: SimulatedProvider.Answer) throws(Refusal) {
@@ -165,24 +165,24 @@ extension LeaderReplay {
         let kind = machines.kinds[answer.machine]
         let since = machines.provider.paidSince[number]
         // Ignore failures after the last job, or permanent machines would fail and restart forever.
-        guard !(isDone && answer.news == .lost), let record = state.machines[machines.names[number]],
+        guard !(isDone && answer.event == .lost), let record = state.machines[machines.names[number]],
             machines.provider.deliver(answer, kind: kind, now: seconds)
         else { return }
-        switch (answer.news, record.power) {
+        switch (answer.event, record.power) {
         case (.joined, .booting): try join(number)
         case (.refused, .booting):
             machines.observation.reports[MachineStep(record)] = .refused("its quota is used up")
             machines.unjoined.remove(number)
-            books.report.classes[kind].failures += 1
+            statistics.report.classes[kind].failures += 1
         case (.stopped, .stopping):
             machines.observation.reports[MachineStep(record)] = record.suspends ? .suspended : .gone
-            if isDone { books.stopLate(kind: kind, paidSince: since, now: seconds) }
+            if isDone { statistics.stopLate(kind: kind, paidSince: since, now: seconds) }
         case (.lost, _) where nodes[number] != nil:
-            books.report.classes[kind].failures += 1
+            statistics.report.classes[kind].failures += 1
             try silence(number)
         default: return
         }
-        machines.wantLook(at: seconds)
+        machines.requestPass(at: seconds)
     }
 
     private mutating func join(_ number: Int) throws(Refusal) {

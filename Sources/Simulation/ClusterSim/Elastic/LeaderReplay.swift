@@ -30,11 +30,11 @@ package struct LeaderReplay {
 
     var state = ClusterState()
     var machines: ReplayedMachines
-    var books: ReplayBooks
+    var statistics: ReplayStatistics
     var events = EventQueue<Event>()
     /// The node of each running machine, by machine index.
     var nodes: [Int: ReplayedNode] = [:]
-    var tell: ((Double, String) -> Void)?
+    var log: ((Double, String) -> Void)?
     private(set) var seconds = 0.0
 
     private var scheduler = Scheduler()
@@ -60,9 +60,9 @@ package struct LeaderReplay {
         let span = jobs.reduce(jobs.last?.submitted ?? 0) { $0 + $1.length } + (jobs.compactMap(\.deadline).max() ?? 0)
         guard span < Self.timeLimit / 2 else { throw Refusal(.exhausted, "The jobs may take more than a century.") }
         machines = ReplayedMachines(classes, pools: prepared.pools, seed: seed)
-        books = ReplayBooks(prepared, of: trace, classes: classes, machineCount: machines.names.count)
+        statistics = ReplayStatistics(prepared, of: trace, classes: classes, machineCount: machines.names.count)
         if jobs.contains(where: \.isScheduled) {
-            books.report.notes.append("In a trace with deadlines, scheduled jobs come unannounced.")
+            statistics.report.notes.append("In a trace with deadlines, scheduled jobs come unannounced.")
         }
         var limits = state.limits
         limits.liveJobs = Self.jobLimit
@@ -77,11 +77,11 @@ package struct LeaderReplay {
     }
 
     /// Runs until all jobs have ended and scale-down is complete; `log` receives each decision.
-    package consuming func run(tell: ((Double, String) -> Void)? = nil) throws(TableProblem) -> ReplayReport {
-        self.tell = tell
+    package consuming func run(log: ((Double, String) -> Void)? = nil) throws(TableProblem) -> ReplayReport {
+        self.log = log
         // Only a budget makes a job wait for weeks and yet start.
         let hasBudget = machines.classes.contains { $0.dayBudget != nil || $0.monthBudget != nil }
-        let stallLimit = (hasBudget ? ReplayBooks.stuckAfter : 7 * 86400) + (jobs.map(\.length).max() ?? 0)
+        let stallLimit = (hasBudget ? ReplayStatistics.stuckAfter : 7 * 86400) + (jobs.map(\.length).max() ?? 0)
         do throws(Refusal) {
             while true {
                 try act()
@@ -93,7 +93,7 @@ package struct LeaderReplay {
                 try advance(to: next)
             }
         } catch { throw TableProblem("after \(Int(seconds)) s the replay cannot go on; please report this. \(error)") }
-        return books.close(machines.provider)
+        return statistics.close(machines.provider)
     }
 
     mutating func apply(_ command: Command) throws(Refusal) {
@@ -128,13 +128,13 @@ package struct LeaderReplay {
         let moment = now
         for number in nodes.keys { nodes[number]?.decide(now: moment) }
         let waiting = state.count(of: .live) - runs.count
-        books.sample(waiting: waiting, running: runs.count, on: nodes.count, machines.provider, now: seconds)
+        statistics.sample(waiting: waiting, running: runs.count, on: nodes.count, machines.provider, now: seconds)
     }
 
     private func nextMoment() -> Double {
         var next = min(
             nextEvent,
-            machines.nextLook,
+            machines.nextPass,
             submitted < jobs.count ? jobs[submitted].submitted ?? 0 : .infinity
         )
         for node in nodes.values { next = min(next, seconds + node.nextEnd) }
@@ -194,28 +194,28 @@ package struct LeaderReplay {
         if let frame = traced.deadline {
             job.objective = .cpuTime(amount: .seconds(traced.length * cpus), frame: .seconds(frame))
             admission = admit(job, by: user)
-            if admission?.verdict.isAdmitted != true { books.report.deadlinesRefused += 1 }
-            tell?(seconds, "\(job.name): \(admission?.reason ?? "")")
+            if admission?.verdict.isAdmitted != true { statistics.report.deadlinesRefused += 1 }
+            log?(seconds, "\(job.name): \(admission?.reason ?? "")")
         } else if ticket.duration != QueueEntry.unknownDuration {
             job.scheduling.timeLimit = .seconds(ticket.duration)
         }
         try apply(
             .job(.submit(Submission(id: id, specification: job, submitter: user, time: now, admission: admission)))
         )
-        machines.wantLook(at: seconds)
+        machines.requestPass(at: seconds)
     }
 
     private mutating func admit(_ job: JobSpecification, by user: UserID) -> AdmissionSummary {
-        let prospect = scheduler.dryRun(of: job, by: user, limit: Scheduler.submissionLimit)
-        let place = (prospect.start?.node ?? prospect.laterNode).flatMap(state.node)
+        let dryRun = scheduler.dryRun(of: job, by: user, limit: Scheduler.submissionLimit)
+        let place = (dryRun.start?.node ?? dryRun.laterNode).flatMap(state.node)
         let present = place.flatMap { machines.numbers[$0.node] }.flatMap { nodes[$0]?.views } ?? []
         let answer = QoSController().admit(
             JobView(id: JobID(rawValue: "candidate"), specification: job, submitted: now),
-            among: present + prospect.competitors.map(view),
+            among: present + dryRun.competitors.map(view),
             capacity: place?.vcpus ?? job.resources.cpus,
             now: now
         )
-        var forecast = SubmissionForecast(AdmissionSummary(answer), prospect)
+        var forecast = SubmissionForecast(AdmissionSummary(answer), dryRun)
         forecast.complete(for: job, by: user, in: state, suspects: [], now: now)
         return forecast.admission
     }
@@ -223,7 +223,7 @@ package struct LeaderReplay {
     private func view(_ record: JobRecord) -> JobView {
         var view = JobView(id: record.id, specification: record.specification, submitted: record.submitted)
         view.started = record.firstStarted
-        view.hasNoPromise = record.admission.map { !$0.verdict.isAdmitted }
+        view.isUnadmitted = record.admission.map { !$0.verdict.isAdmitted }
         return view
     }
 
@@ -250,7 +250,7 @@ package struct LeaderReplay {
         let job = SimulatedJob(declared: view(record), segments: [work])
         nodes[machine]?.add(job)
         runs[id] = Run(start: seconds)
-        books.arrive(on: machine, now: seconds)
+        statistics.arrive(on: machine, now: seconds)
     }
 
     private mutating func end(_ id: JobID, on machine: Int) throws(Refusal) {
@@ -261,14 +261,14 @@ package struct LeaderReplay {
             .job(.exited(job: id, incarnation: incarnation, exit: .exited(code: 0), consumed: consumed, time: now))
         )
         let isOnTime = record.deadline.map { now <= $0 + .milliseconds(1) } ?? false
-        books.end(waited: run.start - (traced(id).submitted ?? 0), meetsDeadline: isOnTime, now: seconds)
+        statistics.end(waited: run.start - (traced(id).submitted ?? 0), meetsDeadline: isOnTime, now: seconds)
         (runs[id], progress) = (nil, seconds)
-        machines.wantLook(at: seconds)
+        machines.requestPass(at: seconds)
     }
 
     private mutating func take(_ id: JobID, from machine: Int) -> NodeSimulator.Resident? {
         guard let resident = nodes[machine]?.remove(id) else { return nil }
-        books.leave(machine, kind: machines.kinds[machine], now: seconds)
+        statistics.leave(machine, kind: machines.kinds[machine], now: seconds)
         return resident
     }
 
@@ -277,7 +277,7 @@ package struct LeaderReplay {
         for resident in nodes[machine]?.residents ?? [] {
             _ = take(resident.job.declared.id, from: machine)
             runs[resident.job.declared.id] = nil
-            books.report.lostRuns += 1
+            statistics.report.lostRuns += 1
         }
     }
 
@@ -298,8 +298,8 @@ package struct LeaderReplay {
         try apply(.migration(.migrationPrepared(job: step.job, number: number, time: now)))
         try apply(.migration(.handOver(job: step.job, number: number, handover: handover, time: now)))
         push(.arrival(resident), at: seconds + pause.inSeconds)
-        books.report.moves += 1
-        tell?(seconds, "\(record.specification.name): \(step.reason)")
+        statistics.report.moves += 1
+        log?(seconds, "\(record.specification.name): \(step.reason)")
     }
 
     /// Resumes a job at its destination, or at its source if only the destination was lost meanwhile.
@@ -315,7 +315,7 @@ package struct LeaderReplay {
             runs[id]?.before = resident.consumed
         }
         nodes[machine]?.insert(resident)
-        books.arrive(on: machine, now: seconds)
-        machines.wantLook(at: seconds)
+        statistics.arrive(on: machine, now: seconds)
+        machines.requestPass(at: seconds)
     }
 }

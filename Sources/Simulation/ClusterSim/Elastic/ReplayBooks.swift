@@ -1,7 +1,7 @@
 import Elasticity
 
 /// Collects the statistics of a replay for its report.
-struct ReplayBooks {
+struct ReplayStatistics {
     /// The seconds without a job ending after which the rest count as stuck; longer than any budget period.
     static var stuckAfter: Double { 62 * 86400 }
 

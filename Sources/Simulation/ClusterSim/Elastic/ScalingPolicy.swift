@@ -38,7 +38,7 @@ struct ReactivePolicy {
 
     init(isSerial: Bool) { self.isSerial = isSerial }
 
-    mutating func look(at demand: Demand, _ fleet: inout Fleet, now: Double) -> Plan {
+    mutating func reconcile(at demand: Demand, _ fleet: inout Fleet, now: Double) -> Plan {
         var plan = Plan()
         fleet.enforceLimits(&plan, now: now)
         waitingSince = demand.queue.waitingCount > 0 ? waitingSince ?? now : nil

@@ -8,7 +8,7 @@ struct SimulatedProvider {
     struct Answer {
         var machine: Int
         var life: Int
-        var news: Machine.Event
+        var event: Machine.Event
     }
 
     let classes: [SimulatedClass]
@@ -42,7 +42,7 @@ struct SimulatedProvider {
     mutating func carryOut(_ order: Order, kind: Int, now: Double) -> (answer: Answer, time: Double)? {
         let machine = order.machine
         let simulated = classes[kind]
-        func answer(_ news: Machine.Event) -> Answer { Answer(machine: machine, life: lives[machine], news: news) }
+        func answer(_ event: Machine.Event) -> Answer { Answer(machine: machine, life: lives[machine], event: event) }
         switch order.action {
         case .start, .wake:
             guard counts[kind] < simulated.quota else { return (answer(.refused), now) }
@@ -59,13 +59,13 @@ struct SimulatedProvider {
     /// When a machine that has just joined will vanish: at any time up to twice its class's lifetime.
     mutating func loss(of machine: Int, kind: Int, now: Double) -> (answer: Answer, time: Double)? {
         guard let lifetime = classes[kind].lifetime else { return nil }
-        return (Answer(machine: machine, life: lives[machine], news: .lost), now + 2 * lifetime * random.unit())
+        return (Answer(machine: machine, life: lives[machine], event: .lost), now + 2 * lifetime * random.unit())
     }
 
     /// Applies an event, and returns false if it is stale.
     mutating func deliver(_ answer: Answer, kind: Int, now: Double) -> Bool {
         guard answer.life == lives[answer.machine] else { return false }
-        if answer.news == .stopped, let since = paidSince[answer.machine].take() {
+        if answer.event == .stopped, let since = paidSince[answer.machine].take() {
             paidSeconds[kind] += now - since
             counts[kind] -= 1
             lives[answer.machine] += 1

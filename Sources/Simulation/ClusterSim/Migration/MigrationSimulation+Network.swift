@@ -6,7 +6,7 @@ import ClusterState
 extension MigrationSimulation {
     /// Sends a packet to the machine that last announced the address, or floods it if that one does not accept it.
     mutating func sendFrame() {
-        let order = [way] + machines.indices.filter { $0 != way }
+        let order = [addressOwner] + machines.indices.filter { $0 != addressOwner }
         guard machines.contains(where: { !$0.containers.isEmpty }) else { return }
         let frame = report.frames
         report.frames += 1
@@ -29,7 +29,7 @@ extension MigrationSimulation {
     mutating func open(_ machine: Int, _ incarnation: Incarnation) {
         guard hasAddress, let index = machines[machine].container(incarnation) else { return }
         machines[machine].unlock(index)
-        way = machine
+        addressOwner = machine
     }
 
     /// Takes the source's buffered packets and releases its address, at most once.
@@ -65,7 +65,7 @@ extension MigrationSimulation {
     /// Reconnects the source's container, and replays the packets that were given to the destination.
     mutating func takeNetworkBack(_ machine: Int, _ incarnation: Incarnation) {
         guard hasAddress, let index = machines[machine].container(incarnation) else { return }
-        way = machine
+        addressOwner = machine
         let held = machines[machine].agent?.given ?? []
         machines[machine].containers[index].received += held
     }

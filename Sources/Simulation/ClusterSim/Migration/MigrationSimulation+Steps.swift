@@ -45,10 +45,10 @@ extension MigrationSimulation {
         guard let index = machines[machine].container(incarnation),
             let number = machines[machine].containers[index].lacksMemoryOf
         else { return }
-        if !isCut, machines[machine].isReached, giver(of: number, to: machine) != nil {
+        if !isCut, machines[machine].isReached, pageServer(of: number, to: machine) != nil {
             machines[machine].containers[index].lacksMemoryOf = nil
             report.filled += 1
-        } else if giver(of: number, to: machine, isReached: false) == nil || chance(30) {
+        } else if pageServer(of: number, to: machine, isReached: false) == nil || chance(30) {
             // The source's agent is gone, or the transfer has timed out.
             tell("\(incarnation) on \(machine) does not get its memory")
             machines[machine].kill(incarnation)
@@ -57,7 +57,7 @@ extension MigrationSimulation {
     }
 
     /// The machine whose agent can serve a migration's post-copy memory.
-    private func giver(of number: UInt64, to machine: Int, isReached: Bool = true) -> Int? {
+    private func pageServer(of number: UInt64, to machine: Int, isReached: Bool = true) -> Int? {
         machines.indices.first {
             $0 != machine && machines[$0].agent?.heldMemory.contains(number) == true
                 && (machines[$0].isReached || !isReached)
@@ -124,17 +124,17 @@ extension MigrationSimulation {
         switch effect {
         case .fetch:
             let number = machines[machine].agent?.destinationMove ?? 0
-            let giver = machines.first { $0.node == record?.migration?.source }
-            if !fails, machines[machine].isReached, let giver, giver.isReached, giver.agent != nil,
-                giver.dumps.contains(number),
-                record?.migration?.handover?.isLazy != true || giver.agent?.heldMemory.contains(number) == true
+            let pageServer = machines.first { $0.node == record?.migration?.source }
+            if !fails, machines[machine].isReached, let pageServer, pageServer.isReached, pageServer.agent != nil,
+                pageServer.dumps.contains(number),
+                record?.migration?.handover?.isLazy != true || pageServer.agent?.heldMemory.contains(number) == true
             {
                 event = .fetched(bytes: .mebibytes(64))
             } else {
                 // Post-copy memory is lost with the agent that served it.
                 let isGone =
-                    record?.migration?.handover?.isLazy == true && giver?.isReached == true
-                    && giver?.agent?.heldMemory.contains(number) == false
+                    record?.migration?.handover?.isLazy == true && pageServer?.isReached == true
+                    && pageServer?.agent?.heldMemory.contains(number) == false
                 event = .failed(during: .fetching, reason: "It cannot be reached", isFinal: isGone)
             }
             if mistake == .restoresEarly, case .fetched = event {
@@ -144,11 +144,11 @@ extension MigrationSimulation {
             guard let incarnation = restoredIncarnation(machine, record) else { return }
             let number = machines[machine].agent?.destinationMove ?? 0
             let isLazy = record?.migration?.handover?.isLazy == true
-            let mayRun = machines[machine].mayRun(at: clock) && (!isLazy || giver(of: number, to: machine) != nil)
+            let mayRun = machines[machine].mayRun(at: clock) && (!isLazy || pageServer(of: number, to: machine) != nil)
             // A failed restore may leave a running container behind.
             if mayRun, !fails || chance(50), machines[machine].container(incarnation) == nil {
                 machines[machine].agent?.hasRun = true
-                if fails { ranInVain.insert(incarnation) }
+                if fails { ranBriefly.insert(incarnation) }
                 var container = SimulatedMachine.Container(incarnation: incarnation, move: number)
                 container.received = dumped[number] ?? []
                 if isLazy { container.lacksMemoryOf = number }
@@ -168,7 +168,7 @@ extension MigrationSimulation {
                 let index = machines[machine].container(incarnation)
             {
                 machines[machine].unlock(index)
-                way = machine
+                addressOwner = machine
                 event = .connected
             }
         case .cleanUp:

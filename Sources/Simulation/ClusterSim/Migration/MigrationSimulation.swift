@@ -90,15 +90,15 @@ package struct MigrationSimulation {
     /// Proposals under way.
     var proposals: [SimulatedProposal] = []
     /// The containers that ran briefly in a failed restore, whose sources must therefore not resume.
-    var ranInVain: Set<Incarnation> = []
+    var ranBriefly: Set<Incarnation> = []
     /// Abandoned proposals that may still be applied.
-    var ghosts: [Command] = []
+    var lateProposals: [Command] = []
     /// When the leader heard each machine last.
     var contacts: [Int] = [0, 0, 0]
     /// The packets that the job had received at each migration's dump.
     var dumped: [UInt64: [Int]] = [:]
     /// The machine to which frames for the job's address go first.
-    var way = 0
+    var addressOwner = 0
     let hasFaults: Bool
     let hasAddress: Bool
     var isCalm = false
@@ -124,7 +124,7 @@ package struct MigrationSimulation {
     package mutating func run(steps: Int = 600) -> Report {
         found()
         for step in 0..<steps where report.violation == nil { take(step) }
-        calmDown()
+        endFaults()
         report.received = machines.flatMap(\.containers).last?.received ?? []
         return report
     }
@@ -198,7 +198,7 @@ package struct MigrationSimulation {
         case 40..<66: deliverProposal()
         case 66..<84: catchUp()
         case 84..<93: lead()
-        case 93..<95: deliverGhost()
+        case 93..<95: deliverLateProposal()
         default:
             // Inject most faults in the critical phases of a migration.
             let isBetween = record?.migration.map { $0.phase != .preparing } ?? false
@@ -217,7 +217,7 @@ package struct MigrationSimulation {
                     truth.node(machines[machine].node)?.state == .active
                 {
                     machines[machine].lease = clock + Self.leaseTime
-                    machines[machine].agent?.hasAuthority = true
+                    machines[machine].agent?.hasLease = true
                 }
             }
             if clock >= machines[machine].lease { machines[machine].fence() }
@@ -303,17 +303,17 @@ package struct MigrationSimulation {
             tell("the leader crashes")
             contacts = contacts.map { _ in clock }
             // Pending proposals now have an unknown outcome: applied, lost or still in flight.
-            for proposal in proposals where chance(50) { ghosts.append(proposal.command) }
+            for proposal in proposals where chance(50) { lateProposals.append(proposal.command) }
             let lost = proposals
             proposals = []
             for proposal in lost { answerUnknown(proposal) }
         }
     }
 
-    private mutating func deliverGhost() {
-        guard !ghosts.isEmpty else { return }
-        let ghost = ghosts.remove(at: below(ghosts.count))
-        if commit(ghost).acceptance != nil { tell("a late proposal is applied: \(ghost.shortName)") }
+    private mutating func deliverLateProposal() {
+        guard !lateProposals.isEmpty else { return }
+        let lateProposal = lateProposals.remove(at: below(lateProposals.count))
+        if commit(lateProposal).acceptance != nil { tell("a late proposal is applied: \(lateProposal.shortName)") }
     }
 
     private mutating func deliverProposal() {
@@ -321,11 +321,11 @@ package struct MigrationSimulation {
         let proposal = proposals.remove(at: below(proposals.count))
         guard machines[proposal.machine].life == proposal.life else {
             // Its agent is gone; the proposal may be on its way all the same.
-            if chance(50) { ghosts.append(proposal.command) }
+            if chance(50) { lateProposals.append(proposal.command) }
             return
         }
         guard machines[proposal.machine].isReached else {
-            if chance(20) { ghosts.append(proposal.command) }
+            if chance(20) { lateProposals.append(proposal.command) }
             return answerUnknown(proposal)
         }
         switch isCalm || !hasFaults ? 0 : below(10) {
@@ -338,7 +338,7 @@ package struct MigrationSimulation {
             commit(proposal.command)
             answerUnknown(proposal)
         default:
-            ghosts.append(proposal.command)
+            lateProposals.append(proposal.command)
             answerUnknown(proposal)
         }
     }
@@ -358,7 +358,7 @@ package struct MigrationSimulation {
         guard let migration, let next = migration.next else { return }
         switch command {
         // With that injected bug, wait for the more serious violation.
-        case .migration(.migrationFailed) where ranInVain.contains(next) && mistake != .forgetsToCleanUp:
+        case .migration(.migrationFailed) where ranBriefly.contains(next) && mistake != .forgetsToCleanUp:
             report.violation =
                 "the job goes back to \(migration.source) although \(next) has run on \(migration.destination)"
         case .migration(.migrationDrained):
@@ -380,7 +380,7 @@ package struct MigrationSimulation {
     }
 
     /// Ends all faults and waits until the job runs.
-    private mutating func calmDown() {
+    private mutating func endFaults() {
         guard report.violation == nil else { return }
         isCalm = true
         for machine in machines.indices {
@@ -402,7 +402,7 @@ package struct MigrationSimulation {
     }
 
     private var isSettled: Bool {
-        guard let record, record.state == .running, record.migration == nil, ghosts.isEmpty, proposals.isEmpty else {
+        guard let record, record.state == .running, record.migration == nil, lateProposals.isEmpty, proposals.isEmpty else {
             return false
         }
         let all = machines.flatMap { machine in machine.containers.map { (machine.node, $0) } }

@@ -45,7 +45,7 @@ struct SimulatedMachine: Sendable {
 
     var isReached: Bool { isUp && isLinked }
 
-    func mayRun(at clock: Int) -> Bool { clock < lease && agent?.hasAuthority == true }
+    func mayRun(at clock: Int) -> Bool { clock < lease && agent?.hasLease == true }
 
     func container(_ incarnation: Incarnation) -> Int? { containers.firstIndex { $0.incarnation == incarnation } }
 
@@ -119,7 +119,7 @@ struct SimulatedMigrationAgent: Sendable {
     /// Whether the restored container has run.
     var hasRun = false
     /// Whether this process has been granted a lease; one from before its restart does not allow new starts.
-    var hasAuthority = false
+    var hasLease = false
     /// The pending asynchronous steps.
     var steps: [SimulatedStep] = []
     /// Containers whose end it has not reported yet.

@@ -29,10 +29,10 @@ package struct PathStudy: Sendable, Encodable {
         let pairs = (0..<pairCount).map { _ in draw(count) }.map { (from: $0, to: ($0 + 2 + draw(count - 3)) % count) }
         for (from, to) in pairs { world.openTunnels(from: from, toSiteOf: to) }
         _ = Self.heal(&world, pairs)
-        let whole = world.lines
+        let whole = world.links
         for turn in 0..<failures {
             if turn % 4 == 0 {
-                world.lines = whole
+                world.links = whole
                 world.dead = []
             }
             world.run(milliseconds: pause)
@@ -44,8 +44,8 @@ package struct PathStudy: Sendable, Encodable {
             guard !paths.isEmpty else { continue }
             let path = paths[draw(paths.count)]
             let place = 1 + draw(path.count - 1)
-            if turn % 3 == 0 { world.dead.insert(path[place]) } else { world.lines[path[place - 1]][path[place]] = nil }
-            if turn % 3 == 2 { world.lines[path[place]][path[place - 1]] = nil }
+            if turn % 3 == 0 { world.dead.insert(path[place]) } else { world.links[path[place - 1]][path[place]] = nil }
+            if turn % 3 == 2 { world.links[path[place]][path[place - 1]] = nil }
             healingMilliseconds.append(Self.heal(&world, pairs))
         }
         loopCount = world.loopCount
@@ -65,7 +65,7 @@ package struct PathStudy: Sendable, Encodable {
 
 extension SimulatedGateways {
     fileprivate func length(_ one: Int, _ other: Int) -> Int? {
-        guard let there = lines[one][other], let back = lines[other][one], dead.isDisjoint(with: [one, other]) else {
+        guard let there = links[one][other], let back = links[other][one], dead.isDisjoint(with: [one, other]) else {
             return nil
         }
         return there.milliseconds + back.milliseconds + 3
@@ -76,7 +76,7 @@ extension SimulatedGateways {
         var best = [one: 0]
         var waiting = [one][...]
         while let from = waiting.popFirst(), let reached = best[from] {
-            for to in lines.indices {
+            for to in links.indices {
                 guard let step = length(from, to), reached + step < best[to] ?? .max else { continue }
                 best[to] = reached + step
                 waiting.append(to)

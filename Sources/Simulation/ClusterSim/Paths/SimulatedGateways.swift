@@ -7,7 +7,7 @@ import WireFormat
 /// The routing logic is real, and the kernel and WireGuard are modelled.
 package struct SimulatedGateways {
     /// One direction of a link between two gateways.
-    package struct Line: Sendable {
+    package struct Link: Sendable {
         /// How long a datagram takes; at least 1.
         package var milliseconds: Int
         /// The share of the agents' messages that is lost.
@@ -24,7 +24,7 @@ package struct SimulatedGateways {
     /// Number N is node `gN` at the address N, and at site `sM` for M = N / 2.
     package private(set) var cores: [Gateway]
     /// The links, by sender and receiver.
-    package var lines: [[Line?]]
+    package var links: [[Link?]]
     /// The gateways that have crashed.
     package var dead: Set<Int> = []
     /// The time since the start.
@@ -54,9 +54,9 @@ package struct SimulatedGateways {
             return Gateway(NodeID(rawValue: "g\(number)"), site: SiteID(rawValue: "s\(number / 2)"), advert: advert)
         }
         numbers = Dictionary(uniqueKeysWithValues: zip(cores.map(\.node), 0...))
-        lines = Array(repeating: Array(repeating: nil, count: count), count: count)
-        isAdvertUnderWay = lines.map { $0.map { _ in false } }
-        (maps, exits) = (lines.map { _ in [:] }, lines.map { _ in [:] })
+        links = Array(repeating: Array(repeating: nil, count: count), count: count)
+        isAdvertUnderWay = links.map { $0.map { _ in false } }
+        (maps, exits) = (links.map { _ in [:] }, links.map { _ in [:] })
         for one in 0..<count { for other in 0..<count { happen(.advert(of: one, to: other)) } }
     }
 
@@ -64,8 +64,8 @@ package struct SimulatedGateways {
 
     /// Adds a link in both directions.
     package mutating func connect(_ one: Int, _ other: Int, milliseconds: Int, loss: Double = 0) {
-        lines[one][other] = Line(milliseconds: milliseconds, loss: loss)
-        lines[other][one] = lines[one][other]
+        links[one][other] = Link(milliseconds: milliseconds, loss: loss)
+        links[other][one] = links[one][other]
     }
 
     /// Opens a gateway's tunnels to the site of another.
@@ -89,7 +89,7 @@ package struct SimulatedGateways {
         guard let index = sessions[id.reversed]?.index, let start = numbers[id.near.node] else { return nil }
         let path = follow(index, from: start)
         let passes = zip(path, path.dropFirst()).allSatisfy {
-            lines[$0][$1].map { $0.carriesData && $0.loss < 1 } == true
+            links[$0][$1].map { $0.carriesData && $0.loss < 1 } == true
         }
         return passes && dead.isDisjoint(with: path) && maps[path[path.count - 1]][index] == .here(id.reversed)
             ? path : nil
@@ -140,7 +140,7 @@ package struct SimulatedGateways {
             if follow(index, from: own).count > cores.count { loopCount += 1 }
         case .send(let message, _, let hop):
             let to = Int(hop.endpoint.address.rawValue)
-            guard let line = lines[own][to], generator.unit() >= line.loss else { return }
+            guard let line = links[own][to], generator.unit() >= line.loss else { return }
             events[milliseconds + line.milliseconds, default: []].append(.message(message, from: own, to: to))
         case .advertise:
             // Each gateway gets the advertisement at a different time, so their routes disagree for a while.
