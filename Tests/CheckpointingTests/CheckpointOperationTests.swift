@@ -52,7 +52,7 @@ struct CheckpointOperationTests {
         #expect(checkpoint.phase == .recorded)
     }
 
-    @Test("a container that is to stop stands still until its images are recorded")
+    @Test("a container that is to stop stays frozen until its images are recorded")
     func stops() {
         var checkpoint = operation(stops: true)
         for event in [.prepared, .frozen, .dumped, .layerCaptured] as [CheckpointEvent] {
@@ -85,7 +85,7 @@ struct CheckpointOperationTests {
         #expect(failure.description == "checkpoint 4 was given up while the images were being stored: the disk is full")
     }
 
-    @Test("each phase that stands still has a limit, after which the container is thawed", arguments: 0...2)
+    @Test("each frozen phase has a timeout, after which the container is thawed", arguments: 0...2)
     func limits(phasesDone: Int) throws {
         var checkpoint = operation(gibibytes: 2)
         for event in [.prepared, .frozen, .dumped].prefix(phasesDone + 1) as ArraySlice<CheckpointEvent> {
@@ -108,7 +108,7 @@ struct CheckpointOperationTests {
         #expect(checkpoint.phase == .failed)
     }
 
-    @Test("a thaw that fails is tried for ever, more slowly, and a person is told")
+    @Test("a failed thaw is retried indefinitely with backoff, and a warning is issued")
     func thawsForEver() throws {
         var checkpoint = operation()
         for event in [.prepared, .frozen, .dumped, .layerCaptured] as [CheckpointEvent] {
@@ -135,7 +135,7 @@ struct CheckpointOperationTests {
         #expect(checkpoint.phase == .compressing)
     }
 
-    @Test("nothing was begun: a refusal ends at once")
+    @Test("a refusal ends the operation at once")
     func refused() {
         var checkpoint = operation()
         _ = checkpoint.drainEffects()
@@ -217,7 +217,8 @@ struct CheckpointOperationTests {
             }
             switch Int.random(in: 0..<100, using: &generator) {
             case 0 where !isGone:
-                (isGone, isFrozen) = (true, false)
+                isGone = true
+                isFrozen = false
                 pending.append(.containerEnded)
             case 1..<3: checkpoint.receive(.cancelled(reason: "chance"), now: now)
             case 3..<5: checkpoint.receive([.frozen, .dumped].randomElement(using: &generator) ?? .dumped, now: now)

@@ -8,7 +8,7 @@ struct CopyTransferTests {
     static let a = NodeID(rawValue: "a")
     static let b = NodeID(rawValue: "b")
 
-    @Test("what comes from one holder is continued from the next")
+    @Test("an interrupted transfer resumes from the next holder")
     func continued() {
         var transfer = CopyTransfer(sources: [Self.a, Self.b], now: Self.start)
         #expect(transfer.drainEffects() == [.request(Self.a, offset: 0, number: 1)])
@@ -26,7 +26,7 @@ struct CopyTransferTests {
         #expect(transfer.isFinished && transfer.deadline == nil)
     }
 
-    @Test("what came while the checkpoint was written is continued")
+    @Test("a transfer resumes after the streamed prefix")
     func early() {
         var transfer = CopyTransfer(sources: [Self.a, Self.b], early: (Self.b, 40), now: Self.start)
         #expect(transfer.drainEffects() == [.request(Self.b, offset: 40, number: 1)])
@@ -44,7 +44,7 @@ struct CopyTransferTests {
         #expect(foreign.drainEffects() == [.request(Self.a, offset: 0, number: 1)], "of a node that does not have it")
     }
 
-    @Test("early data that is of no use, or does not open, is fetched again before anyone is blamed")
+    @Test("an unusable or corrupt prefix is fetched again before any holder is blamed")
     func badEarly() {
         var transfer = CopyTransfer(sources: [Self.a], early: (Self.a, 40), now: Self.start)
         _ = transfer.drainEffects()
@@ -74,7 +74,7 @@ struct CopyTransferTests {
         )
     }
 
-    @Test("a bad region of which nobody knows the source is found by asking each alone")
+    @Test("the source of a corrupt region is found by fetching from each holder alone")
     func mixedDamage() {
         var transfer = CopyTransfer(sources: [Self.a, Self.b], now: Self.start)
         transfer.receive(.begun(dataLength: 10, number: 1), now: Self.at(1))
@@ -105,7 +105,7 @@ struct CopyTransferTests {
         #expect(transfer.drainEffects() == [.request(Self.a, offset: 0, number: 2)])
     }
 
-    @Test("no room here ends it at once, and nothing stays")
+    @Test("a lack of space ends the transfer at once and discards its data")
     func noRoom() {
         var transfer = CopyTransfer(sources: [Self.a, Self.b], now: Self.start)
         _ = transfer.drainEffects()
@@ -203,7 +203,7 @@ struct ByteRateTests {
         #expect(took >= .milliseconds(4850) && took <= .milliseconds(5000))
     }
 
-    @Test("whether it is in use is known from what was taken note of")
+    @Test("the idle time follows from the bytes sent")
     func unused() {
         var rate = ByteRate(bytesPerSecond: 1_000_000)
         let start = ContinuousClock().systemEpoch

@@ -261,7 +261,7 @@ struct ImageIndexTests {
     }
 
     @Test(
-        "bytes that are sealed but senseless never trap and are refused or consistent",
+        "arbitrary bytes with a valid checksum never trap, and are refused or consistent",
         arguments: 1...8 as ClosedRange<UInt64>
     )
     func fuzz(seed: UInt64) {

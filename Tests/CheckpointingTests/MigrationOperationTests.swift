@@ -26,7 +26,7 @@ struct MigrationOperationTests {
 
     private static let untilMarked: [MigrationSourceEvent] = [.prepared, .frozen, .dumped, .layerCaptured, .marked]
 
-    @Test func theSourceHandsOverAndLetsGo() {
+    @Test func theSourceHandsOverAndReleasesItsContainer() {
         var operation = MigrationSourceOperation(Self.request, now: Self.start)
         let effects = tell(&operation, Self.untilMarked + [.handedOver, .released, .stopped])
         #expect(
@@ -127,7 +127,7 @@ struct MigrationOperationTests {
         #expect(operation.drainEffects() == [.finished(.running)])
     }
 
-    @Test func aFailureIsToldWhenNothingIsLeft() {
+    @Test func aFailureIsReportedOnlyAfterCleanup() {
         var operation = MigrationDestinationOperation(isHandedOver: true, now: Self.start)
         operation.receive(.fetched(bytes: .mebibytes(64)), now: Self.start)
         operation.receive(.failed(during: .restoring, reason: "CRIU refused", isFinal: true), now: Self.start)
@@ -140,7 +140,7 @@ struct MigrationOperationTests {
         #expect(operation.drainEffects() == [.finished(.failed(reason: "CRIU refused"))])
     }
 
-    @Test func aLineThatBreaksIsTriedAgainUntilNothingComesAnyMore() {
+    @Test func aBrokenConnectionIsRetriedUntilTheStallTimeout() {
         var operation = MigrationDestinationOperation(isHandedOver: true, now: Self.start)
         _ = operation.drainEffects()
         operation.receive(.progressed, now: Self.start + .seconds(5))
@@ -213,7 +213,7 @@ struct MigrationOperationTests {
         return operation
     }
 
-    @Test func theDestinationConnectsWhatRunsBeforeItSaysSo() {
+    @Test func theDestinationConnectsTheContainerBeforeAnnouncingIt() {
         var operation = arrived()
         #expect(operation.drainEffects() == [.fetch, .restore, .restoreQuota, .takeFrames])
         operation.receive(.framesTaken, now: Self.start)
@@ -224,7 +224,7 @@ struct MigrationOperationTests {
 
     /// If the source is gone, slow or refuses, buffered packets are lost but the migration succeeds.
     @Test(arguments: [false, true])
-    func framesThatCannotBeHadAreNotWaitedFor(_ isSilent: Bool) {
+    func unavailableFramesAreNotAwaited(_ isSilent: Bool) {
         var operation = arrived()
         _ = operation.drainEffects()
         if isSilent {
@@ -239,10 +239,12 @@ struct MigrationOperationTests {
         #expect(operation.drainEffects().isEmpty && operation.phase == .connecting)
     }
 
-    @Test func aBridgeThatDoesNotOpenIsTriedAgainAndThenTold() {
+    @Test func aFailedConnectIsRetriedAndThenReported() {
         var operation = arrived()
         operation.receive(.framesTaken, now: Self.start)
-        var (now, attempts, isWarned) = (Self.start, 0, false)
+        var now = Self.start
+        var attempts = 0
+        var isWarned = false
         while operation.phase == .connecting {
             for effect in operation.drainEffects() where effect == .connect { attempts += 1 }
             operation.receive(.failed(during: .connecting, reason: "no bridge", isFinal: true), now: now)

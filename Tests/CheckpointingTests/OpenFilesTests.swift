@@ -54,7 +54,7 @@ struct OpenFilesTests {
     }
 
     @Test(
-        "a file is taken with another size only when it is written alone and has grown",
+        "a changed file size is accepted only for a write-only file that has grown",
         arguments: [
             (UInt8(1), UInt64(9), true), (1, 5, false), (1, 4, false), (0, 9, false), (2, 9, false),
         ]
@@ -74,7 +74,7 @@ struct OpenFilesTests {
         #expect(try OpenFiles(list(path: "/link_remap.5/data", flags: 0, size: 0)).temporaryNames.isEmpty)
     }
 
-    @Test("what is cut off or no list is an error")
+    @Test("a truncated or foreign file is an error")
     func damage() {
         let whole = Self.bytes(Self.timer)
         for count in [0, 7, 10, 40, whole.count - 1] {

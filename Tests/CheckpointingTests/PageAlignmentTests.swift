@@ -53,7 +53,8 @@ struct PageAlignmentTests {
             }
             return try memory(number, runs)
         }
-        let (earlier, now) = (try random(1), try random(2))
+        let earlier = try random(1)
+        let now = try random(2)
         let alignment = PageAlignment(now, earlier: earlier)
         var found: [UInt64: UInt64] = [:]
         for run in alignment.runs(of: "pages-2.img", in: 0..<1 << 30) ?? [] {

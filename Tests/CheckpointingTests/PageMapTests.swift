@@ -106,7 +106,8 @@ struct PageMapTests {
             }
             #expect(error?.place.hasPrefix(place) == true, "\(error as Any)", sourceLocation: line)
         }
-        let (one, inventory) = (Self.encoded([(4096, 1, 6)]), Self.inventory)
+        let one = Self.encoded([(4096, 1, 6)])
+        let inventory = Self.inventory
         refuses(["pagemap-1.img": one], ["pages-1.img": 4096], naming: "inventory.img")
         refuses(["inventory.img": one, "pagemap-1.img": one], ["pages-1.img": 4096], naming: "inventory.img")
         refuses(["inventory.img": inventory, "pagemap-1.img": one], [:], naming: "pagemap-1.img")

@@ -66,7 +66,7 @@ struct RestoreOperationTests {
         #expect(restore.candidate?.generation == generation(6))
     }
 
-    @Test("nothing good left: from the beginning, or a failure that says so")
+    @Test("without a good generation the job starts over, or the restore fails")
     func nothingLeft() {
         for startsOver in [true, false] {
             var restore = operation([7], startsOver: startsOver)
@@ -85,7 +85,7 @@ struct RestoreOperationTests {
         #expect(none.deadline == nil)
     }
 
-    @Test("a lack of room throws no generation away")
+    @Test("a lack of space skips no generation")
     func unavailable() {
         var restore = operation([7, 6])
         restore.receive(.verified, now: origin)

@@ -23,7 +23,7 @@ struct ScrubPlanTests {
         #expect(most <= 5)
     }
 
-    @Test("what is gone is not due any more, and without a period nothing ever is")
+    @Test("deleted checkpoints are not due, and none is without a period")
     func gone() {
         let start = ContinuousClock().systemEpoch
         var plan = ScrubPlan(period: .seconds(10))

@@ -8,7 +8,7 @@ struct ClusterSimulationTests {
     static let origin = ContinuousClock().systemEpoch
 
     @Test(arguments: Seeds.range(count: 3))
-    func `Every promise holds under every kind of fault`(seed: UInt64) {
+    func `Every invariant holds under every kind of fault`(seed: UInt64) {
         let report = ClusterSimulation(seed: seed, origin: Self.origin).run()
         #expect(report.violations == [], "\(report.profile)")
     }
@@ -41,7 +41,7 @@ struct ClusterSimulationTests {
     }
 
     /// A node that one leader declared lost keeps running under the next, whether or not that leader has the entry.
-    @Test func `What a leader decided about a node does no harm in the next reign`() {
+    @Test func `A leader's decision about a node does no harm in the next term`() {
         var options = ClusterSimulation.Options()
         options.profile = .reigns
         var lost = 0
@@ -55,9 +55,10 @@ struct ClusterSimulationTests {
     }
 
     @Test(arguments: ([(nil, 0..<6), (100, 3..<4)] as [(Int?, Range<UInt64>)]).prefix(Seeds.isThorough ? 2 : 1))
-    func `No job runs twice while sites are cut off and their times change`(agents: Int?, seeds: Range<UInt64>) {
+    func `No job runs twice while sites are partitioned and their timeouts change`(agents: Int?, seeds: Range<UInt64>) {
         var options = ClusterSimulation.Options()
-        (options.profile, options.agents) = (.sites, agents)
+        options.profile = .sites
+        options.agents = agents
         let reports = seeds.map { ClusterSimulation(seed: $0, options: options, origin: Self.origin).run() }
         for report in reports { #expect(report.violations == [], "seed \(report.seed)") }
         #expect(reports.map(\.statistics).contains { $0.cutOff > 0 && $0.lost > 0 && $0.fenced > 0 })
@@ -69,7 +70,8 @@ struct ClusterSimulationTests {
     @Test(arguments: [(600_270, ClusterProfile.Name.storm, 5)] as [(UInt64, ClusterProfile.Name, Int)])
     func `Seeds that failed once`(seed: UInt64, profile: ClusterProfile.Name, agents: Int) {
         var options = ClusterSimulation.Options()
-        (options.profile, options.agents) = (profile, agents)
+        options.profile = profile
+        options.agents = agents
         #expect(ClusterSimulation(seed: seed, options: options, origin: Self.origin).run().violations == [])
     }
 

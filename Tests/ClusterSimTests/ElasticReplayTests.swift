@@ -10,7 +10,8 @@ struct ElasticReplayTests {
         on classes: String,
         policy: ScalingPolicy = .godwit
     ) throws -> ReplayReport {
-        let (jobs, table) = (try JobTrace(text: trace, seed: 1), try ClassTable(text: classes))
+        let jobs = try JobTrace(text: trace, seed: 1)
+        let table = try ClassTable(text: classes)
         return try ElasticReplay(jobs, classes: table.classes(), policy: policy).run()
     }
 
@@ -20,11 +21,12 @@ struct ElasticReplayTests {
         func text(_ end: String) throws -> String {
             try String(contentsOf: folder.appending(path: run.name + end), encoding: .utf8)
         }
-        let (trace, table) = (try JobTrace(text: text(".csv"), seed: 1), try ClassTable(text: text(".classes.csv")))
+        let trace = try JobTrace(text: text(".csv"), seed: 1)
+        let table = try ClassTable(text: text(".classes.csv"))
         return (try run.replay(trace, table).map(\.1), PublishedRun.earliestEnd(of: trace, on: try table.classes()))
     }
 
-    @Test func aSmallRunIsWhatOneWorksOutOnPaper() throws {
+    @Test func aSmallRunMatchesAManualCalculation() throws {
         let trace = "job,submit_s,run_s,deadline_s\na,10,1000,1100\nb,10,200,250\nc,250,100,"
         let classes = "class,cpus,maximum,boot,shutdown,price\nm,1,3,100,20,3600"
         let report = try replay(trace, on: classes)
@@ -49,7 +51,7 @@ struct ElasticReplayTests {
         #expect(report.longestWait == 0 && report.classes[0].starts == 2)
     }
 
-    @Test func jobsWithoutAMachineAreTold() throws {
+    @Test func jobsWithoutAMachineAreReported() throws {
         let trace = "job,submit_s,run_s,gpus\na,0,10,0\nb,0,10,1"
         let report = try replay(trace, on: "class,cpus,maximum,boot,quota\nm,1,1,10,0")
         #expect(report.stuck == 1 && report.notes == ["Jobs that fit no machine are left out: 1, such as b."])
@@ -100,7 +102,8 @@ struct ElasticReplayTests {
         let classes = try ClassTable(text: lines.joined(separator: "\n")).classes()
         let jobs = (0..<120).map { number in
             var job = JobTrace.Job(name: "j\(number)", submitted: Double(number / 10 * 700), cpus: 1, length: 0)
-            (job.length, job.nodeClass) = (1 + 900 * random.unit(), pick("any", "any", "a", "c"))
+            job.length = 1 + 900 * random.unit()
+            job.nodeClass = pick("any", "any", "a", "c")
             return job
         }
         var paid: Set<Substring> = []

@@ -5,8 +5,12 @@ import Testing
 struct FlowSimulationTests {
     private func run(_ seed: UInt64, _ profile: ClusterProfile.Name, _ bugs: ClusterBugs = []) -> ClusterRunReport {
         var options = ClusterSimulation.Options()
-        (options.hasFlows, options.jobs, options.agents, options.faultTime) = (true, 1, 3, .seconds(8))
-        (options.profile, options.bugs) = (profile, bugs)
+        options.hasFlows = true
+        options.jobs = 1
+        options.agents = 3
+        options.faultTime = .seconds(8)
+        options.profile = profile
+        options.bugs = bugs
         return ClusterSimulation(seed: seed, options: options, origin: ContinuousClock().systemEpoch).run()
     }
 

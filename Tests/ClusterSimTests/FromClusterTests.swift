@@ -33,7 +33,7 @@ struct FromClusterTests {
         trace.jobs.map { "\($0.name) \($0.cpus ?? 0) \(Int($0.megabytes)) \($0.gpus) \($0.account)" }
     }
 
-    @Test func `Jobs, tasks and turns that have run are the trace, and their parents are not`() throws {
+    @Test func `The trace has the jobs, tasks and scheduled runs that ran, and not their parents`() throws {
         let trace = try RecordedCluster().trace()
         let wanted = [
             "plain 0.5 64 0 me", "due 1.0 0 0 me", "sweep[0] 1.0 32 0 me", "sweep[1] 1.0 32 0 me",
@@ -42,7 +42,8 @@ struct FromClusterTests {
         ]
         #expect(needs(trace) == wanted)
         #expect(trace.jobs.filter(\.isScheduled).map(\.name) == ["tick[1]", "g[1][0]", "g[1][1]"])
-        let (plain, due) = (trace.jobs[0], trace.jobs[1])
+        let plain = trace.jobs[0]
+        let due = trace.jobs[1]
         let times: [Double?] = [
             plain.submitted, plain.declared, plain.deadline, due.submitted, due.length, due.deadline,
         ]
@@ -59,7 +60,7 @@ struct FromClusterTests {
         #expect(try cluster.trace().jobs[0].gpus == 2)
     }
 
-    @Test func `What is not asked or not known any more is estimated, and told`() throws {
+    @Test func `Unknown resources are estimated, with a note`() throws {
         var cluster = try RecordedCluster()
         cluster.answers["job show farg6ki7b7qc"] = nil
         let forgotten = try cluster.trace()
@@ -70,7 +71,7 @@ struct FromClusterTests {
         #expect(counts == ["8.", "2.", "1.", "1.", "7.", "remembers."], "\(brief.notes)")
     }
 
-    @Test func `Nodes that stay are classes beside those that come and go`() throws {
+    @Test func `Permanent nodes become classes beside the autoscaled ones`() throws {
         var cluster = try RecordedCluster()
         let others = """
             {"name":"node2","capacityVcpus":2,"memoryBytes":"25273000000"},{"name":"large-1","capacityVcpus":8},\
@@ -101,7 +102,7 @@ struct FromClusterTests {
             "job b has impossible times"
         ),
     ])
-    func `A list that is of no use is told with a remedy`(json: String, words: String) throws {
+    func `An unusable job list is reported with a remedy`(json: String, words: String) throws {
         var cluster = try RecordedCluster()
         cluster.answers["job list --all"] = json
         let problem = #expect(throws: TableProblem.self) { try cluster.trace() }

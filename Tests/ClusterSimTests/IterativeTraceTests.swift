@@ -54,7 +54,7 @@ struct IterativeTraceTests {
     }
 
     @Test(
-        "What is wrong with a trace is told with its line",
+        "An error in a trace is reported with its line",
         arguments: [
             ("", 1, "empty"), ("app,iterations", 1, "iteration_s_at_1_vcpu is missing"),
             ("a,4,480,362,400", 2, "5 fields"), ("a,four,480,362,400,1780", 2, "iterations is \"four\""),

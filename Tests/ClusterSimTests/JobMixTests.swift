@@ -24,7 +24,9 @@ struct JobMixTests {
     @Test("Mixes of batch jobs that all arrive at once pass the exact test on their actual work", arguments: 0..<100)
     func feasible(seed: UInt64) {
         var shape = JobMix.Shape()
-        (shape.iterative, shape.late, shape.uneven) = (0, 0, 0)
+        shape.iterative = 0
+        shape.late = 0
+        shape.uneven = 0
         let demands = JobMix(seed: seed, shape: shape).jobs.compactMap { job in
             job.declared.deadline.map {
                 FluidDemand(work: job.cpuSeconds, deadline: $0.seconds, limit: job.declared.parallelism.rawValue)

@@ -70,7 +70,7 @@ struct LeaderReplayTests {
         ("0", "own,4,1,2000,10s", "--maximum 0 to 1000"), ("8e9", "own,4,1,1,10s", "century"),
         ("0", "own,4,1,1,10s\nOwn,4,0,0,10s", "differ only in case"),
     ])
-    func whatNoClusterCouldBeIsReplayedMoreSimplyAndSaysSo(submitted: String, lines: String, words: String) throws {
+    func anInvalidClusterFallsBackToTheSimpleReplayWithANote(submitted: String, lines: String, words: String) throws {
         let jobs = ("first,0,4,1,,", "due,\(submitted),4,100,150,")
         let (report, _) = try replay(jobs.0, jobs.1, on: "class,cpus,minimum,maximum,boot\n" + lines)
         #expect(report.deadlinesMet == 1 && report.notes.contains { $0.contains(words) }, "\(report.notes)")

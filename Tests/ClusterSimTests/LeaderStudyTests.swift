@@ -20,7 +20,8 @@ struct LeaderStudyTests {
     }
 
     @Test func `Without the site of its leader a cluster commits again within 1 s, and over long lines at all`() {
-        let (near, far) = (study(.siteLoss, agents: 6).values, study(.farSiteLoss, agents: 6).values)
+        let near = study(.siteLoss, agents: 6).values
+        let far = study(.farSiteLoss, agents: 6).values
         #expect(
             near.allSatisfy { (0.2...1).contains($0) } && far.allSatisfy { (1...10).contains($0) },
             "\(near) \(far)"
@@ -43,7 +44,7 @@ struct LeaderStudyTests {
     }
 
     @Test(arguments: [LeaderStudy.Measure.spurious, .spuriousOnStreams])
-    func `Loss and slow disks elect nobody`(measure: LeaderStudy.Measure) {
+    func `Message loss and slow disks cause no election`(measure: LeaderStudy.Measure) {
         #expect(study(measure, seeds: 1...1).values == [0])
     }
 }

@@ -12,7 +12,7 @@ struct LinearizabilityTests {
         RegisterOperation(kind: kind, start: start, end: end, result: result)
     }
 
-    @Test func `A history in which everything takes its turn is linearizable`() {
+    @Test func `A sequential history is linearizable`() {
         #expect(
             LinearizabilityChecker.verdict([
                 operation(.read, 0, 1, .absent), operation(.submit, 2, 3, .done), operation(.read, 4, 5, .value(0)),
@@ -22,7 +22,7 @@ struct LinearizabilityTests {
         )
     }
 
-    @Test func `A read that misses what ended before it is not`() {
+    @Test func `A stale read is not linearizable`() {
         #expect(
             LinearizabilityChecker.verdict([
                 operation(.submit, 0, 1, .done), operation(.write(1), 2, 3, .done), operation(.read, 4, 5, .value(0)),

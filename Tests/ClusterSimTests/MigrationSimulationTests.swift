@@ -14,8 +14,13 @@ struct MigrationSimulationTests {
         .saysThatItNeverRan: 20, .opensWhatItFinds: 35,
     ]
 
-    @Test func neverTwoRunAndInTheEndOneDoes() {
-        var (moved, kept, restarts, faults, filled, emptied) = (0, 0, 0, 0, 0, 0)
+    @Test func aJobNeverRunsTwiceAndEventuallyRuns() {
+        var moved = 0
+        var kept = 0
+        var restarts = 0
+        var faults = 0
+        var filled = 0
+        var emptied = 0
         for seed in 0..<Self.seeds {
             var simulation = MigrationSimulation(seed: seed, hasAddress: seed % 4 != 0, origin: Self.origin)
             let report = simulation.run()
@@ -26,7 +31,8 @@ struct MigrationSimulationTests {
             (moved, kept, restarts, faults) = (
                 moved + report.moved, kept + report.keptRunning, restarts + report.restarts, faults + report.faults
             )
-            (filled, emptied) = (filled + report.filled, emptied + report.emptied)
+            filled = filled + report.filled
+            emptied = emptied + report.emptied
         }
         print(
             "\(Self.seeds) seeds: \(moved) moved, \(kept) kept running, \(restarts) restarted, \(faults) faults; \(filled) got their memory later, "
@@ -68,14 +74,16 @@ struct MigrationSimulationTests {
     }
 
     /// Every packet arrives once and in order, without retransmission.
-    @Test func withoutFaultsNoFrameIsLostOverAMove() {
-        var (moved, frames) = (0, 0)
+    @Test func withoutFaultsAMigrationLosesNoFrame() {
+        var moved = 0
+        var frames = 0
         for seed in 0..<Self.seeds / 3 {
             var simulation = MigrationSimulation(seed: seed, hasFaults: false, origin: Self.origin)
             let report = simulation.run()
             let isWhole = report.received == Array(0..<report.frames)
             #expect(report.violation == nil && isWhole, "seed \(seed): \(report)")
-            (moved, frames) = (moved + report.moved, frames + report.frames)
+            moved = moved + report.moved
+            frames = frames + report.frames
         }
         print("\(moved) moves, \(frames) frames")
         #expect(moved > Self.seeds / 3)

@@ -36,17 +36,19 @@ struct PathTests {
     }
 
     @Test(arguments: ["death", "one way", "loss", "data", "drain"])
-    mutating func aFaultIsAvoidedAndTold(fault: String) {
+    mutating func aFaultIsAvoidedAndReported(fault: String) {
         var expected = (path: [0, 1, 2], outage: 250, words: "")
         switch fault {
         case "death": (world.dead, expected) = ([2], ([0, 3], 250, "The direct link"))
         case "one way": (world.links[0][2], expected.words) = (nil, "outgoing at site s0 and incoming at site s1")
         case "loss":
             world.links[2][0]?.loss = 0.2
-            (expected.outage, expected.words) = (0, "from g2 (site s1) to g0 (site s0) loses")
+            expected.outage = 0
+            expected.words = "from g2 (site s1) to g0 (site s0) loses"
         case "data":
             world.links[0][2]?.carriesData = false
-            (expected.outage, expected.words) = (1600, "has dropped packets")
+            expected.outage = 1600
+            expected.words = "has dropped packets"
         default:
             world.drain(2, true)
             expected = ([0, 3], 0, "g2 is drained")
@@ -70,7 +72,7 @@ struct PathTests {
         #expect(route.changeCount == 2)
     }
 
-    @Test mutating func aSiteWithoutAWayNamesThePort() {
+    @Test mutating func aSiteWithoutARouteNamesThePort() {
         world.dead = [2, 3]
         world.run(milliseconds: 500)
         #expect(route.path.isEmpty && route.why.contains("UDP port 7421 of 0.0.0.2"))
@@ -94,10 +96,12 @@ struct PathTests {
     }
 
     @Test func messagesKeepTheirBytes() {
-        let (a, b) = (NodeID(rawValue: "a"), NodeID(rawValue: "b"))
+        let a = NodeID(rawValue: "a")
+        let b = NodeID(rawValue: "b")
         let id = TunnelID(near: .init(a, [1]), far: .init(b, [2]))
         let claim = PathMessage.Claim(tunnel: id, version: 3, path: [a, b], indices: [4], handshake: [5])
-        let (tunnel, path) = ("00016100000000000000010001620000000000000002", "00000000000000030002000161000162")
+        let tunnel = "00016100000000000000010001620000000000000002"
+        let path = "00000000000000030002000161000162"
         let cases: [(PathMessage, String)] = [
             (
                 .probe(.init(number: 1, periodMilliseconds: 20, sent: 2, echo: 3)),
@@ -116,7 +120,8 @@ struct PathTests {
         }
         #expect(PathMessage(PathMessage.traced(number: 1, path: [a, b, a]).bytes) == nil)
         var advert = world.cores[0].advert
-        (advert.probeKey, advert.keys) = (Array(0..<32), [Array(32..<64)])
+        advert.probeKey = Array(0..<32)
+        advert.keys = [Array(32..<64)]
         #expect(GatewayAdvert(advert.bytes) == advert && GatewayAdvert(advert.bytes.dropLast()) == nil)
     }
 }

@@ -184,7 +184,9 @@ struct PlantedClusterBugTests {
     @Test(arguments: planted)
     func `Each planted mistake is found`(planted: Planted) {
         var options = ClusterSimulation.Options()
-        (options.profile, options.bugs, options.agents) = (planted.profile, planted.bugs, planted.agents)
+        options.profile = planted.profile
+        options.bugs = planted.bugs
+        options.agents = planted.agents
         // A mistake of the shell can break what a correct node traps on; the checkers are to find it instead.
         let raft = planted.bugs.isEmpty ? planted.raft : planted.raft.union(.ofShell)
         options.prepare = { $0.plantedBugs = raft }

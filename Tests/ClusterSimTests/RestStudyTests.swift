@@ -8,7 +8,7 @@ struct RestStudyTests {
     }
 
     @Test(arguments: [8, 96])
-    func `At rest only the leader sends more among more, by one answer for each request`(agents: Int) {
+    func `In an idle cluster only the leader's traffic grows with its size`(agents: Int) {
         let study = study(agents)
         #expect(study.violations == [])
         // A request every five seconds, and between the leader and each voter two heartbeats a second.
@@ -20,7 +20,7 @@ struct RestStudyTests {
         #expect(study(8, bugs: .takesPauseForSilence).violations.first?.hasPrefix("rest: the leader doubts") == true)
     }
 
-    @Test func `Every promise holds when faults meet a cluster at rest`() {
+    @Test func `Every invariant holds when faults hit a quiescent cluster`() {
         var options = ClusterSimulation.Options()
         options.profile = .rest
         let reports = (0..<3).map {

@@ -69,7 +69,7 @@ struct TraceFileTests {
         ("1 0 5 100 1 -1 -1 1 1 1 1 3\n2 0", "line 2, field 11"),
         ("1 0 5 100 1 -1 -1 1 - 1 1 3", "line 1, field 9"),
     ])
-    func aWrongTraceIsToldWithItsPlace(text: String, words: String) {
+    func anInvalidTraceIsReportedWithItsLocation(text: String, words: String) {
         #expect(problem { _ = try JobTrace(text: text, seed: 1) }.contains(words))
     }
 
@@ -80,7 +80,7 @@ struct TraceFileTests {
         ("m.memory=64", "write 64GiB"), ("m.boot=", "it is empty"), ("m.gpus=0.5", "whole number"),
         ("m.class=<a>", "letters"),
     ])
-    func aWrongClassIsToldWithItsRemedy(change: String, words: String) {
+    func anInvalidClassIsReportedWithItsRemedy(change: String, words: String) {
         let said = problem {
             var table = try ClassTable(text: "class,cpus,maximum,boot\nm,2,3,1m")
             try table.set(change)
@@ -90,7 +90,7 @@ struct TraceFileTests {
         #expect(words.isEmpty ? said.isEmpty : said.contains(words), "\(said)")
     }
 
-    @Test func whatFollowsTheEighteenNumbersOfAWorkloadIsPassedOver() throws {
+    @Test func extraFieldsOfAWorkloadLineAreIgnored() throws {
         let line = "0 5 100 2 -1 -1 2 -300 -1 1 zoë 1 1 1 1 -1 -1 and some more"
         let jobs = try JobTrace(text: "1 \(line)\n2 \(line)", seed: 1).jobs
         #expect(jobs.map(\.name) == ["1", "2"])

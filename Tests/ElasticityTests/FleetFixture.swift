@@ -37,7 +37,9 @@ struct FleetFixture {
     mutating func entry(runs seconds: Double, deadline: Double = .infinity) -> QueueEntry {
         count += 1
         var entry = QueueEntry(id: JobID(rawValue: "j\(count)"), size: ResourceVector(milliCPUs: 1000, jobs: 1))
-        (entry.duration, entry.expectedDuration, entry.deadline) = (seconds, seconds, deadline)
+        entry.duration = seconds
+        entry.expectedDuration = seconds
+        entry.deadline = deadline
         return entry
     }
 

@@ -22,7 +22,7 @@ struct FleetTests {
         }
     }
 
-    @Test func suspendedMachinesAreWokenAndBrokenOnesMadeAnew() {
+    @Test func suspendedMachinesAreWokenAndBrokenOnesRecreated() {
         var fixture = FleetFixture(FleetFixture.machineClass("a", maximum: 1) { ($0.wake, $0.idle) = (10, 5) })
         fixture.adopt("a-1")
         #expect(fixture.reconcile(at: 5) == "suspend a-1")
@@ -35,7 +35,7 @@ struct FleetTests {
         #expect(fixture.reconcile(at: 48) == "start a-1")
     }
 
-    @Test func spareRoomIsKeptBesideTheJobs() {
+    @Test func spareCapacityIsKeptBesideTheJobs() {
         var machines = FleetFixture(FleetFixture.machineClass("a") { $0.spare = 1 })
         machines.adopt("a-1", busyFor: 1000)
         machines.submit()
@@ -48,9 +48,10 @@ struct FleetTests {
         #expect(slots.reconcile(at: 500) == "start a-2")
     }
 
-    @Test func pausesGrowOnceForEachRoundAndEndWithASuccess() {
+    @Test func backoffDoublesEachRoundAndResetsOnSuccess() {
         var fixture = FleetFixture(FleetFixture.machineClass("a") { $0.minimum = 2 })
-        var (now, pauses) = (0.0, [Double]())
+        var now = 0.0
+        var pauses = [Double]()
         for _ in 0..<7 {
             #expect(fixture.reconcile(at: now) == "start a-1, start a-2")
             for name in ["a-1", "a-2"] { fixture.receive(.refused, name, at: now) }
@@ -65,9 +66,10 @@ struct FleetTests {
         #expect(fixture.reconcile(at: now + 32) == "start a-2")
     }
 
-    @Test func aMachineThatFlapsComesBackEverLater() {
+    @Test func aFlappingMachineBacksOffExponentially() {
         var fixture = FleetFixture(FleetFixture.machineClass("a") { $0.minimum = 1 })
-        var (now, pauses) = (0.0, [Double]())
+        var now = 0.0
+        var pauses = [Double]()
         for _ in 0..<3 {
             #expect(fixture.reconcile(at: now) == "start a-1")
             for event in [Machine.Event.joined, .lost, .stopped] { fixture.receive(event, "a-1", at: now + 1) }
@@ -78,7 +80,7 @@ struct FleetTests {
         #expect(pauses == [30, 60, 120])
     }
 
-    @Test func aClassThatIsRefusedStopsOnlyItself() {
+    @Test func aRefusalPutsOnlyItsClassIntoBackoff() {
         var fixture = FleetFixture(FleetFixture.machineClass("cheap") { $0.price = 1 }, FleetFixture.machineClass("dear") { $0.price = 2 })
         fixture.submit()
         #expect(fixture.reconcile() == "start cheap-1")
@@ -86,7 +88,7 @@ struct FleetTests {
         #expect(fixture.reconcile(at: 2) == "start dear-1")
     }
 
-    @Test func whatJoinsLateIsStoppedUntilItIs() {
+    @Test func aMachineThatJoinsTooLateIsDestroyedWithRetries() {
         var fixture = FleetFixture(FleetFixture.machineClass("a", maximum: 1) { $0.minimum = 1 })
         #expect(fixture.reconcile() == "start a-1")
         #expect(fixture.reconcile(at: 599) == "" && fixture.plan.deadline == 600)
@@ -117,7 +119,7 @@ struct FleetTests {
         #expect(fixture.reconcile(at: 5000) == "undrain a-1, start a-2")
     }
 
-    @Test func aBudgetForAMonthEndsWithTheCalendars() {
+    @Test func aMonthlyBudgetFollowsTheCalendar() {
         // February 2024, and December of that year.
         for (now, end) in [(1_709_000_000.0, 1_709_251_200.0), (1_735_000_000, 1_735_689_600)] {
             var fixture = FleetFixture(FleetFixture.machineClass("a") { ($0.price, $0.budgets) = (1, [Budget(amount: 1e6, period: nil)]) })

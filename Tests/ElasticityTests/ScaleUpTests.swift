@@ -14,7 +14,7 @@ struct ScaleUpTests {
         #expect(fixture.reconcile() == "start a-1")
     }
 
-    @Test func allStartAtOnceAndOnlyOnce() {
+    @Test func machinesStartTogetherAndOnlyOnce() {
         var fixture = FleetFixture(FleetFixture.machineClass("a") { $0.price = 0.5 })
         fixture.submit(3)
         #expect(fixture.reconcile() == "start a-1, start a-2, start a-3")
@@ -28,7 +28,7 @@ struct ScaleUpTests {
     }
 
     @Test(arguments: [(99.0, ""), (100, ""), (101, "start a-2")])
-    func nothingStartsForAJobThatGetsRoomFirst(busy: Double, orders: String) {
+    func noMachineStartsForAJobThatGetsCapacitySooner(busy: Double, orders: String) {
         var fixture = FleetFixture(FleetFixture.machineClass("a"))
         fixture.adopt("a-1", busyFor: busy)
         fixture.submit()
@@ -56,14 +56,14 @@ struct ScaleUpTests {
     @Test(arguments: [
         (Double.infinity, "start slow-1"), (1100, "start slow-1"), (1099, "start quick-1"), (500, "start slow-1"),
     ])
-    func aDearerMachineComesOnlyForADeadlineThatItKeeps(deadline: Double, orders: String) {
+    func aCostlierMachineStartsOnlyToMeetADeadline(deadline: Double, orders: String) {
         var fixture = FleetFixture(FleetFixture.machineClass("quick") { ($0.boot, $0.price) = (10, 2) }, FleetFixture.machineClass("slow") { $0.price = 1 })
         fixture.submit(deadline: deadline)
         #expect(fixture.reconcile() == orders)
         #expect(fixture.reconcile(at: 5) == "")
     }
 
-    @Test func noSlowMachineComesForWhatQuickOnesDoFirst() {
+    @Test func noSlowMachineStartsForWorkThatFastOnesFinishFirst() {
         var fixture = FleetFixture(
             FleetFixture.machineClass("quick") { ($0.boot, $0.price) = (10, 2) },
             FleetFixture.machineClass("slow", maximum: 1) { $0.price = 1 }
@@ -97,7 +97,8 @@ struct ScaleUpTests {
     /// A reference model: each second, every free machine takes the next job; jobs still waiting after a boot get a
     /// machine.
     private func oracle(free: [Int], lengths: [Int], boot: Int) -> Int {
-        var (free, waiting) = (free, lengths[...])
+        var free = free
+        var waiting = lengths[...]
         for second in 0...boot {
             for machine in free.indices where free[machine] <= second {
                 if let length = waiting.popFirst() { free[machine] = second + length }
@@ -107,14 +108,16 @@ struct ScaleUpTests {
     }
 
     @Test(arguments: UInt64(1)...4)
-    func asManyStartAsTheOracleSays(seed: UInt64) {
+    func theNumberOfStartsMatchesTheReferenceModel(seed: UInt64) {
         var random = SeededGenerator(seed: seed)
         var counts: Set<Int> = []
         for _ in 0..<100 {
             func numbers(_ most: Int, _ range: ClosedRange<Int>) -> [Int] {
                 (0..<Int.random(in: 0...most, using: &random)).map { _ in Int.random(in: range, using: &random) }
             }
-            let (busy, coming, lengths) = (numbers(4, 1...200), numbers(3, 2...99), numbers(14, 1...120))
+            let busy = numbers(4, 1...200)
+            let coming = numbers(3, 2...99)
+            let lengths = numbers(14, 1...120)
             var fixture = FleetFixture(FleetFixture.machineClass("a", maximum: 10))
             for (index, seconds) in busy.enumerated() { fixture.adopt("a-\(index + 1)", busyFor: Double(seconds)) }
             for (index, ready) in coming.enumerated() {

@@ -33,7 +33,8 @@ struct FunctionWorld {
         to: String = "/out"
     ) -> JobSpecification {
         var job = JobSpecification(name: name, kind: .batch, image: .rootFolder(path: "/r"))
-        (job.function, job.files.trigger) = (FunctionSettings(), FunctionTrigger(.folder(path: from)))
+        job.function = FunctionSettings()
+        job.files.trigger = FunctionTrigger(.folder(path: from))
         job.files.output = JobOutput(.folder(path: to))
         job.objective = .cpuTime(amount: .seconds(1), frame: .seconds(60))
         return job
@@ -54,7 +55,8 @@ struct FunctionWorld {
     /// Writes a new version of a file, and returns it as `called` has it.
     @discardableResult
     mutating func write(_ name: String) -> String {
-        (versions, now) = (versions + 1, now + .milliseconds(1))
+        versions += 1
+        now = now + .milliseconds(1)
         source[name] = SourceObject(name: name, version: "\(versions)", size: .zero, arrived: now)
         return "\(name) \(versions)"
     }
@@ -75,7 +77,8 @@ struct FunctionWorld {
             switch step {
             case .call(let items, let arrived, _):
                 let inputs = items.map { FunctionCall.Input(name: $0.object.name, size: .zero) }
-                (call.specification, call.time) = (function.specification.call(FunctionCall(inputs: inputs)), arrived)
+                call.specification = function.specification.call(FunctionCall(inputs: inputs))
+                call.time = arrived
                 objects = items.map { "\($0.object.name) \($0.object.version)" }
             case .retry(let failed): call.specification = function.specification.call(repeating: failed.specification)
             }

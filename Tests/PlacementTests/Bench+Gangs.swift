@@ -12,7 +12,8 @@ extension Bench {
         _ change: (inout JobSpecification) -> Void = { _ in }
     ) {
         job(number, at: seconds) {
-            ($0.gang, $0.resources.cpus) = (GangSettings(count: count), 4)
+            $0.gang = GangSettings(count: count)
+            $0.resources.cpus = 4
             change(&$0)
         }
     }

@@ -6,7 +6,7 @@ import Testing
 struct ChoiceTests {
     // MARK: Filters
 
-    @Test func everyNodeIsToldWhyNot() {
+    @Test func everyRejectedNodeHasAReason() {
         var bench = Bench()
         bench.node(1) { $0.memory = .gibibytes(2) }
         bench.node(2) { $0.site = SiteID(rawValue: "south") }
@@ -54,7 +54,7 @@ struct ChoiceTests {
         #expect(choice.reason.hasPrefix("Waits for vCPUs: it needs 28.00; the largest node, node2, has 2.00."))
     }
 
-    @Test(arguments: [0, 1]) func otherJobsPreferALargeEnoughNodeWhileItHasRoom(priority: Int) {
+    @Test(arguments: [0, 1]) func otherJobsPreferALargeEnoughNodeWhileItHasCapacity(priority: Int) {
         for large in 1...3 {
             var bench = Bench()
             for number in 1...3 { bench.node(number) { $0.vcpus = number == large ? 4 : 0.5 } }
@@ -66,7 +66,7 @@ struct ChoiceTests {
         }
     }
 
-    @Test func labelsRolesNamesAndDevicesAreAsked() {
+    @Test func labelsRolesNamesAndGPUsFilterNodes() {
         var bench = Bench()
         bench.node(1) { $0.labels = [.init(key: "disk", value: "hdd")] }
         bench.node(2) { $0.labels = [.init(key: "disk", value: "ssd")] }
@@ -131,7 +131,7 @@ struct ChoiceTests {
 
     // MARK: Deadlines
 
-    @Test func aDeadlineGoesWhereItIsKept() {
+    @Test func aJobGoesWhereItMeetsItsDeadline() {
         var bench = Bench()
         bench.node(1)
         bench.node(2) { $0.vcpus = 2 }
@@ -172,7 +172,7 @@ struct ChoiceTests {
         )
     }
 
-    @Test func bestEffortDoesNotStandInTheWayOfDeadlines() {
+    @Test func bestEffortJobsDoNotBlockDeadlines() {
         var bench = Bench()
         bench.node(1)
         for number in 1...20 { bench.job(number) { $0.resources.cpus = 4 } }

@@ -26,8 +26,11 @@ struct Cloud {
     private(set) var notes: [String] = []
     /// The machines that the provider runs, with the moments at which their agents join; nil when they have.
     private(set) var running: [NodeID: Double?] = [:]
-    private var (plan, scheduler, observation) = (ScalingPlan(), Scheduler(), MachineObservation())
-    private var (ordered, tokens) = (Set<MachineStep>(), [String: Timestamp]())
+    private var plan = ScalingPlan()
+    private var scheduler = Scheduler()
+    private var observation = MachineObservation()
+    private var ordered = Set<MachineStep>()
+    private var tokens = [String: Timestamp]()
     private var drawn = 0
 
     var state: ClusterState { bench.state }
@@ -39,7 +42,8 @@ struct Cloud {
 
     init(vcpus: Double? = nil) {
         bench.node(1) {
-            ($0.takesJobs, $0.vcpus) = (vcpus != nil, VCPUCount(vcpus ?? 4))
+            $0.takesJobs = vcpus != nil
+            $0.vcpus = VCPUCount(vcpus ?? 4)
             $0.labels = [NodeRecord.issuerLabel, NodeRecord.label(provider: "fake")]
         }
     }
@@ -48,8 +52,12 @@ struct Cloud {
     @discardableResult
     mutating func set(_ name: String = "a", _ change: (inout ClassSettings) -> Void = { _ in }) -> String? {
         var new = ClassSettings(name: name, site: SiteID(rawValue: "north"))
-        (new.provider, new.via, new.vcpus, new.memory) = ("fake", [Bench.node(1)], 4, .gibibytes(8))
-        (new.maximum, new.boot) = (3, .seconds(30))
+        new.provider = "fake"
+        new.via = [Bench.node(1)]
+        new.vcpus = 4
+        new.memory = .gibibytes(8)
+        new.maximum = 3
+        new.boot = .seconds(30)
         new = state.machines.settings(name) ?? new
         change(&new)
         return ask(.setClass(new, cluster: ClusterID(rawValue: "c"), draw: "0", by: Bench.user, time: time))
@@ -77,7 +85,8 @@ struct Cloud {
     ) -> JobID {
         drawn += 1
         var job = JobSpecification(name: "job-\(drawn)", kind: .batch, image: .rootFolder(path: "/r"))
-        (job.resources.cpus, job.scheduling.timeLimit) = (4, due == nil ? .seconds(runs) : nil)
+        job.resources.cpus = 4
+        job.scheduling.timeLimit = due == nil ? .seconds(runs) : nil
         job.objective = due.map { .cpuTime(amount: .seconds($0.work), frame: .seconds($0.frame)) }
         change(&job)
         let awaited = other.flatMap(state.job).map { DependencyStatus(job: $0.id, name: $0.specification.name, on: .success) }
@@ -123,7 +132,9 @@ struct Cloud {
         let member = state.node(name).flatMap { $0.state == .left ? nil : $0.member } ?? state.nextMember
         let end = state.machines.settings(of: name)?.timeLimit.map { time + $0 }
         bench.node(Int(member)) { [time, build] in
-            ($0.node, $0.site, $0.time) = (name, site, time)
+            $0.node = name
+            $0.site = site
+            $0.time = time
             if let end { $0.labels = [NodeRecord.label(allocationEnd: end)] }
             build(&$0)
         }
@@ -164,7 +175,8 @@ struct Cloud {
             count += 1
             return "t\(count)"
         }
-        (drawn, estimator) = (count, outcome.explanations.joined(separator: " "))
+        drawn = count
+        estimator = outcome.explanations.joined(separator: " ")
         for command in outcome.commands {
             bench.apply(command, location: location)
             if case .job(.note(let told)) = command { notes += told.map(\.sentence) }
@@ -175,7 +187,8 @@ struct Cloud {
 
     private mutating func provide(_ record: MachineRecord) {
         guard let settings = state.machines.settings(record.className) else { return }
-        let (step, name) = (MachineStep(record), record.name)
+        let step = MachineStep(record)
+        let name = record.name
         switch record.power {
         case .booting where ordered.insert(step).inserted && running[name] == nil:
             let first = record.suspends ? record.since : tokens[record.token] ?? record.since
@@ -223,7 +236,8 @@ struct Cloud {
                 let incarnation = state.job(job.id)?.incarnation ?? job.incarnation
                 bench.apply(.job(.started(job: job.id, incarnation: incarnation, time: time)))
             } else if let started = job.incarnationStarted, time - started >= runs {
-                let (id, exit) = (job.id, ContainerExit.exited(code: 0))
+                let id = job.id
+                let exit = ContainerExit.exited(code: 0)
                 bench.apply(.job(.exited(job: id, incarnation: job.incarnation, exit: exit, consumed: nil, time: time)))
             }
         }

@@ -288,7 +288,7 @@ struct CopyPlanTests {
     }
 
     @Test(
-        "a lost node's copies are made anew after a while, those of one that left at once, and its old ones are forgotten"
+        "copies of a lost node are replaced after a delay, those of a departed node at once, and stale ones are dropped"
     )
     func repair() {
         var bench = Bench()

@@ -3,7 +3,7 @@ import ClusterState
 import Testing
 
 struct FeatureTests {
-    @Test func `A node takes only the jobs that need nothing of what it lacks`() {
+    @Test func `A node rejects jobs that need a feature it lacks`() {
         var bench = Bench()
         bench.node(1) { $0.labels = NodeFeature.labels(missing: [.cgroups, .userIDs, .checkpoints]) }
         bench.job(0) { $0.user = "1000" }

@@ -11,7 +11,9 @@ struct FunctionPlacementTests {
     /// Ten calls of 20 s that each fill a node, with so many files behind them.
     private mutating func burst(atOnce: Int, backlog: Int) {
         var job = JobSpecification(name: "pose", kind: .batch, image: .rootFolder(path: "/r"))
-        (job.resources.cpus, job.scheduling.timeLimit, job.function) = (4, .seconds(20), FunctionSettings())
+        job.resources.cpus = 4
+        job.scheduling.timeLimit = .seconds(20)
+        job.function = FunctionSettings()
         job.function?.atOnce = atOnce
         var submission = Submission(id: Bench.id(1), specification: job, submitter: Bench.user, time: cloud.time)
         cloud.bench.apply(.function(.applyFunction(submission, skipped: nil)))

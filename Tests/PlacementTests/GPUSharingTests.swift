@@ -224,7 +224,8 @@ struct GPUSharingTests {
         node(2, [24, 80])
         var scheduler = Scheduler()
         for step in 0..<120 {
-            let (draw, time) = (Int(stableHash("\(step * 7919)") >> 16), Bench.at(Double(step)))
+            let draw = Int(stableHash("\(step * 7919)") >> 16)
+            let time = Bench.at(Double(step))
             bench.job(step, at: Double(step)) { job in
                 (job.resources.gpus, job.resources.gpuKind) = (
                     1 + draw % 2, GPUKind(memory: .gibibytes(Int64(draw % 41)))

@@ -29,7 +29,8 @@ struct GangLifeTests {
 
     @Test mutating func `One bad node refuses the whole assignment`() {
         bench.gang(1, of: 2)
-        let (before, nodes) = (bench.state, [Bench.node(1), Bench.node(9)])
+        let before = bench.state
+        let nodes = [Bench.node(1), Bench.node(9)]
         let outcome = bench.state.apply(
             .gang(.assignGang(job: Bench.id(1), nodes: nodes, reason: "", time: Bench.at(1)))
         )

@@ -25,7 +25,8 @@ struct GangPlacementTests {
     ])
     mutating func `Members get different nodes of one site where they can`(count: Int, spans: Bool, nodes: [Int]) {
         bench.gang(1, of: count) {
-            ($0.resources.cpus, $0.network) = (2, JobSpecification.Network())
+            $0.resources.cpus = 2
+            $0.network = JobSpecification.Network()
             $0.gang?.spansSites = spans
         }
         bench.plan()
@@ -49,7 +50,8 @@ struct GangPlacementTests {
     @Test mutating func `An exclusive job waits for an empty node, and keeps it`() {
         for (number, node, isExclusive) in [(1, 1, true), (2, 1, false), (3, 2, false), (4, 2, true)] {
             bench.job(number) {
-                ($0.constraints.nodes, $0.container.isExclusive) = ([Bench.node(node)], isExclusive ? true : nil)
+                $0.constraints.nodes = [Bench.node(node)]
+                $0.container.isExclusive = isExclusive ? true : nil
             }
             bench.plan()
         }
@@ -72,10 +74,12 @@ struct GangPlacementTests {
 
     @Test(arguments: [(110, AdmissionSummary.Verdict.infeasible), (200, .feasibleAfterScaling)])
     func `Its deadline counts the boot of its machines`(frame: Int, verdict: AdmissionSummary.Verdict) {
-        var (cloud, scheduler) = (Cloud(), Scheduler())
+        var cloud = Cloud()
+        var scheduler = Scheduler()
         cloud.set()
         var job = JobSpecification(name: "due", kind: .batch, image: .rootFolder(path: "/r"))
-        (job.gang, job.objective) = (GangSettings(count: 3), .cpuTime(amount: .seconds(90), frame: .seconds(frame)))
+        job.gang = GangSettings(count: 3)
+        job.objective = .cpuTime(amount: .seconds(90), frame: .seconds(frame))
         job.gang?.runTime = .seconds(90)
         scheduler.sync(at: cloud.state, now: cloud.time)
         let prospect = scheduler.dryRun(of: job, by: Bench.user, limit: 10)

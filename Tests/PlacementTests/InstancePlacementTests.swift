@@ -12,7 +12,8 @@ extension Bench {
         var specification = JobSpecification(name: "shop", kind: .batch, image: .rootFolder(path: "/r"))
         specification.service = ServiceSettings()
         specification.service?.instances = .range(minimum: 1, maximum: 6)
-        let (id, time) = (Self.id(100), Self.start)
+        let id = Self.id(100)
+        let time = Self.start
         apply(
             .service(.applyService(Submission(id: id, specification: specification, submitter: Self.user, time: time)))
         )
@@ -34,7 +35,8 @@ extension Bench {
     /// Adds an instance, and makes it ready if it finds a node.
     @discardableResult
     fileprivate mutating func addInstance() -> NodeID? {
-        let (index, time) = ((shop?.status.lastInstance ?? 0) + 1, Self.start)
+        let index = (shop?.status.lastInstance ?? 0) + 1
+        let time = Self.start
         apply(.service(.addInstance(service: Self.id(100), index: index, version: 1, node: nil, time: time)))
         plan(at: 0)
         guard let id = shop?.instances.last?.id, let node = state.job(id)?.assignedNode else { return nil }
@@ -175,7 +177,8 @@ struct InstancePlacementTests {
         #expect(instance.node == NodeID(rawValue: "a-1"))
         cloud.run(200, "a-1 on")
 
-        let (id, time) = (instance.id, cloud.time)
+        let id = instance.id
+        let time = cloud.time
         cloud.bench.apply(.service(.retireInstance(job: id, purpose: .stop, time: time)))
         cloud.bench.apply(.service(.stopInstance(job: id, time: time)))
         let exit = ContainerExit.exited(code: 0)

@@ -3,7 +3,7 @@ import ClusterState
 import Testing
 
 struct MachineTableTests {
-    @Test func theMachinesThatChangedAreFoundWhereverTheyStand() {
+    @Test func changedMachinesAreFoundAtAnyPosition() {
         var cloud = Cloud()
         for name in ["a", "b"] { cloud.set(name) }
         cloud.scale(.start, "b", count: 2)

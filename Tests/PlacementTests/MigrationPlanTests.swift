@@ -45,7 +45,7 @@ extension Bench {
 
 /// The choice of migrations, and the reasons for refusing them.
 struct MigrationPlanTests {
-    @Test func aWishIsANodeOrASiteOrNothing() {
+    @Test func theRequestedDestinationIsANodeASiteOrAny() {
         let bench = Bench.threeNodes()
         #expect(bench.move(1, to: "node2")?.to == Bench.node(2))
         #expect(bench.move(1, to: "south")?.to == Bench.node(3))
@@ -55,7 +55,7 @@ struct MigrationPlanTests {
         #expect(unknown?.hasPrefix("There is no node and no site 'node4'. Did you mean 'node") == true)
     }
 
-    @Test func whatStandsInTheWayIsSaid() {
+    @Test func aRefusalNamesItsObstacle() {
         var bench = Bench.threeNodes()
         bench.apply(.node(.cordon(node: Bench.node(2), by: Bench.user, time: Bench.at(3))))
         #expect(bench.move(1, to: "node2")?.reason == "Node node2 cannot take it: it is cordoned.")
@@ -64,7 +64,7 @@ struct MigrationPlanTests {
         #expect(bench.move(1)?.reason == "No other node can take it: node2 is cordoned; node3 is cordoned.")
     }
 
-    @Test func someJobsCannotMoveAtAll() {
+    @Test func someJobsCannotMigrate() {
         let failing = Bench.threeNodes { $0.checkpoint.recovery = .fail }
         #expect(failing.move(1)?.to == nil && failing.move(1)?.reason.contains("`checkpoint.recovery: fail`") == true)
         var accelerated = Bench()
@@ -76,7 +76,7 @@ struct MigrationPlanTests {
         #expect(waiting.move(2)?.reason.contains("only a running job can migrate") == true)
     }
 
-    @Test func aDrainMovesAFewAtATimeAndAbortsWhatTakesTooLong() {
+    @Test func aDrainLimitsConcurrentMigrationsAndAbortsSlowOnes() {
         var bench = Bench.threeNodes(jobs: 4)
         let plan = MigrationPlan()
         #expect(plan.commands(bench.state, now: Bench.at(2)).isEmpty)
@@ -92,7 +92,7 @@ struct MigrationPlanTests {
         #expect(late.count { if case .migration(.abortMigration) = $0 { true } else { false } } == 2)
     }
 
-    @Test func movesThatBeginTogetherDoNotTakeTheSameRoom() {
+    @Test func concurrentMigrationsDoNotShareCapacity() {
         var bench = Bench.threeNodes(jobs: 2) { $0.resources.memory = .gibibytes(2) }
         bench.runningJob(3, on: 3) { $0.resources.memory = .gibibytes(4) }
         bench.runningJob(4, on: 2) { $0.resources.memory = .gibibytes(1) }
@@ -102,7 +102,7 @@ struct MigrationPlanTests {
         #expect(bench.state.liveJobs.count { $0.migration != nil } == 1)
     }
 
-    @Test func nothingMovesBeforeAllNodesKnowHow() {
+    @Test func noJobMigratesUntilAllNodesSupportIt() {
         var bench = Bench.threeNodes(speaks: 5)
         bench.apply(.node(.drain(node: Bench.node(1), restartsJobs: false, by: Bench.user, time: Bench.at(3))))
         #expect(MigrationPlan().commands(bench.state, now: Bench.at(3)).isEmpty)

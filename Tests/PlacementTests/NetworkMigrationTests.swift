@@ -58,14 +58,14 @@ struct NetworkMigrationTests {
         return MigrationPlan().choose(try #require(state.job(Self.job)), to: wish, among: nodes, now: now)
     }
 
-    @Test func itGoesWhereItsAddressIs() throws {
+    @Test func aJobMigratesWithinItsSubnet() throws {
         let state = try Self.state()
         #expect(state.job(Self.job)?.address?.description == "10.42.0.10/24")
         #expect(try choice(state).to == Self.node(2))
         #expect(try choice(state, to: "n2").to == Self.node(2))
     }
 
-    @Test func whereItIsNotThatIsSaid() throws {
+    @Test func aDestinationOutsideTheSubnetIsRefused() throws {
         let state = try Self.state()
         let far = try choice(state, to: "n3")
         #expect(far.to == nil && far.reason.hasPrefix("Node n3 cannot take it: it "), "\(far.reason)")
@@ -74,7 +74,7 @@ struct NetworkMigrationTests {
         #expect(bare.to == nil && bare.reason.contains("(network.bridge)"), "\(bare.reason)")
     }
 
-    @Test func aDrainMovesItWhileItRuns() throws {
+    @Test func aDrainMigratesAJobWithAnAddressLive() throws {
         var state = try Self.state()
         #expect(
             state.apply(

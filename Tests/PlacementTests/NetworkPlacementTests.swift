@@ -50,7 +50,7 @@ struct NetworkPlacementTests {
         #expect(prefix.node == nil)
     }
 
-    @Test func aRangeThatIsGivenAwayTakesNoMoreJobsUntilOneEnds() throws {
+    @Test func anExhaustedAddressRangeBlocksJobsUntilOneEnds() throws {
         var bench = try Self.bench()
         for number in 1...3 {
             bench.job(number) {

@@ -45,12 +45,12 @@ extension Bench {
 
 /// Predicting downtime from earlier migrations.
 struct PauseForecastTests {
-    @Test func beforeThereWasAMoveThereIsAnAssumption() {
+    @Test func theDefaultModelAppliesBeforeAnyMigration() {
         let pause = Bench.two.pause(of: 1, .mebibytes(200))
         #expect(abs(pause.duration.inSeconds - 3) < 0.001 && pause.source.isEmpty)
     }
 
-    @Test func aJobsOwnLastMoveComesFirst() {
+    @Test func aJobsOwnLastMigrationTakesPrecedence() {
         var bench = Bench.two
         bench.movedJob(2, at: 10, downtime: 0.5, .mebibytes(64))
         bench.movedJob(3, at: 20, downtime: 2, .mebibytes(64))
@@ -60,7 +60,7 @@ struct PauseForecastTests {
         #expect(more > .seconds(5) && more < .seconds(15), "\(more)")
     }
 
-    @Test func theMovesOfOthersWeighMoreTheMoreThereAre() {
+    @Test func moreSamplesOutweighTheDefaultModel() {
         var bench = Bench.two
         var last = bench.pause(of: 1, .mebibytes(64)).duration
         for number in 2...12 {
@@ -84,7 +84,7 @@ struct PauseForecastTests {
         #expect(bench.pause(of: 1, .gibibytes(1)).duration < .seconds(4))
     }
 
-    @Test func whereMemoryFollowsLaterSizeIsNothing() {
+    @Test func postCopyDowntimeIgnoresSize() {
         var bench = Bench.two
         bench.movedJob(2, at: 10, downtime: 20, .gibibytes(2))
         for (number, seconds) in [(3, 0.3), (4, 0.2), (5, 0.7)] {

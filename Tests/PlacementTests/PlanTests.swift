@@ -9,7 +9,7 @@ struct PlanTests {
     /// The stage `simulations` sets the variable.
     static let seeds = UInt64(1)...(ProcessInfo.processInfo.environment["GODWIT_SEEDS"] == nil ? 8 : 30)
 
-    @Test func aPlanThatIsCarriedOutIsEmpty() {
+    @Test func planningIsIdempotent() {
         var bench = Bench()
         for number in 1...3 { bench.node(number) }
         for number in 1...10 { bench.job(number) { $0.resources.memory = .gibibytes(3) } }
@@ -81,7 +81,8 @@ struct PlanTests {
         bench.job(1)
         bench.job(2)
         bench.plan()
-        let (first, second) = (bench.place(of: 1), bench.place(of: 2))
+        let first = bench.place(of: 1)
+        let second = bench.place(of: 2)
         bench.run(2)
         #expect(first != second)
         let commands = bench.plan(suspects: Set([first].compactMap { $0 }))
@@ -288,7 +289,7 @@ struct PlanTests {
     }
 
     @Test(arguments: seeds)
-    func theFastChoiceIsTheObviousOne(seed: UInt64) throws {
+    func theChoiceMatchesTheReferenceImplementation(seed: UInt64) throws {
         var source = Source(generator: SeededGenerator(seed: seed))
         var bench = Bench()
         for number in 1...6 { bench.node(number) { source.node(&$0) } }
@@ -318,7 +319,7 @@ struct PlanTests {
 
     /// No node's memory or GPUs are ever overcommitted, every assignment is valid, and planning converges.
     @Test(arguments: seeds)
-    func randomClustersComeToRest(seed: UInt64) throws {
+    func planningConvergesOnRandomClusters(seed: UInt64) throws {
         var source = Source(generator: SeededGenerator(seed: 1000 + seed))
         var bench = Bench()
         var seconds = 0.0
@@ -349,7 +350,7 @@ struct PlanTests {
         }
     }
 
-    @Test func diskIsNotPromisedTwice() {
+    @Test func diskIsNotOvercommitted() {
         var bench = Bench()
         bench.node(1) { $0.labels = [NodeRecord.label(disk: .gibibytes(10))] }
         for (number, size) in [(1, 11), (2, 6), (3, 6), (4, 4)] as [(Int, Int64)] {

@@ -51,7 +51,7 @@ extension Bench {
 
 /// A job is restored only on nodes that are compatible with its memory image.
 struct PlatformPlacementTests {
-    @Test func aMoveNeverGoesToLessThanTheJobMayUse() {
+    @Test func aDestinationMustHaveAllCPUFeaturesOfTheSource() {
         var bench = Bench.with(kind: 2)
         bench.node(2, kind: 1)
         bench.runningJob(1, on: 1)
@@ -73,7 +73,7 @@ struct PlatformPlacementTests {
         #expect(job.map { MigrationPlan().departure(of: $0, among: bench.views, now: Bench.at(20)).isBlocked } == true)
     }
 
-    @Test("each thing that keeps a job's memory from a node is named", arguments: 0..<7)
+    @Test("each platform incompatibility is named", arguments: 0..<7)
     func obstacles(_ number: Int) {
         var bench = Bench.with(kind: 2)
         var text = ""
@@ -101,7 +101,7 @@ struct PlatformPlacementTests {
         #expect(reason.contains(text), "\(reason)")
     }
 
-    @Test func whereNothingCanBeDumpedNothingMoves() {
+    @Test func aNodeWithoutCRIUMigratesNothing() {
         var bench = Bench()
         bench.node(1, kind: 1) { $0.criu = nil }
         bench.node(2, kind: 1)
@@ -109,7 +109,7 @@ struct PlatformPlacementTests {
         #expect(bench.move(1).reason.hasPrefix("It cannot be migrated: node node1 has no working CRIU"))
     }
 
-    @Test func whoSaysNothingIsNotCompared() {
+    @Test func anUnreportedPlatformIsNotCompared() {
         var bench = Bench.with(kind: 2)
         bench.node(2)
         bench.runningJob(1, on: 1)
@@ -119,7 +119,7 @@ struct PlatformPlacementTests {
         #expect(bench.move(1).to == Bench.node(2))
     }
 
-    @Test func aRestartGoesWhereTheMemoryCanGoOn() {
+    @Test func aRestoreChoosesACompatibleNode() {
         var bench = Bench.with(kind: 1)
         for number in 2...3 { bench.node(number, kind: 2) }
         bench.orphan(1)
@@ -128,7 +128,7 @@ struct PlatformPlacementTests {
         #expect(bench.place(of: 1) == Bench.node(3))
     }
 
-    @Test func copiesGoWhereTheMemoryCanGoOn() {
+    @Test func copiesPreferCompatibleNodes() {
         var bench = Bench.with(kind: 2)
         for number in 2...4 { bench.node(number, kind: number == 3 ? 2 : 1) }
         for number in 1...4 {
@@ -160,7 +160,7 @@ struct PlatformPlacementTests {
     }
 
     @Test(arguments: [false, true])
-    func aJobThatCanGoOnNowhereWaitsAndSaysForWhat(hasDeadline: Bool) {
+    func aJobWithoutACompatibleNodeWaitsWithAReason(hasDeadline: Bool) {
         var bench = Bench.with(kind: 1)
         bench.node(2, kind: 2)
         bench.orphan(1) {
@@ -202,7 +202,7 @@ struct PlatformPlacementTests {
         #expect(bench.place(of: 1) == Bench.node(1))
     }
 
-    @Test func whoCouldGoOnWhereThereIsNoRoomNowWaits() {
+    @Test func aJobWaitsForACompatibleNodeThatIsFull() {
         var bench = Bench.with(kind: 1)
         for number in 2...3 { bench.node(number, kind: 2) }
         bench.runningJob(2, on: 3) { $0.resources.memory = .gibibytes(6) }

@@ -57,7 +57,7 @@ extension Bench {
 }
 
 struct RescuePlanTests {
-    @Test("a node whose deadlines do not fit together gives a job to one that keeps it, after a while of trouble")
+    @Test("an overloaded node migrates a job after the grace period")
     func overload() {
         var bench = Bench.with(nodes: 2)
         bench.dueJob(1, on: 1, work: 1000, within: 400)
@@ -93,7 +93,7 @@ struct RescuePlanTests {
         #expect(bench.rescue().map(\.action) == [.move(to: Bench.node(4))])
     }
 
-    @Test("trouble that passes is forgotten")
+    @Test("a transient overload is forgotten")
     func passing() {
         var bench = Bench.with(nodes: 2)
         bench.dueJob(1, on: 1, work: 1000, within: 400)
@@ -116,7 +116,7 @@ struct RescuePlanTests {
         #expect(bench.rescue(at: 10).isEmpty)
     }
 
-    @Test("nothing moves where no node keeps the deadline, the pause included")
+    @Test("no job migrates unless the destination meets its deadline, including the downtime")
     func noDestination() {
         var full = Bench.with(nodes: 2)
         full.dueJob(1, on: 1, work: 1000, within: 400)
@@ -133,7 +133,7 @@ struct RescuePlanTests {
         #expect(tight.rescue(suspects: [Bench.node(2)], at: 90).isEmpty)
     }
 
-    @Test("a deadline that is out of reach even alone makes nobody move")
+    @Test("a deadline that is infeasible even alone causes no migration")
     func outOfReach() {
         var bench = Bench.with(nodes: 2)
         bench.dueJob(1, on: 1, work: 4000, within: 400)
@@ -157,7 +157,7 @@ struct RescuePlanTests {
         #expect(alone.rescue().isEmpty)
     }
 
-    @Test("a move that failed is not tried again at once, nor to the node that declined it")
+    @Test("a failed migration is not retried at once, nor to the node that declined it")
     func declined() {
         var bench = Bench.with(nodes: 3)
         bench.dueJob(1, on: 1, work: 1000, within: 400)
@@ -178,7 +178,7 @@ struct RescuePlanTests {
         #expect(again != nil && again != .move(to: first))
     }
 
-    @Test("room for a job with a deadline is made by moving one without, where it can go on elsewhere")
+    @Test("a best-effort job migrates to free capacity for a deadline")
     func moveAside() {
         var bench = Bench.with(nodes: 2)
         bench.holder(1, on: 1, .gibibytes(3))
@@ -194,7 +194,7 @@ struct RescuePlanTests {
         )
     }
 
-    @Test("where there is no room elsewhere, the least weighty end with a checkpoint")
+    @Test("without capacity elsewhere, the jobs of least weight are preempted")
     func preemption() {
         var bench = Bench.with(nodes: 2)
         bench.dueJob(1, on: 2, work: 100, within: 4000) { $0.resources.memory = .gibibytes(8) }
@@ -211,7 +211,7 @@ struct RescuePlanTests {
         )
     }
 
-    @Test("nobody yields to a job of less weight, and nobody with a deadline yields at all")
+    @Test("no job is preempted for one of less weight, and never a job with a deadline")
     func weights() {
         var bench = Bench.with(nodes: 2)
         bench.holder(1, on: 1, .gibibytes(8)) { $0.weight = 2 }
@@ -222,7 +222,7 @@ struct RescuePlanTests {
         #expect(bench.rescue().map(\.job) == [Bench.id(1)])
     }
 
-    @Test("a job that has room somewhere disturbs nobody: it is placed")
+    @Test("a job that fits somewhere causes no preemption")
     func placed() {
         var bench = Bench.with(nodes: 3)
         bench.holder(1, on: 1, .gibibytes(8))

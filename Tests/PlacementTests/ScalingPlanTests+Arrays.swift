@@ -15,7 +15,7 @@ extension ScalingPlanTests {
         (400, 1, "It is 30 s late even with one more `a`, about 4.30 EUR; without it 6 min 40 s late."),
         (900, 2, nil), (400, 0, nil),
     ])
-    mutating func anArrayIsToldWhatMachinesDoForItsDeadline(frame: Double, maximum: Int, sentence: String?) {
+    mutating func anArraysAdmissionNamesTheMachinesItNeeds(frame: Double, maximum: Int, sentence: String?) {
         cloud = Cloud(vcpus: 4)
         cloud.set { ($0.maximum, $0.price, $0.currency) = (maximum, 36, "EUR") }
         let array = sweep(within: frame)
@@ -28,7 +28,7 @@ extension ScalingPlanTests {
         #expect(cloud.notes.isEmpty)
     }
 
-    @Test mutating func anAdmittedArrayIsKeptAgainstWhatComesLater() throws {
+    @Test mutating func anAdmittedArrayIsProtectedFromLaterJobs() throws {
         cloud = Cloud(vcpus: 4)
         cloud.set { $0.maximum = 2 }
         let array = sweep(within: 400)
@@ -38,8 +38,10 @@ extension ScalingPlanTests {
         #expect(task.heldAllocation == 4)
 
         func verdict(work: Double) -> AdmissionSummary {
-            var (job, scheduler) = (task.specification, Scheduler())
-            (job.name, job.objective) = ("later", .cpuTime(amount: .seconds(work), frame: .seconds(300)))
+            var job = task.specification
+            var scheduler = Scheduler()
+            job.name = "later"
+            job.objective = .cpuTime(amount: .seconds(work), frame: .seconds(300))
             scheduler.sync(at: cloud.state, now: cloud.time)
             let prospect = scheduler.dryRun(of: job, by: Bench.user, limit: 0)
             // Its node has nothing to spare.
@@ -57,7 +59,7 @@ extension ScalingPlanTests {
         #expect(cloud.state.job(array)?.state == .completed)
     }
 
-    @Test mutating func tasksForWhichNoNodeIsLargeEnoughLoseTheirPromiseAndRun() {
+    @Test mutating func tasksTooLargeForAnyNodeLoseTheirGuaranteeAndRun() {
         cloud.set { $0.maximum = 3 }
         cloud.build = { $0.vcpus = 3.9 }
         let array = sweep(within: 400)
@@ -82,7 +84,7 @@ extension ScalingPlanTests {
         )
     }
 
-    @Test mutating func anArrayKeepsItsPromiseThroughOneRefusal() {
+    @Test mutating func anArrayKeepsItsGuaranteeThroughOneRefusal() {
         cloud.set()
         cloud.fault = .refuses
         let array = sweep(within: 3000)
@@ -96,7 +98,8 @@ extension ScalingPlanTests {
         cloud = Cloud(vcpus: 4)
         cloud.set { $0.maximum = 3 }
         var job = JobSpecification(name: "older", kind: .batch, image: .rootFolder(path: "/r"))
-        (job.resources.cpus, job.objective) = (4, .cpuTime(amount: .seconds(1500), frame: .seconds(500)))
+        job.resources.cpus = 4
+        job.objective = .cpuTime(amount: .seconds(1500), frame: .seconds(500))
         let admission = AdmissionSummary(verdict: .feasible, reason: "")
         let older = Submission(
             id: Bench.id(99),
@@ -116,7 +119,7 @@ extension ScalingPlanTests {
     }
 
     @Test(arguments: [(Cloud.Fault.refuses, "The provider refuses a-1: quota."), (.hangs, "takes longer")])
-    mutating func anArrayIsToldOnceThatItsMachinesDoNotCome(fault: Cloud.Fault, cause: String) {
+    mutating func anArrayIsWarnedOnceWhenItsMachinesFail(fault: Cloud.Fault, cause: String) {
         cloud = Cloud(vcpus: 4)
         cloud.set { $0.maximum = 2 }
         cloud.fault = fault
@@ -127,7 +130,7 @@ extension ScalingPlanTests {
         check(cloud.notes.first, has: "On the running and booting nodes it ends at ")
     }
 
-    @Test mutating func everyLateArrayIsToldAndOneWithAHeldTaskIsNot() throws {
+    @Test mutating func everyLateArrayIsWarnedExceptOneWithAHeldTask() throws {
         cloud = Cloud(vcpus: 4)
         cloud.set { $0.pause = .seconds(900) }
         cloud.fault = .refuses
@@ -140,13 +143,14 @@ extension ScalingPlanTests {
     }
 
     @Test(arguments: [(false, 2), (true, 2), (true, 1)])
-    mutating func anArrayOfAFlowIsJudgedWhenItIsReady(isTurn: Bool, maximum: Int) throws {
+    mutating func anArrayOfAFlowGetsLateAdmission(isTurn: Bool, maximum: Int) throws {
         cloud = Cloud(vcpus: 4)
         cloud.set { $0.maximum = maximum }
         // Both become ready after 300 s, and have 400 s then.
         let before = isTurn ? nil : cloud.submit(runs: 290)
         var array = cloud.submit(due: (400, isTurn ? 400 : 700), isOfFlow: true, after: before) {
-            ($0.array, $0.schedule) = (.init(indices: .init(count: 8)), isTurn ? .init(when: "R//PT1H") : nil)
+            $0.array = .init(indices: .init(count: 8))
+            $0.schedule = isTurn ? .init(when: "R//PT1H") : nil
         }
         cloud.run(290)
         #expect(cloud.state.job(array)?.hasAdmittedDeadline == false)

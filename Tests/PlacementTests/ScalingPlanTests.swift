@@ -123,7 +123,8 @@ struct ScalingPlanTests {
         var agent = JobSpecification(name: "agent", kind: .batch, image: .rootFolder(path: "/r"))
         agent.service = ServiceSettings()
         agent.service?.instances = .everyNode
-        let (id, time) = (Bench.id(900), cloud.time)
+        let id = Bench.id(900)
+        let time = cloud.time
         cloud.bench.apply(
             .service(.applyService(Submission(id: id, specification: agent, submitter: Bench.user, time: time)))
         )
@@ -132,7 +133,7 @@ struct ScalingPlanTests {
         cloud.run(200, "a-1 draining")
     }
 
-    @Test mutating func anArrayGetsTheCheapMachinesAtOnceAndTheyGoAfterIt() {
+    @Test mutating func anArrayStartsCheapMachinesAtOnceWhichStopAfterIt() {
         cloud.set { ($0.price, $0.maximum) = (2, 5) }
         cloud.set("b") { $0.price = 1 }
         cloud.submit { $0.array = .init(indices: .init(count: 4)) }
@@ -150,13 +151,13 @@ struct ScalingPlanTests {
         cloud.run(10, powers)
     }
 
-    @Test mutating func aMachineIsReadyForTheTurnOfASchedule() {
+    @Test mutating func aMachineIsReadyForAScheduledRun() {
         cloud.submit { $0.schedule = .init(when: "R//PT1H") }
         cloud.run(260, "")
         cloud.run(40, "a-1 on")
     }
 
-    @Test mutating func aJobCallsOffTheGoingOfAMachine() {
+    @Test mutating func aNewJobCancelsAScaleDown() {
         cloud.submit(runs: 10)
         cloud.run(110, "a-1 draining")
         let job = cloud.submit()
@@ -164,7 +165,7 @@ struct ScalingPlanTests {
         check(job, isOn: "a-1")
     }
 
-    @Test mutating func jobsFillTheNodesThatStayAndThenOneMachineAfterTheOther() {
+    @Test mutating func jobsFillPermanentNodesAndThenMachinesInOrder() {
         cloud = Cloud(vcpus: 4)
         cloud.set { $0.minimum = 3 }
         cloud.run(40)
@@ -184,7 +185,7 @@ struct ScalingPlanTests {
         cloud.run(30, "a-1 on")
     }
 
-    @Test mutating func machinesThatAreOfNoUseAreNotStartedForEver() {
+    @Test mutating func unusableMachinesAreNotStartedRepeatedly() {
         cloud.build = { $0.takesJobs = false }
         cloud.submit()
         cloud.run(300, "")
@@ -222,7 +223,7 @@ struct ScalingPlanTests {
         cloud.run(20, "")
     }
 
-    @Test mutating func theJobOfAMachineThatIsTakenBackSavesItsWork() {
+    @Test mutating func aJobOnAReclaimedMachineIsCheckpointed() {
         let secret = SecretBytes([UInt8](repeating: 7, count: 32))
         cloud.bench.apply(.trust(.addCheckpointKey(.init(number: 1, secret: secret, gossipKey: 1, time: cloud.time))))
         let job = cloud.submit(runs: 1000)
@@ -232,7 +233,7 @@ struct ScalingPlanTests {
         #expect(cloud.state.job(job)?.request?.isEviction == true)
     }
 
-    @Test mutating func aMachineGoesWithItsNode() {
+    @Test mutating func removingANodeStopsItsMachine() {
         cloud.scale(.start, "a")
         cloud.run(40)
         cloud.scale(.resume, "a")
@@ -261,7 +262,7 @@ struct ScalingPlanTests {
 
     // MARK: By hand
 
-    @Test mutating func whatIsDoneByHandStays() {
+    @Test mutating func manualStartsAndStopsOverrideAutoscaling() {
         cloud.scale(.start, "a", count: 3)
         cloud.scale(.stop, "a-2")
         cloud.run(150, "a-1 on, a-3 on")
@@ -272,7 +273,7 @@ struct ScalingPlanTests {
         cloud.run(10, "a-1 on, a-2 booting")
     }
 
-    @Test mutating func theRemedyLetsAClassGo() {
+    @Test mutating func theSuggestedRemedyAllowsRemovingAClass() {
         cloud.set { ($0.suspends, $0.minimum) = (true, 1) }
         cloud.run(40)
         cloud.scale(.stop, "a-1")
@@ -327,7 +328,7 @@ struct ScalingPlanTests {
         check(job, isOn: "a-1")
     }
 
-    @Test(arguments: [1, 1e-9]) mutating func aPromiseIsWithdrawnWhenNoMachineComes(vcpus: Double) {
+    @Test(arguments: [1, 1e-9]) mutating func aGuaranteeIsWithdrawnWhenNoMachineStarts(vcpus: Double) {
         cloud = Cloud(vcpus: vcpus)
         cloud.set()
         cloud.fault = .refuses
@@ -346,7 +347,7 @@ struct ScalingPlanTests {
         check(cloud.state.job(job)?.admission?.reason, has: "No machine can be started in time.")
     }
 
-    @Test mutating func aJobWithAReservationIsPromisedNoMachine() {
+    @Test mutating func aJobWithAReservationIsNotAdmittedWithAMachine() {
         let name = ReservationID(rawValue: "r")
         let held = Reservation(name: name, start: cloud.time, end: Bench.at(9000), nodes: [Bench.node(1)], each: nil)
         cloud.bench.apply(.share(.reserve(held, by: Bench.user, time: cloud.time)))
@@ -373,7 +374,8 @@ struct ScalingPlanTests {
         cloud.set()
         for number in 1...2 {
             cloud.bench.runningJob(number, on: 1) {
-                ($0.resources.cpus, $0.objective) = (4, .cpuTime(amount: .seconds(1000), frame: .seconds(400)))
+                $0.resources.cpus = 4
+                $0.objective = .cpuTime(amount: .seconds(1000), frame: .seconds(400))
             }
         }
         cloud.run(10, "")
@@ -382,7 +384,7 @@ struct ScalingPlanTests {
 
     // MARK: Random faults
 
-    @Test(arguments: 1...12 as ClosedRange<UInt64>) mutating func nothingIsLeftWhateverFails(seed: UInt64) throws {
+    @Test(arguments: 1...12 as ClosedRange<UInt64>) mutating func randomFailuresLeaveNoJobOrMachineBehind(seed: UInt64) throws {
         var random = SeededGenerator(seed: seed)
         func below(_ bound: UInt64) -> Int { Int(random.next() % bound) }
         cloud.set { ($0.bootLimit, $0.pause, $0.idle) = (.seconds(60), .seconds(2), .seconds(below(2) * 30)) }

@@ -13,7 +13,8 @@ extension Bench {
         _ change: (inout JobSpecification) -> Void = { _ in }
     ) {
         job(number, at: Double(number) / 1000) {
-            ($0.resources.cpus, $0.scheduling.timeLimit) = (VCPUCount(cpus), runs.map { .seconds($0) })
+            $0.resources.cpus = VCPUCount(cpus)
+            $0.scheduling.timeLimit = runs.map { .seconds($0) }
             change(&$0)
         }
     }
@@ -74,7 +75,7 @@ struct SchedulerTests {
         #expect(scheduler.dryRun(of: large, by: UserID(rawValue: "bob"), limit: 8).estimate != nil)
     }
 
-    @Test mutating func onlyJobsWithTermsWaitForCPU() {
+    @Test mutating func onlyJobsWithSchedulingOptionsWaitForCPU() {
         for (number, cpus, runs) in [(1, 2.0, 100), (2, 4, 100), (3, 1, 200), (4, 1, 50), (5, 4, nil)] {
             bench.queued(number, cpus: cpus, runs: runs)
         }
@@ -106,7 +107,7 @@ struct SchedulerTests {
         bench.expect(at: 650, "Goes", "Goes", "Goes", "Goes")
     }
 
-    @Test mutating func jobsMakeWayByWhatLosesLeast() {
+    @Test mutating func aReservationEvictsJobsWithTheLeastLoss() {
         bench.queued(1, runs: nil) { $0.constraints.nodes = [Bench.node(1)] }
         bench.queued(2, runs: nil)
         bench.queued(3, runs: nil) { ($0.checkpoint.recovery, $0.constraints.nodes) = (.restart, [Bench.node(1)]) }
@@ -126,22 +127,24 @@ struct SchedulerTests {
     }
 
     @Test(arguments: [(200, 0), (2000, 1)])
-    mutating func nobodyMakesWayWhoEndsInTime(runs: Int, steps: Int) {
+    mutating func aJobThatEndsInTimeIsNotPreempted(runs: Int, steps: Int) {
         bench.queued(1, runs: runs) { $0.resources.memory = .gibibytes(8) }
         bench.plan()
         bench.run(1)
         bench.job(2) {
-            ($0.resources.memory, $0.objective) = (.gibibytes(1), .cpuTime(amount: .seconds(10), frame: .seconds(600)))
+            $0.resources.memory = .gibibytes(1)
+            $0.objective = .cpuTime(amount: .seconds(10), frame: .seconds(600))
         }
         var plan = RescuePlan(gracePeriod: .zero)
         #expect(plan.steps(bench.state, now: Bench.at(100)).count == steps)
     }
 
     @Test(arguments: [(nil, 8, 1001.0), (5, 6, nil)] as [(Int?, Int, Double?)])
-    mutating func tasksWithoutRecordsStandInLine(atOnce: Int?, started: Int, start: Double?) throws {
+    mutating func tasksWithoutRecordsKeepTheirQueuePosition(atOnce: Int?, started: Int, start: Double?) throws {
         var array = JobSpecification(name: "a", kind: .batch, image: .rootFolder(path: "/r"))
         array.array = .init(indices: try TaskIndices(text: "1-80"), atOnce: atOnce)
-        (array.resources.cpus, array.scheduling.timeLimit) = (0.5, .seconds(100))
+        array.resources.cpus = 0.5
+        array.scheduling.timeLimit = .seconds(100)
         var submission = Submission(id: Bench.id(1), specification: array, submitter: Bench.user, time: Bench.at(0))
         submission.flow = Flow()
         bench.apply(.flow(.submitTogether(first: submission, others: [])))
@@ -157,7 +160,8 @@ struct SchedulerTests {
     /// Some plans are lost, as when a proposal fails.
     @Test(arguments: UInt64(1)...8)
     mutating func aNewLeaderStartsWhatTheOldOneWould(seed: UInt64) throws {
-        var (random, scheduler) = (SeededGenerator(seed: seed), Scheduler())
+        var random = SeededGenerator(seed: seed)
+        var scheduler = Scheduler()
         func below(_ bound: Int) -> Int { Int(random.next() % UInt64(bound)) }
         func starts(_ plan: [Command]) -> [Command] {
             plan.filter { if case .job(.assign) = $0 { true } else { false } }
@@ -165,9 +169,11 @@ struct SchedulerTests {
         for number in 2...3 { bench.node(number) }
         bench.reserve(from: 100, each: seed % 2 == 0 ? Amounts(vcpus: 2) : nil)
         for step in 1...60 {
-            let (now, node) = (Bench.at(Double(step * 12)), Bench.node(1 + below(3)))
+            let now = Bench.at(Double(step * 12))
+            let node = Bench.node(1 + below(3))
             bench.queued(step, cpus: Double(1 + below(4)), runs: below(5) == 0 ? nil : 20 + below(90)) {
-                ($0.resources.memory, $0.scheduling.priority) = (.gibibytes(Int64(1 + below(5))), below(4) / 3)
+                $0.resources.memory = .gibibytes(Int64(1 + below(5)))
+                $0.scheduling.priority = below(4) / 3
                 if below(2) == 0 { $0.scheduling.account = .init(rawValue: "lab") }
             }
             switch below(16) {
@@ -204,7 +210,7 @@ struct SchedulerTests {
         }
     }
 
-    @Test mutating func anUpdatedTaskLendsItsTermsToNoOther() throws {
+    @Test mutating func anUpdatedTaskDoesNotPassItsOptionsToOthers() throws {
         let lab = ShareAccount(name: AccountID(rawValue: "lab"), members: [Bench.user])
         bench.limit(jobs: 1)
         bench.apply(.share(.setAccountShare(lab, by: Bench.user, time: Bench.at(0))))

@@ -87,7 +87,8 @@ struct SiteChoiceTests {
         bench.copyPlan(at: 11)
         #expect(bench.newest(1)?.wantedCopies == [Bench.node(2)])
 
-        let (time, outside) = (Bench.at(12), Bench.node(3))
+        let time = Bench.at(12)
+        let outside = Bench.node(3)
         for node in 1...2 {
             bench.apply(.node(.drain(node: Bench.node(node), restartsJobs: false, by: Bench.user, time: time)))
         }

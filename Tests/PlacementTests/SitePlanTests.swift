@@ -48,7 +48,7 @@ struct SitePlanTests {
             .map(\.inSeconds)
     }
 
-    @Test mutating func aTimeRisesWhenAllKnowItAndFallsWhenTheSiteDoes() {
+    @Test mutating func allNodesConfirmALongerTimeoutAndOnlyTheSiteAShorterOne() {
         bench.apply(Self.set(600))
         hear(2)
         #expect(times == [0, 0])
@@ -82,7 +82,7 @@ struct SitePlanTests {
         #expect(bench.state.apply(Self.set(0)).refusal?.code == .conflict)
     }
 
-    @Test func aLongerTimeHoldsForLaterRequestsAndAShorterOneForAll() {
+    @Test func aLongerTimeoutAppliesToLaterLeasesAndAShorterOneToAll() {
         var authority = NodeLease(configuration: .init())
         authority.keep(to: .seconds(600), at: origin + .seconds(1))
         authority.granted(index: 0, toRequestSentAt: origin)
@@ -107,7 +107,8 @@ struct SitePlanTests {
                     true
                 ]
         )
-        (liveness, plan) = (Self.leadership(at: 20), SitePlan())
+        liveness = Self.leadership(at: 20)
+        plan = SitePlan()
         #expect(hear(1, at: 21).isEmpty)
         #expect(hear(1, 2, at: 22) == ["Site south is back after \(Duration.seconds(12).text)."])
     }

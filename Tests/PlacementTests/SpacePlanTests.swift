@@ -24,7 +24,7 @@ struct SpacePlanTests {
         }
     }
 
-    @Test("there is room: nothing goes")
+    @Test("nothing is evicted below the high watermark")
     func room() {
         let bench = Self.bench()
         let plan = SpacePlan().commands(
@@ -37,7 +37,7 @@ struct SpacePlanTests {
         #expect(plan.isEmpty)
     }
 
-    @Test("the oldest that nobody needs go until there is room, and those of other nodes stay")
+    @Test("the node's oldest unneeded checkpoints are evicted down to the low watermark")
     func oldest() {
         var bench = Self.bench()
         let plan = SpacePlan().commands(

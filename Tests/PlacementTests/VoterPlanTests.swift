@@ -49,7 +49,7 @@ extension [VoterMember] {
 
 struct VoterPlanTests {
     /// With two voters, the departing one is needed for the quorum that demotes it.
-    @Test func oneOfTwoThatLeavesKeepsItsVoteUntilItIsTaken() {
+    @Test func aDepartingVoterOfTwoVotesUntilItIsDemoted() {
         var members = [member(1, isVoter: true), member(2, .left, isVoter: true), member(3, .live(.seconds(5)))]
         #expect(VoterPlan().next(members, leader: 1).step == nil)
         members.change(2) { $0.isAnswering = true }
@@ -66,7 +66,7 @@ struct VoterPlanTests {
         }
     }
 
-    @Test func nobodyVotesBeforeHeHasSettled() {
+    @Test func aLearnerIsPromotedOnlyWhenStable() {
         var members = [member(1, isVoter: true), member(2, .live(.seconds(59))), member(3, .live(.seconds(61)))]
         #expect(members.settle() == [])
         #expect(
@@ -77,7 +77,7 @@ struct VoterPlanTests {
         #expect(members.settle() == [.promote([2, 3])])
     }
 
-    @Test func nobodyVotesBeforeHisLogHasCaughtUp() {
+    @Test func aLearnerIsPromotedOnlyWhenCaughtUp() {
         var members = [member(1, isVoter: true), member(2, isCaughtUp: false), member(3)]
         #expect(members.settle() == [])
         #expect(VoterPlan().next(members, leader: 1).reason.contains("node2 becomes a voter as soon as"))
@@ -103,7 +103,7 @@ struct VoterPlanTests {
         #expect(members.settle() == [.demote([3]), .demote([2])])
     }
 
-    @Test func whoWantsNoVoteKeepsNobodyFromIt() {
+    @Test func anIneligibleMemberDoesNotBlockPromotions() {
         var members = (1...4).map { member($0, isVoter: $0 == 1) }
         members.change(2) { $0.mayVote = false }
         #expect(members.settle() == [.promote([3, 4])])
@@ -132,7 +132,7 @@ struct VoterPlanTests {
         #expect(members.settle() == [])
     }
 
-    @Test func whoIsShutOutLosesHisVoteAtOnceAndNeverGetsAnother() {
+    @Test func aRevokedVoterIsDemotedAtOnceAndForGood() {
         var members = (1...6).map { member($0, isVoter: $0 <= 5) }
         members.change(3) { $0.health = .revoked }
         #expect(
@@ -167,7 +167,7 @@ struct VoterPlanTests {
         #expect(members.voters.map(\.member) == [1, 2, 4])
     }
 
-    @Test func whoLeftIsRemoved() {
+    @Test func aDepartedMemberIsRemoved() {
         var members = (1...5).map { member($0, isVoter: true) }
         members.change(4) { $0.health = .left }
         #expect(members.settle() == [.demote([4]), .remove(4), .demote([5])])
@@ -191,7 +191,7 @@ struct VoterPlanTests {
         #expect(Set(members.voters.map(\.member)) == [1, 4, 5, 6, 7])
     }
 
-    @Test func noneOfThreeSitesKeepsAMajority() {
+    @Test func noneOfThreeSitesKeepsAQuorum() {
         var members = (1...5).map { member($0, isVoter: true) } + [member(6, site: "south"), member(7, site: "west")]
         _ = members.settle()
         #expect(members.voters.map(\.member) == [1, 6, 7])
@@ -280,7 +280,7 @@ struct VoterPlanTests {
     }
 
     @Test(arguments: UInt64(1)...200)
-    func noHistoryLosesAQuorumByItsOwnDoing(seed: UInt64) {
+    func noAdvisedStepLosesTheQuorum(seed: UInt64) {
         var history = History(generator: SeededGenerator(seed: seed))
         let plan = VoterPlan()
         var steps = 0

@@ -27,7 +27,7 @@ struct WaitingReasonTests {
         #expect(bench.plan(at: 3) == [])
     }
 
-    @Test func aNodeThatIsNotThereIsNamedWithTheOneThatWasMeant() {
+    @Test func anUnknownNodeNameGetsASuggestion() {
         var bench = Bench()
         bench.node(1)
         bench.node(2)
@@ -36,7 +36,7 @@ struct WaitingReasonTests {
         #expect(bench.plan(at: 3) == [])
     }
 
-    @Test func whatIsFreeElsewhereChangesWithoutAnotherDecision() {
+    @Test func aChangeInFreeCapacityIsNotANewReason() {
         var bench = Bench()
         bench.node(1)
         bench.node(2)
@@ -107,13 +107,14 @@ struct WaitingReasonTests {
     }
 
     @Test func anArrayHasTheReasonOfItsFirstWaitingTask() {
-        var (cloud, scheduler) = (Cloud(vcpus: 4), Scheduler())
+        var cloud = Cloud(vcpus: 4)
+        var scheduler = Scheduler()
         let array = cloud.submit { ($0.array, $0.resources.memory) = (.init(indices: .init(count: 3)), .gibibytes(16)) }
         scheduler.sync(at: cloud.state, now: cloud.time)
         #expect(scheduler.reasons(for: [array]).map { $0?.reason.code } == [.nodesTooSmall])
     }
 
-    @Test func vcpusThatAreHeldForAJobMustBeThere() {
+    @Test func pinnedVCPUsMustFitTheNode() {
         var bench = Bench()
         bench.node(1)
         bench.job(1)
@@ -129,7 +130,7 @@ struct WaitingReasonTests {
         #expect(bench.place(of: 1) == Bench.node(2))
     }
 
-    @Test func whoAsksBeforehandIsToldThatNoNodeCanRunIt() {
+    @Test func aDryRunReportsThatNoNodeCanRunTheJob() {
         var bench = Bench()
         bench.node(1)
         func refusal(_ change: (inout JobSpecification) -> Void) -> String? {

@@ -18,7 +18,7 @@ struct AdmissionTests {
         return view
     }
 
-    @Test("A job that fits is feasible, with the room for more work than declared")
+    @Test("A job that fits is feasible, with a reserve for more work than declared")
     func feasible() {
         let admission = controller.admit(job("a", amount: 100, within: 102), among: [], capacity: 2, now: now)
         #expect(admission.verdict == .feasible)
@@ -51,7 +51,7 @@ struct AdmissionTests {
         #expect(admission.predictedEnd == now + .seconds(302))
     }
 
-    @Test("A job that would break another's deadline is infeasible, and its earliest end keeps all promises")
+    @Test("A job that would break another's deadline is infeasible, and its earliest end breaks none")
     func breaksAnother() throws {
         let promised = [job("first", amount: 190, within: 102)]
         let candidate = job("second", amount: 50, within: 102)

@@ -27,7 +27,7 @@ struct DeadlineSelectionTests {
         #expect(DeadlineSelection.keep(demands, weights: [1, 1, 1], capacity: 2) == [true, true, false])
     }
 
-    @Test("A job that cannot make it alone takes nobody with it")
+    @Test("A job that is infeasible alone costs no other deadline")
     func impossibleAlone() {
         let demands = [FluidDemand(work: 9, deadline: 5, limit: 1), FluidDemand(work: 5, deadline: 5, limit: 1)]
         #expect(DeadlineSelection.keep(demands, weights: [100, 1], capacity: 2) == [false, true])

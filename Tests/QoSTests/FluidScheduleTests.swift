@@ -113,8 +113,10 @@ enum MaximumFlow {
     /// `first` replaces the capacity before the first deadline, in vCPUs.
     static func placed(_ demands: [FluidDemand], capacity: Double, first: Double? = nil) -> Double {
         let ends = Array(Set(demands.map(\.deadline))).sorted()
-        let (jobs, intervals) = (demands.count, ends.count)
-        let (source, sink) = (jobs + intervals, jobs + intervals + 1)
+        let jobs = demands.count
+        let intervals = ends.count
+        let source = jobs + intervals
+        let sink = jobs + intervals + 1
         var residual = [[Double]](repeating: [Double](repeating: 0, count: sink + 1), count: sink + 1)
         var start = 0.0
         for (index, end) in ends.enumerated() {
@@ -137,7 +139,8 @@ enum MaximumFlow {
                 }
             }
             guard parent[sink] != nil else { return total }
-            var (amount, node) = (Double.infinity, sink)
+            var amount = Double.infinity
+            var node = sink
             while let before = parent[node] {
                 amount = min(amount, residual[before][node])
                 node = before

@@ -5,7 +5,7 @@ import Testing
 
 /// What the controller reports, and how it reacts to measured use.
 extension QoSControllerTests {
-    @Test("Steady jobs are told about once, not every second")
+    @Test("A steady allocation is reported once, not every second")
     func idleBackoff() {
         var controller = QoSController()
         var jobs = [job("a", cpuTime(100, within: 100)), job("b", cpuTime(100, within: 150)), job("c")]
@@ -22,7 +22,7 @@ extension QoSControllerTests {
         #expect(told <= 7)
     }
 
-    @Test("A raise is told with its numbers")
+    @Test("A raise is reported with its numbers")
     func sentence() throws {
         var controller = QoSController()
         var rival = job("rival", cpuTime(200, within: 101), cpus: 1)
@@ -43,7 +43,7 @@ extension QoSControllerTests {
         #expect(decision.numbers.contains { $0.name == "remainingCPUSeconds" && $0.value == 120 })
     }
 
-    @Test("A deadline that is out of reach is told once, after a delay, and its end once")
+    @Test("An infeasible deadline is reported once after a delay, and so is its recovery")
     func atRisk() throws {
         var controller = QoSController()
         var view = job("slow", cpuTime(300, within: 100), cpus: 1)
@@ -75,20 +75,22 @@ extension QoSControllerTests {
         var view = job("slow", cpuTime(300, within: 100), cpus: 1)
         var decisions: [Decision] = []
         for second in 0..<20 {
-            (view.recentUsage, view.cpuPressure) = (0.2, 0)
+            view.recentUsage = 0.2
+            view.cpuPressure = 0
             let one = try #require(controller.decide(jobs: [view], capacity: 2, now: start + .seconds(second)).first)
             view.allocation = one.allocation
             decisions += one.decisions
         }
         let risk = try #require(decisions.first { $0.kind == .deadlineAtRisk })
         func number(_ name: String) throws -> Double { try #require(risk.numbers.first { $0.name == name }).value }
-        let (late, left) = (try number("lateSeconds"), try number("deadlineSeconds"))
+        let late = try number("lateSeconds")
+        let left = try number("deadlineSeconds")
         let overrun = Overrun(needed: left + late, left: left)
         #expect(risk.sentence.hasPrefix("It will miss its deadline\(overrun.amount("at least")): even on the "))
         #expect(risk.sentence.contains(overrun.comparison))
     }
 
-    @Test("A late job is not on time again because it stands still", arguments: [nil, 0.5 as VCPUCount])
+    @Test("Freezing a late job does not make it on time", arguments: [nil, 0.5 as VCPUCount])
     func stillLate(pinned: VCPUCount?) throws {
         var controller = QoSController()
         // It mostly waits for something else than CPU.
@@ -113,7 +115,9 @@ extension QoSControllerTests {
         var told: (second: Int, isGivenUp: Bool)?
         for second in 0..<Int(frame) where told == nil {
             let one = try #require(controller.decide(jobs: [view], capacity: 2, now: start + .seconds(second)).first)
-            (view.allocation, view.recentUsage, view.cpuPressure) = (one.allocation, 0.05, 0)
+            view.allocation = one.allocation
+            view.recentUsage = 0.05
+            view.cpuPressure = 0
             view.consumed += .seconds(0.05)
             if one.decisions.contains(where: { $0.kind == .deadlineAtRisk }) {
                 told = (second, controller.memories[view.id]?.isSurrendered == true)
@@ -130,7 +134,8 @@ extension QoSControllerTests {
         var condition: JobCondition?
         for second in 0..<32 {
             let one = try #require(controller.decide(jobs: [view], capacity: 2, now: start + .seconds(second)).first)
-            (view.allocation, view.cpuPressure) = (one.allocation, 0)
+            view.allocation = one.allocation
+            view.cpuPressure = 0
             view.recentUsage = second < 15 ? 0.02 : one.allocation
             view.consumed += .seconds(view.recentUsage?.rawValue ?? 0)
             condition = one.condition
@@ -158,7 +163,7 @@ extension QoSControllerTests {
         #expect(sentences.count == 1)
     }
 
-    @Test("A job that was told that its deadline cannot be kept costs nobody else's")
+    @Test("An unadmitted deadline endangers no other")
     func keepsPromisesFirst() {
         var controller = QoSController()
         var jobs = [job("first", cpuTime(60, within: 40)), job("second", cpuTime(70, within: 50))]
@@ -174,7 +179,7 @@ extension QoSControllerTests {
         #expect(jobs[0].consumed > .seconds(22))
     }
 
-    @Test("A deadline that passes is told once")
+    @Test("A missed deadline is reported once")
     func missed() {
         var controller = QoSController()
         let view = job("late", cpuTime(100, within: 10))
@@ -207,10 +212,11 @@ extension QoSControllerTests {
         #expect(warnings == 1)
     }
 
-    @Test("A job that does not use its allocation is believed, and gets it back when it does")
+    @Test("An unused allocation is reduced, and restored when the job uses it")
     func feedback() {
         var controller = QoSController()
-        var (idle, rival) = (job("idle", cpuTime(30, within: 120)), job("rival", cpuTime(100, within: 200)))
+        var idle = job("idle", cpuTime(30, within: 120))
+        var rival = job("rival", cpuTime(100, within: 200))
         func step(_ second: Int, usage: Double) {
             idle.recentUsage = VCPUCount(usage)
             idle.cpuPressure = 0

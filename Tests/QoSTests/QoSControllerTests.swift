@@ -39,7 +39,8 @@ struct QoSControllerTests {
         arguments: [(0.0, 1.5...2), (20, 1.5...2), (100, 0.3...0.55)] as [(Double, ClosedRange<Double>)]
     )
     func serviceGuarantee(work: Double, expected: ClosedRange<Double>) {
-        var (controller, service) = (QoSController(), job("service"))
+        var controller = QoSController()
+        var service = job("service")
         service.guarantee = 1.5
         var due = job("due", cpuTime(max(1, work), within: 100), cpus: 1.5)
         due.isRunning = work > 0
@@ -61,8 +62,10 @@ struct QoSControllerTests {
 
     @Test("An instance gets all that it can use while it starts")
     func startingInstance() {
-        var (controller, service) = (QoSController(), job("service", cpus: 1.5))
-        (service.guarantee, service.isStarting) = (0.1, true)
+        var controller = QoSController()
+        var service = job("service", cpus: 1.5)
+        service.guarantee = 0.1
+        service.isStarting = true
         let allocations = controller.decide(jobs: [service, job("greedy", weight: 100)], capacity: 2, now: start)
         #expect(allocations[0].allocation.rawValue > 1.49)
     }
@@ -78,7 +81,8 @@ struct QoSControllerTests {
 
     @Test("Shares of the published rule leave an admitted deadline what it needs", arguments: [false, true])
     func paperBesideAPromise(hasNoPromise: Bool) {
-        var (controller, due) = (QoSController(), job("due", cpuTime(150, within: 100)))
+        var controller = QoSController()
+        var due = job("due", cpuTime(150, within: 100))
         due.isUnadmitted = hasNoPromise
         let others = (1...4).map {
             var paper = job("paper-\($0)", cpuTime(1, within: 1000))
@@ -244,10 +248,12 @@ struct QoSControllerTests {
 
     /// What a controller has learned of a job in 300 seconds in which it used so much.
     private func learned(_ view: JobView, usage: (JobAllocation) -> VCPUCount) -> VCPUCount? {
-        var (controller, view) = (QoSController(), view)
+        var controller = QoSController()
+        var view = view
         for second in 0..<300 {
             let one = controller.decide(jobs: [view], capacity: 2, now: start + .seconds(second))[0]
-            (view.allocation, view.recentUsage) = (one.allocation, usage(one))
+            view.allocation = one.allocation
+            view.recentUsage = usage(one)
         }
         return controller.width(of: view.id)
     }
@@ -266,12 +272,12 @@ struct QoSControllerTests {
         #expect(try slack(known) < .zero)
     }
 
-    @Test("What a small node could give is no bound of the job's")
+    @Test("A small node's capacity is not learned as the job's parallelism")
     func widthIsNotThatOfTheNode() {
         #expect(learned(job("wide", cpuTime(6000, within: 1000), cpus: 8)) { $0.allocation } == nil)
     }
 
-    @Test("A job that was held back uses what it can again at once, whatever was believed of it")
+    @Test("Raising a job's limit resets its learned parallelism")
     func widthRecovers() {
         var controller = QoSController()
         var view = job("held back", cpuTime(600, within: 1000))

@@ -25,7 +25,7 @@ struct RemainingWorkTests {
         #expect(work.work(0.5) == 100)
     }
 
-    @Test("What a job has consumed without ending, it needed")
+    @Test("The CPU time consumed is a lower bound on the total work")
     func conditional() throws {
         let work = try batch(consumed: 80)
         #expect(work.least == 0)
@@ -42,7 +42,7 @@ struct RemainingWorkTests {
         #expect(beyond.work(0) > 0)
     }
 
-    @Test("The aim lies before the deadline, but never before now")
+    @Test("The target time is before the deadline, but never in the past")
     func due() throws {
         #expect(try batch(consumed: 0).due == 198)
         #expect(try batch(consumed: 0, frame: 1).due == 0.5)
@@ -69,7 +69,7 @@ struct RemainingWorkTests {
         return try #require(RemainingWork(view, width: 2, now: now, configuration: configuration))
     }
 
-    @Test("Doubt shrinks with measured iterations")
+    @Test("Uncertainty shrinks with measured iterations")
     func doubtShrinks() throws {
         let before = try iterative(completed: 0, used: 0, starting: true)
         let after = try iterative(completed: 5, used: 0, starting: true)
@@ -97,7 +97,7 @@ struct RemainingWorkTests {
         #expect(work.allocation(forRate: 0) == 0)
     }
 
-    @Test("More doubt never makes a demand easier", arguments: 0..<20)
+    @Test("More uncertainty never makes a demand easier", arguments: 0..<20)
     func monotone(seed: UInt64) throws {
         var generator = SeededGenerator(seed: seed)
         let work = try iterative(

@@ -66,7 +66,7 @@ struct SpeedModelTests {
         #expect(model.seconds(on: 2) > 75)
     }
 
-    @Test("A job that gets no faster is not believed to")
+    @Test("A job that does not speed up is modelled as serial")
     func serial() {
         let model = model([(1, 100), (2, 100), (1, 101), (2, 99)], cpu: 100)
         #expect(abs(model.seconds(on: 2) - 100) < 5)

@@ -22,7 +22,9 @@ struct ForecastTests {
         _ change: (inout QueueEntry) -> Void = { _ in }
     ) -> QueueEntry {
         var entry = QueueEntry(id: id(number), size: ResourceVector(milliCPUs: Int64(cpus), jobs: 1))
-        (entry.duration, entry.expectedDuration, entry.rank.submitted) = (Double(length), Double(length), Int64(number))
+        entry.duration = Double(length)
+        entry.expectedDuration = Double(length)
+        entry.rank.submitted = Int64(number)
         change(&entry)
         return entry
     }
@@ -34,7 +36,7 @@ struct ForecastTests {
         return (0..<queue.waitingCount).map { forecast[id($0)]?.start ?? -1 }
     }
 
-    @Test func onlyWhatDelaysNobodyFillsAGap() {
+    @Test func backfillDelaysNoEarlierJob() {
         let jobs = [
             job(0, cpus: 2), job(1), job(2, cpus: 2, length: 101), job(3, cpus: 2), job(4) { $0.size.gpus = 1 },
         ]
@@ -43,7 +45,7 @@ struct ForecastTests {
     }
 
     @Test(arguments: [1000, 0])
-    func accountsGetByTheirWeights(simulated: Int) {
+    func fairShareFollowsAccountWeights(simulated: Int) {
         let queue = queue((0..<200).map { number in job(number) { $0.account = number / 100 } })
         let all = starts(queue, limit: simulated)
         #expect(all[..<100].count { $0 < 8000 } == 20 && all[..<100].sorted() == Array(all[..<100]))
@@ -58,8 +60,10 @@ struct ForecastTests {
     }
 
     @Test(arguments: UInt64(1)...40)
-    func nothingThatComesLaterBreaksAPromise(seed: UInt64) {
-        var (random, queue, kept) = (SeededGenerator(seed: seed), queue(nodes: 2, []), [QueueEntry]())
+    func laterJobsNeverBreakAnAdmittedDeadline(seed: UInt64) {
+        var random = SeededGenerator(seed: seed)
+        var queue = queue(nodes: 2, [])
+        var kept = [QueueEntry]()
         func below(_ bound: Int) -> Int { Int(random.next() % UInt64(bound)) }
         for number in 0..<14 {
             var entry = job(number, cpus: 1 + below(4), length: 10 + below(90)) { $0.priority = number }
@@ -70,11 +74,12 @@ struct ForecastTests {
             func isLate(_ job: QueueEntry) -> Bool { (forecast[job.id]?.start ?? .infinity) + job.duration > job.deadline }
             guard !isLate(entry) else { continue }
             #expect(kept.filter(isLate).map(\.id) == [], "seed \(seed), after job \(number)")
-            (queue, kept) = (with, kept + [entry])
+            queue = with
+            kept = kept + [entry]
         }
     }
 
-    @Test func aJobThatSlipsNamesWhoOvertookIt() {
+    @Test func aDelayedJobNamesItsOvertakers() {
         var queue = queue([job(0, cpus: 3) { $0.priority = 9 }, job(1), job(2)])
         var forecast = Forecast(QueueSimulator(queue, now: 0))
         for (entry, names) in [(job(3, cpus: 1), []), (job(4) { $0.priority = 1 }, [id(4)]), (job(5), [id(4)])] {

@@ -58,7 +58,9 @@ private struct Oracle {
     }
 
     mutating func pass(now: Double) -> [String] {
-        var (starts, subqueues, booked) = ([String](), Set<Subqueue.Key>(), Set<Int>())
+        var starts = [String]()
+        var subqueues = Set<Subqueue.Key>()
+        var booked = Set<Int>()
         var open = waiting.map { (job: $0, order: order($0)) }
         while let first = open.indices.min(by: { open[$0].order.lexicographicallyPrecedes(open[$1].order) }) {
             let job = open.remove(at: first).job
@@ -84,7 +86,8 @@ private struct Oracle {
                     $0 > now && (onNode ? !places($0).isEmpty : fits(job, on: nil, at: $0))
                 } ?? 0
             if onNode, let node = places(start).first { (hold.node, hold.need) = (node, need(job, on: node)) }
-            (hold.from, hold.until) = (min(start, job.deadline - job.expectedDuration), start + job.duration)
+            hold.from = min(start, job.deadline - job.expectedDuration)
+            hold.until = start + job.duration
             holds.append(hold)
         }
         holds.removeAll { $0.id == nil && $0.account != nil }
@@ -94,14 +97,17 @@ private struct Oracle {
 
 struct OracleTests {
     @Test(arguments: UInt64(1)...24)
-    func theFastPassIsTheObviousOne(seed: UInt64) throws {
-        var (random, queue, oracle) = (SeededGenerator(seed: seed), SchedulingQueue(), Oracle())
+    func thePassMatchesTheReferenceImplementation(seed: UInt64) throws {
+        var random = SeededGenerator(seed: seed)
+        var queue = SchedulingQueue()
+        var oracle = Oracle()
         func below(_ bound: Int) -> Int { Int(random.next() % UInt64(bound)) }
         func resources(_ bound: Int, gpus: Bool, jobs: Int64) -> ResourceVector {
             ResourceVector(milliCPUs: Int64(1 + below(bound)), memoryBytes: Int64(below(bound)), gpus: gpus ? 1 : 0, jobs: jobs)
         }
         for node in 0..<4 {
-            let (all, from) = (resources(8, gpus: node < 2, jobs: 4) + ResourceVector(milliCPUs: 3, memoryBytes: 4), Double(below(150)))
+            let all = resources(8, gpus: node < 2, jobs: 4) + ResourceVector(milliCPUs: 3, memoryBytes: 4)
+            let from = Double(below(150))
             let booking = Booking(node == 0 ? all : ResourceVector(memoryBytes: 3), from: from, until: from + 15, isDistant: below(2) == 0)
             queue.setNode(node, capacity: all, reserved: [booking])
             queue.capacity += all
@@ -111,7 +117,8 @@ struct OracleTests {
             )
         }
         for quota in [.unlimited, .unlimited, ResourceVector(milliCPUs: 7, memoryBytes: 9, gpus: 1, jobs: 3)] {
-            let (weight, used) = (Double(1 + below(3)), Double(below(200)))
+            let weight = Double(1 + below(3))
+            let used = Double(below(200))
             queue.setUsage(Usage(milliCPUs: used), of: queue.addAccount(weight: weight, quota: quota))
             oracle.accounts.append((weight, quota, used))
         }
@@ -134,14 +141,21 @@ struct OracleTests {
                     size: resources(2 + below(10), gpus: below(8) == 0, jobs: 1)
                 )
                 if below(8) > 0 { job.duration = Double(1 + below(30)) }
-                (job.account, job.pool, job.priority, job.expectedDuration) = (below(3), below(4) / 3, below(4) / 3, job.duration)
-                (job.holdsCPU, job.isPreemptible, job.hasAdmittedDeadline) = (below(5) > 0, below(4) == 0, below(12) == 0)
-                (job.rank.weight, job.rank.submitted) = (Double(below(5) / 4), Int64(number))
+                job.account = below(3)
+                job.pool = below(4) / 3
+                job.priority = below(4) / 3
+                job.expectedDuration = job.duration
+                job.holdsCPU = below(5) > 0
+                job.isPreemptible = below(4) == 0
+                job.hasAdmittedDeadline = below(12) == 0
+                job.rank.weight = Double(below(5) / 4)
+                job.rank.submitted = Int64(number)
                 if job.hasAdmittedDeadline { job.deadline = now + job.duration + Double(below(40)) }
                 queue.add(job)
                 oracle.waiting.append(queue.waitingEntry(job.id) ?? job)
             }
-            var (pass, starts) = (queue.beginPass(now: now), [String]())
+            var pass = queue.beginPass(now: now)
+            var starts = [String]()
             while let offer = queue.next(in: &pass) {
                 starts.append("\(offer.entry.id) \(offer.nodes)")
                 queue.run(offer.entry, on: offer.nodes.suffix(1), since: now)

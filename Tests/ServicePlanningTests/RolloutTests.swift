@@ -83,7 +83,8 @@ struct RolloutTests {
             #expect(served() == Set(ServiceWorld.nodes))
         }
         #expect(world.serving == [2, 2, 2, 2])
-        let (old, new) = (ServiceWorld.nodes[3], NodeID(rawValue: "n5"))
+        let old = ServiceWorld.nodes[3]
+        let new = NodeID(rawValue: "n5")
         world.register(new)
         world.ask { .node(.drain(node: old, restartsJobs: false, by: $1, time: $2)) }
         world.run(10)
@@ -130,7 +131,8 @@ struct RolloutTests {
 
     @Test func `A changed secret starts one update`() {
         var world = running(1) {
-            ($0.secrets, $0.settings.update.followsSecrets) = ([SecretUse("key", variable: "KEY")], true)
+            $0.secrets = [SecretUse("key", variable: "KEY")]
+            $0.settings.update.followsSecrets = true
         }
         var key = CheckpointKey(
             number: 1,
@@ -151,7 +153,8 @@ struct RolloutTests {
         world.must(.node(.cordon(node: ServiceWorld.nodes[1], by: UserID(rawValue: "ada"), time: world.now)))
         world.apply()
         world.run(5)
-        (world.hasTraffic, world.silent) = (false, [ServiceWorld.nodes[1]])
+        world.hasTraffic = false
+        world.silent = [ServiceWorld.nodes[1]]
         if isLost { world.must(.node(.nodeLost(node: ServiceWorld.nodes[1], reason: "silent", time: world.now))) }
         world.run(60)
         #expect(world.serving == [1])
@@ -166,7 +169,8 @@ struct RolloutTests {
     @Test func `An instance that cannot migrate is replaced before a reservation of its node begins`() throws {
         var world = running(1) { $0.gpus = 1 }
         let node = try #require(world.instances.first?.node)
-        let (name, start) = (ReservationID(rawValue: "repair"), world.now + .seconds(25))
+        let name = ReservationID(rawValue: "repair")
+        let start = world.now + .seconds(25)
         let reservation = Reservation(name: name, start: start, end: start + .seconds(600), nodes: [node], each: nil)
         world.ask { .share(.reserve(reservation, by: $1, time: $2)) }
         world.run(15)
@@ -175,7 +179,8 @@ struct RolloutTests {
 
     @Test func `A service that nothing could wake keeps one instance`() {
         var world = ServiceWorld(instances: .range(minimum: 0, maximum: 1))
-        (world.settings.routes, world.hasTraffic) = ([], false)
+        world.settings.routes = []
+        world.hasTraffic = false
         world.apply()
         world.run(30)
         #expect(world.serving == [1])
@@ -183,7 +188,8 @@ struct RolloutTests {
 
     @Test func `An instance without a route is stopped when its connections have closed, or at the timeout`() {
         var world = ServiceWorld(instances: .range(minimum: 1, maximum: 1))
-        (world.settings.routes, world.directConnections) = ([], 1)
+        world.settings.routes = []
+        world.directConnections = 1
         world.apply()
         world.run(5)
         world.apply()
@@ -201,7 +207,8 @@ struct RolloutTests {
     @Test(arguments: ["cancel", "reservation", "drain"])
     func `Whatever stops an instance lets its requests finish first`(cause: String) throws {
         var world = running(1)
-        let (job, user) = (try #require(world.instances.first), UserID(rawValue: "ada"))
+        let job = try #require(world.instances.first)
+        let user = UserID(rawValue: "ada")
         let node = try #require(job.node)
         world.directConnections = 1
         switch cause {
@@ -234,7 +241,8 @@ struct RolloutTests {
             case 0, 1:
                 let surge = draw(0..<3)
                 (world.settings.update.surge, world.settings.update.unavailable) = (surge, surge == 0 ? 1 : draw(0..<2))
-                (world.settings.update.canaries, world.settings.update.promoteAfter) = (draw(0..<2), .seconds(2))
+                world.settings.update.canaries = draw(0..<2)
+                world.settings.update.promoteAfter = .seconds(2)
                 let program = ServiceWorld.Program.allCases[max(0, draw(-2..<4))]
                 world.apply(program)
             case 2:

@@ -10,9 +10,12 @@ private struct QueueModel {
     private static let tick = 0.25
 
     /// Requests a second, and the CPU seconds and other seconds that each takes.
-    var (rate, cost, delay) = (20.0, 0.01, 0.0)
+    var rate = 20.0
+    var cost = 0.01
+    var delay = 0.0
     /// The vCPUs that an instance can use, and that its node has left for it.
-    var (threads, room) = (8.0, 8.0)
+    var threads = 8.0
+    var room = 8.0
     var waiting = 0
     /// How often the second instance has been restarted without becoming ready; nil if it is healthy.
     var restartsOfSecond: Int?
@@ -29,8 +32,10 @@ private struct QueueModel {
     init(_ target: ScalingTarget?, instances: ClosedRange<Int> = 1...6, cpus: VCPUCount = 2) throws {
         var specification = JobSpecification(name: "shop", kind: .batch, image: .rootFolder(path: "/r"))
         specification.resources.cpus = cpus
-        let (id, user) = (JobID(rawValue: "shopaaaaaaaa"), UserID(rawValue: "ada"))
-        var (state, settings) = (ClusterState(), ServiceSettings())
+        let id = JobID(rawValue: "shopaaaaaaaa")
+        let user = UserID(rawValue: "ada")
+        var state = ClusterState()
+        var settings = ServiceSettings()
         _ = state.apply(.job(.submit(Submission(id: id, specification: specification, submitter: user, time: now))))
         settings.target = target
         settings.instances = .range(minimum: instances.lowerBound, maximum: instances.upperBound)
@@ -49,7 +54,9 @@ private struct QueueModel {
             load.prune(keeping: [view.record.id], now: now)
             let command = scaler.command(for: view, load: load, now: now)
             guard case .scaleService(_, let desired, let guarantee, let limit, _, _) = command else { continue }
-            (view.status.desired, view.status.guarantee, view.status.limit) = (desired, guarantee, limit)
+            view.status.desired = desired
+            view.status.guarantee = guarantee
+            view.status.limit = limit
             commands += 1
         }
     }
@@ -57,32 +64,38 @@ private struct QueueModel {
     private mutating func follow() {
         view.instances = Array(view.instances.prefix(status.desired))
         while view.instances.count < status.desired {
-            var (record, flow) = (view.record, Flow())
+            var record = view.record
+            var flow = Flow()
             flow.instance = InstanceStatus(version: 1)
             if view.instances.count == 1, let restartsOfSecond {
                 flow.instance?.restarts = restartsOfSecond
             } else {
                 flow.instance?.readySince = now
             }
-            (record.id, record.flow) = (JobID(rawValue: "instance\(view.instances.count)"), flow)
+            record.id = JobID(rawValue: "instance\(view.instances.count)")
+            record.flow = flow
             view.instances.append(record)
         }
     }
 
     /// One tick of an M/M/1 queue in each instance, with a backlog while it is overloaded.
     private mutating func serve() -> ServiceReport {
-        var (report, proxy) = (ServiceReport(), ProxyTraffic())
+        var report = ServiceReport()
+        var proxy = ProxyTraffic()
         let serving = view.instances.filter(\.isServing)
         let count = Double(max(1, serving.count))
         let allocation = min(room, max(0.01, status.guarantee.rawValue))
-        let (speed, demand) = (min(allocation, threads), rate * cost / count)
+        let speed = min(allocation, threads)
+        let demand = rate * cost / count
         let used = min(speed, demand + backlog / Self.tick)
         // Clients give up after a second.
         backlog = min(speed, backlog + (demand - used) * Self.tick)
         latency = delay + backlog / speed + 3 * cost / max(0.02, min(1, speed - demand))
         for instance in serving {
-            var (usage, server) = (InstanceUsage(), ProxyTraffic.Server())
-            (usage.used, usage.allocation) = (VCPUCount(used), VCPUCount(allocation))
+            var usage = InstanceUsage()
+            var server = ProxyTraffic.Server()
+            usage.used = VCPUCount(used)
+            usage.allocation = VCPUCount(allocation)
             usage.busiestThread = VCPUCount(used / threads)
             server.requests = Int((used / cost * Self.tick).rounded())
             server.inFlight = Int((rate / count * latency).rounded())
@@ -90,7 +103,8 @@ private struct QueueModel {
             if server.requests > 0 { proxy.latencies[Int(latency * 1000), default: 0] += server.requests }
         }
         proxy.waiting = waiting
-        (report.period, report.proxy) = (.seconds(Self.tick), [view.record.id: proxy])
+        report.period = .seconds(Self.tick)
+        report.proxy = [view.record.id: proxy]
         return report
     }
 }
@@ -132,7 +146,8 @@ struct ServiceScalerTests {
     @Test(arguments: [8.0, 1.0])
     func `Instances are added when CPU is not enough, and removed without flapping`(threads: Double) throws {
         var model = try settled()
-        (model.rate, model.threads) = (300, threads)
+        model.rate = 300
+        model.threads = threads
         model.run(20)
         for _ in 0..<200 {
             model.run(2)
@@ -157,7 +172,9 @@ struct ServiceScalerTests {
     @Test(arguments: [(1.0, 8.0, ScalingLimit.singleThread), (8, 8, .maximumInstances), (8, 0.5, .noCapacity)])
     func `A service that cannot be helped says why`(threads: Double, room: Double, limit: ScalingLimit) throws {
         var model = try settled(instances: 1...2)
-        (model.rate, model.threads, model.room) = (1000, threads, room)
+        model.rate = 1000
+        model.threads = threads
+        model.room = room
         model.run(40)
         #expect(model.status.limit == limit && model.status.desired == 2)
     }
@@ -171,7 +188,8 @@ struct ServiceScalerTests {
         #expect(waiting.status.limit == .notCPUBound && waiting.status.guarantee < 0.7)
 
         var saturated = try settled(instances: 1...2)
-        (saturated.rate, saturated.threads) = (1000, 1)
+        saturated.rate = 1000
+        saturated.threads = 1
         saturated.run(120)
         #expect(saturated.status.limit == .singleThread)
         #expect(saturated.status.guarantee >= 1 && saturated.status.guarantee < 1.6)
@@ -180,7 +198,8 @@ struct ServiceScalerTests {
     @Test(arguments: [0, 3])
     func `Adding instances waits for one that starts, but not for one that keeps failing`(restarts: Int) throws {
         var model = try QueueModel(.cpuUse(0.5), cpus: 1)
-        (model.rate, model.restartsOfSecond) = (190, restarts)
+        model.rate = 190
+        model.restartsOfSecond = restarts
         model.run(50)
         #expect(restarts == 0 ? model.status.desired == 2 : model.status.desired >= 5)
     }
@@ -191,7 +210,9 @@ struct ServiceScalerTests {
         byCPU.run(200)
         #expect(byCPU.status.desired == 4)
         var byRequests = try QueueModel(.requestsInFlight(10))
-        (byRequests.rate, byRequests.cost, byRequests.delay) = (24, 0.001, 1)
+        byRequests.rate = 24
+        byRequests.cost = 0.001
+        byRequests.delay = 1
         byRequests.run(200)
         #expect(byRequests.status.desired == 3)
     }

@@ -41,7 +41,8 @@ struct ServiceWorld {
     private(set) var now = Timestamp(seconds: 1_700_000_000)
     /// The most instances that were neither retired nor on a silent node.
     private(set) var mostInstances = 0
-    private var (planner, scheduler) = (ServicePlanner(), Scheduler())
+    private var planner = ServicePlanner()
+    private var scheduler = Scheduler()
     private var load: ServiceLoad
     /// By proxy and instance: when its last request ends.
     private var busyUntil: [NodeID: [JobID: Timestamp]] = [:]
@@ -54,10 +55,13 @@ struct ServiceWorld {
     var serving: [Int] { instances.filter(\.isServing).compactMap(\.instance?.version).sorted() }
 
     init(instances: ServiceSettings.Instances, seed: UInt64 = 1) {
-        (random, load) = (SeededGenerator(seed: seed), ServiceLoad(since: now))
-        (settings.instances, settings.port) = (instances, 8080)
+        random = SeededGenerator(seed: seed)
+        load = ServiceLoad(since: now)
+        settings.instances = instances
+        settings.port = 8080
         settings.routes = [.http(host: "shop.example.org", path: "/", certificate: nil)]
-        (settings.update.progressTimeout, settings.sleep.after) = (.seconds(12), .seconds(10))
+        settings.update.progressTimeout = .seconds(12)
+        settings.sleep.after = .seconds(10)
         for node in Self.nodes { register(node) }
     }
 
@@ -168,7 +172,8 @@ struct ServiceWorld {
     /// What the node of an instance does in one tick.
     private mutating func work(on job: JobRecord) {
         guard let node = job.state == .queued ? job.assignedNode : job.node, !silent.contains(node) else { return }
-        let (id, incarnation) = (job.id, job.incarnation)
+        let id = job.id
+        let incarnation = job.incarnation
         switch job.state {
         case .queued where job.notBefore ?? now <= now:
             // The node may have been drained or lost since the assignment.
@@ -229,14 +234,16 @@ struct ServiceWorld {
                 let end = now + .seconds(Double.random(in: 0...2, using: &random))
                 let last = busyUntil[proxy]?[job.id] ?? now
                 busyUntil[proxy, default: [:]][job.id] = max(last, end)
-                (server.requests, server.errors) = (10, program(of: job) == .failsRequests ? 5 : 0)
+                server.requests = 10
+                server.errors = program(of: job) == .failsRequests ? 5 : 0
             }
             server.inFlight = busyUntil[proxy]?[job.id] ?? now > now ? 1 : 0
             traffic.servers[job.id] = server
         }
         traffic.waiting = hasTraffic && !service.instances.contains(where: isReachable) ? 1 : 0
         var report = ServiceReport()
-        (report.period, report.proxy) = (Self.tick, Self.proxies.contains(proxy) ? [service.record.id: traffic] : nil)
+        report.period = Self.tick
+        report.proxy = Self.proxies.contains(proxy) ? [service.record.id: traffic] : nil
         for job in service.instances where job.node == proxy && job.instance?.retirement != nil {
             report.usage[job.id, default: InstanceUsage()].connections = directConnections
         }

@@ -7,9 +7,11 @@ struct WorkspaceTests {
     private var world = ServiceWorld(instances: .range(minimum: 0, maximum: 1))
 
     init() {
-        (world.settings.routes, world.hasTraffic) = ([], false)
+        world.settings.routes = []
+        world.hasTraffic = false
         world.settings.workspace = WorkspaceSettings(name: "shop", template: "shop")
-        (world.settings.update.surge, world.settings.update.unavailable) = (0, 1)
+        world.settings.update.surge = 0
+        world.settings.update.unavailable = 1
         world.apply()
         world.run(5)
     }
@@ -28,7 +30,8 @@ struct WorkspaceTests {
         expected: JobState
     ) {
         var usage = InstanceUsage()
-        (usage.used, usage.isBusy) = (VCPUCount(vcpus), isBusy)
+        usage.used = VCPUCount(vcpus)
+        usage.isBusy = isBusy
         world.usage = usage
         world.run(30)
         #expect(states == [expected])

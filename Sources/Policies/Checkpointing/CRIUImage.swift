@@ -13,6 +13,14 @@ package struct CRIUImageError: Error, Sendable, Equatable, CustomStringConvertib
     package var description: String { "\(place): \(problem)" }
 }
 
+/// The encoding of a protobuf field, from the low three bits of its tag.
+enum ProtobufWireType: UInt64 {
+    case varint = 0
+    case fixed64 = 1
+    case lengthDelimited = 2
+    case fixed32 = 5
+}
+
 /// A reader for CRIU image files, which hold magic numbers followed by protobuf messages with 32-bit length prefixes.
 ///
 /// Only varint fields are decoded, since page maps and the inventory need no others.
@@ -77,12 +85,12 @@ struct CRIUImage: Sendable {
         var entry = Entry()
         while position < end {
             let key = try number(before: end)
-            switch key & 7 {
-            case 0: entry.fields.append((key >> 3, try number(before: end)))
-            case 1: try skip(8, before: end)
-            case 2: try skip(try number(before: end), before: end)
-            case 5: try skip(4, before: end)
-            default: throw error("a field of the unknown kind \(key & 7)")
+            switch ProtobufWireType(rawValue: key & 7) {
+            case .varint: entry.fields.append((key >> 3, try number(before: end)))
+            case .fixed64: try skip(8, before: end)
+            case .lengthDelimited: try skip(try number(before: end), before: end)
+            case .fixed32: try skip(4, before: end)
+            case nil: throw error("a field of the unknown kind \(key & 7)")
             }
         }
         return entry

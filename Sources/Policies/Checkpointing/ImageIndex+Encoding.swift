@@ -274,8 +274,10 @@ extension ImageIndex {
             guard let encoding = ImageRegion.Encoding(rawValue: encodingByte) else {
                 throw .invalid(place: place(), problem: "unknown encoding \(encodingByte)")
             }
-            let (source, offset): (UInt16, UInt64) = (try reader.integer(), try reader.integer())
-            let (length, pageCount): (UInt32, UInt8) = (try reader.integer(), try reader.integer())
+            let source: UInt16 = try reader.integer()
+let offset: UInt64 = try reader.integer()
+            let length: UInt32 = try reader.integer()
+let pageCount: UInt8 = try reader.integer()
             let extent = StoredExtent(
                 source: source,
                 offset: offset,

@@ -21,7 +21,9 @@ package struct OpenFiles: Sendable {
     /// Numbers of fields in CRIU's `fdinfo.proto`, `regfile.proto`, `sk-inet.proto` and `timerfd.proto`.
     private enum Number {
         static let regular: UInt64 = 3
-        static let (flags, name, size): (UInt64, UInt64, UInt64) = (2, 6, 8)
+        static let flags: UInt64 = 2
+static let name: UInt64 = 6
+static let size: UInt64 = 8
         static let socket: UInt64 = 4
         static let transport: UInt64 = 5
         static let state: UInt64 = 6
@@ -33,6 +35,13 @@ package struct OpenFiles: Sendable {
         static let interval: (seconds: UInt64, nanoseconds: UInt64) = (9, 10)
         /// A field number that `regfile.proto` does not define, so that CRIU skips the field.
         static let unused: UInt8 = 15
+    }
+
+    /// `IPPROTO_TCP`, `O_ACCMODE` and `O_WRONLY`, which a pure module cannot import.
+    private enum Linux {
+        static let tcpProtocol: UInt64 = 6
+        static let accessModeMask: UInt64 = 3
+        static let writeOnly: UInt64 = 1
     }
 
     /// Parses the file, and throws if it is malformed.
@@ -68,14 +77,14 @@ package struct OpenFiles: Sendable {
             let key = try number(&position, before: range.upperBound)
             var field = Field(number: key >> 3, key: start, content: position..<position)
             var length = 0
-            switch key & 7 {
-            case 0: field.value = try number(&position, before: range.upperBound)
-            case 1: length = 8
-            case 2:
+            switch ProtobufWireType(rawValue: key & 7) {
+            case .varint: field.value = try number(&position, before: range.upperBound)
+            case .fixed64: length = 8
+            case .lengthDelimited:
                 length = Int(clamping: try number(&position, before: range.upperBound))
                 field.content = position..<position
-            case 5: length = 4
-            default: throw problem("a field of the unknown kind \(key & 7)")
+            case .fixed32: length = 4
+            case nil: throw problem("a field of the unknown kind \(key & 7)")
             }
             guard length <= range.upperBound - position else {
                 throw problem("a field that is longer than its entry")
@@ -110,6 +119,8 @@ package struct OpenFiles: Sendable {
         }
     }
 
+    private func isWriteOnly(_ flags: UInt64) -> Bool { flags & Linux.accessModeMask == Linux.writeOnly }
+
     private func name(_ file: [UInt64: Field]) -> String {
         file[Number.name].map { String(decoding: bytes[$0.content], as: UTF8.self) } ?? ""
     }
@@ -136,7 +147,7 @@ package struct OpenFiles: Sendable {
                     port: UInt16(clamping: values(numbers.port).last ?? 0)
                 )
             }
-            guard values(Number.transport) == [6], let state = values(Number.state).last else { return nil }
+            guard values(Number.transport) == [Linux.tcpProtocol], let state = values(Number.state).last else { return nil }
             return TCPSocket(local: endpoint(Number.local), remote: endpoint(Number.remote), state: state)
         }
     }
@@ -169,7 +180,7 @@ package struct OpenFiles: Sendable {
         for file in messages(Number.regular) {
             guard let flags = file[Number.flags]?.value, let size = file[Number.size],
                 let now = sizeNow(name(file)), now != size.value,
-                flags & 3 == 1 && now > size.value || isCompared(name(file))
+                isWriteOnly(flags) && now > size.value || isCompared(name(file))
             else { continue }
             bytes[size.key] = Number.unused << 3
             isChanged = true

@@ -76,6 +76,15 @@ package struct PageMap: Sendable, Equatable {
         return ranges
     }
 
+    /// The field numbers of `pagemap_entry` in CRIU's `pagemap.proto`.
+    private enum Field {
+        static let address: UInt64 = 1
+        static let legacyPageCount: UInt64 = 2
+        static let inParent: UInt64 = 3
+        static let flags: UInt64 = 4
+        static let pageCount: UInt64 = 5
+    }
+
     /// The most pages in one map: 64 TiB of 4 KiB pages, half of a process's address space on x86 and ARM.
     private static let pageLimit: UInt64 = 1 << 34
 
@@ -92,12 +101,14 @@ package struct PageMap: Sendable, Equatable {
             throw image.error("no number of a file of pages")
         }
         var map = PageMap(pagesFile: "pages-\(pages).img", runs: [])
-        var (offset, end, sum): (UInt64, UInt64, UInt64) = (0, 0, 0)
+        var offset: UInt64 = 0
+var end: UInt64 = 0
+var sum: UInt64 = 0
         while let entry = try image.next() {
             // Older formats are read as in CRIU's init_compat_pagemap_entry.
-            var flags = PageFlags(rawValue: UInt32(truncatingIfNeeded: entry[4] ?? UInt64(PageFlags.present.rawValue)))
-            if entry[3] == 1 { flags.insert(.parent) }
-            guard let address = entry[1], let count = entry[5] ?? entry[2] else {
+            var flags = PageFlags(rawValue: UInt32(truncatingIfNeeded: entry[Field.flags] ?? UInt64(PageFlags.present.rawValue)))
+            if entry[Field.inParent] == 1 { flags.insert(.parent) }
+            guard let address = entry[Field.address], let count = entry[Field.pageCount] ?? entry[Field.legacyPageCount] else {
                 throw image.error("no address, or no number of pages")
             }
             guard !flags.contains(.parent) else { throw image.error("pages that are in an earlier dump") }

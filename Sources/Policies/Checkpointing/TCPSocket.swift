@@ -28,12 +28,16 @@ package struct TCPSocket: Sendable, Hashable {
         fileprivate var isLoopback: Bool { address.isIPv6 ? address == IPAddress("::1") : address.bytes[0] == 127 }
     }
 
+    /// `TCP_CLOSE` and `TCP_LISTEN` of the kernel's `tcp_states.h`.
+    private static let tcpClose: UInt64 = 7
+    private static let tcpListen: UInt64 = 10
+
     package var local: Endpoint
     package var remote: Endpoint
 
     /// Fails unless the socket is connected; `state` is the kernel's TCP state.
     package init?(local: Endpoint?, remote: Endpoint?, state: UInt64) {
-        guard let local, let remote, state != 7, state != 10 else { return nil }
+        guard let local, let remote, state != Self.tcpClose, state != Self.tcpListen else { return nil }
         self.local = local
         self.remote = remote
     }

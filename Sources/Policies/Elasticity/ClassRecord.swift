@@ -20,13 +20,16 @@ struct ClassRecord: Sendable {
 
     /// The indices of the class's machines in the fleet.
     let machines: Range<Int>
+    /// The expected seconds to boot a new machine; `wake` is the same for a suspended one.
     var boot: Double
     var wake: Double
     /// The CPU allocated to jobs on the class's machines.
     var heldMilliCPUs: Int64 = 0
     private(set) var paidCount = 0
     /// The number of machines that are on.
-    private(set) var (onCount, changingCount) = (0, 0)
+    private(set) var onCount = 0
+    /// The number of machines that are booting or stopping.
+    private(set) var changingCount = 0
     /// The number of pilots that wait in their batch queue.
     private var queuedCount = 0
     private let hasPilots: Bool
@@ -55,14 +58,16 @@ struct ClassRecord: Sendable {
 
     /// Loads the stored history of the class.
     mutating func restore(_ history: ClassHistory) {
-        (boot, wake) = (history.boot ?? boot, history.wake ?? history.boot ?? wake)
+        boot = history.boot ?? boot
+        wake = history.wake ?? history.boot ?? wake
         backoffUntil = history.pausedUntil
         lastFailure = history.lastFailure
         failureCount = history.failureCount
         flapCount = history.flapCount
         chargedUntil = history.chargedUntil ?? chargedUntil
         for (index, stored) in zip(spendings.indices, history.spendings) {
-            (spendings[index].amount, spendings[index].end) = (stored.amount, stored.end)
+            spendings[index].amount = stored.amount
+            spendings[index].end = stored.end
             spendings[index].hasWarned = stored.hasWarned
         }
     }

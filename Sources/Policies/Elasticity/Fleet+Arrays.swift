@@ -41,7 +41,9 @@ extension Fleet {
             for start in starts where start.entry.array ?? start.entry.id == array {
                 let done = start.time + simulator.queue.expectedDuration(of: start.entry)
                 if start.member == 0 { left -= 1 }
-                (last, end, ends[start.node]) = (start.time, max(end, done), done)
+                last = start.time
+                end = max(end, done)
+                ends[start.node] = done
             }
             while let (queueNode, time) = booting.last, time <= simulator.now {
                 booting.removeLast()

@@ -74,7 +74,8 @@ package struct CallPlanner: Sendable {
                 guard overflow == 0 else { break }
                 let due = min(arrived, batchBegan ?? now) + settings.batchWait
                 guard due <= now else {
-                    (deadline, batchBegan) = (due, batchBegan ?? now)
+                    deadline = due
+                    batchBegan = batchBegan ?? now
                     break
                 }
             }

@@ -64,6 +64,7 @@ extension Placement {
         var onTimeCount: Int
     }
 
+    /// Filters and scores the `allowed` nodes; `exactBudget` counts down the exact deadline tests.
     static func select(
         _ job: PlacementCandidate,
         among nodes: [NodeView],
@@ -121,7 +122,8 @@ extension Placement {
         var least = job.parallelism
         var most = 0.0
         for node in nodes where node.isSchedulable && node.takesJobs {
-            (least, most) = (min(least, node.vcpus), max(most, node.vcpus))
+            least = min(least, node.vcpus)
+            most = max(most, node.vcpus)
         }
         return least < min(job.parallelism, most) ? min(job.parallelism, most) : nil
     }

@@ -80,7 +80,9 @@ package struct PlacementCandidate: Sendable {
             address: record.address,
             now: now
         )
-        (holdsCPU, hasAdmittedDeadline, submitter) = (record.holdsCPU, record.hasAdmittedDeadline, record.submitter)
+        holdsCPU = record.holdsCPU
+        hasAdmittedDeadline = record.hasAdmittedDeadline
+        submitter = record.submitter
         runTimeLeft = record.runTimeLeft(at: now)
         if devices > 0 {
             gpuRequest = record.gpuRequest

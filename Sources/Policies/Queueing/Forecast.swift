@@ -86,7 +86,8 @@ package struct Forecast: Sendable {
         for (array, var backlog) in simulator.backlogs.sorted(by: { $0.key < $1.key }) {
             // Split the array into up to 100 parts, so that other accounts interleave with it.
             let part = backlog.count / 100 + 1
-            (backlog.entry.id, backlog.entry.rank.effectiveDeadline) = (JobID(rawValue: "\(array)+"), backlog.entry.deadline)
+            backlog.entry.id = JobID(rawValue: "\(array)+")
+            backlog.entry.rank.effectiveDeadline = backlog.entry.deadline
             jobs += stride(from: 0, to: backlog.count, by: part).map { (backlog.entry, min(part, backlog.count - $0)) }
         }
         func work(_ index: Int) -> Usage {
@@ -114,7 +115,8 @@ package struct Forecast: Sendable {
         var poolWork = queue.pools.map { _ in Usage() }
         var accountWork = queue.accounts.map { _ in Usage() }
         for job in ranked {
-            let ((entry, times), work) = (jobs[job.index], work(job.index))
+            let (entry, times) = jobs[job.index]
+let work = work(job.index)
             let wait = max(
                 max(totalWork.dominantSeconds(of: queue.capacity), poolWork[entry.pool].dominantSeconds(of: queue.pools[entry.pool].capacity)),
                 accountWork[entry.account].dominantSeconds(of: queue.accounts[entry.account].quota.capacity)

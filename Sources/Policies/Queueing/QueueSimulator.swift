@@ -114,7 +114,8 @@ package struct QueueSimulator: Sendable {
         backlog.entry.id = JobID(rawValue: "\(array)+\(backlog.count)")
         backlog.entry.rank.index = .max
         queue.add(backlog.entry)
-        (backlog.count, backlog.allowed) = (backlog.count - 1, backlog.allowed - 1)
+        backlog.count -= 1
+        backlog.allowed -= 1
         backlogs[array] = backlog.count > 0 ? backlog : nil
     }
 }

@@ -78,6 +78,7 @@ extension SchedulingQueue {
     package mutating func next(in pass: inout SchedulingPass) -> SchedulingPass.Offer? {
         guard waitingCount > 0 else { return nil }
         pass.freeBounds.removeAll(keepingCapacity: true)
+        // Jobs with admitted deadlines come first, and each either starts or books.
         while pass.cursors == nil, pass.admittedCount < min(admittedEntries.count, SchedulingPass.bookingLimit) {
             let entry = admittedEntries[pass.admittedCount]
             if let offer = offer(entry, now: pass.now) { return offer }
@@ -85,6 +86,7 @@ extension SchedulingQueue {
             pass.admittedCount += 1
         }
         if let cursor = pass.offered.take() { pass.cursors?.push(cursor) }
+        // Then merge the subqueues, for as long as some node has capacity for some waiting job.
         while !pass.freeBounds.isEmpty || computeFreeBounds(&pass) {
             if pass.cursors == nil { pass.cursors = cursors() }
             guard var cursor = pass.cursors?.pop() else { break }
@@ -95,6 +97,7 @@ extension SchedulingQueue {
             guard let (bucket, rank) = found else { continue }
             cursor.rank = rank
             cursor.share = key.priority == .max ? 0 : dominantShare(of: key.account)
+            // The cursor was only a lower bound. With its true key, another subqueue may come first.
             if let other = pass.cursors?.first, other < cursor {
                 pass.cursors?.push(cursor)
                 continue
@@ -182,9 +185,12 @@ extension SchedulingQueue {
                 var free = nodes[node].free
                 let until = nodes[node].freeUntil(for: need, isPreemptible: sizeClasses[sizeClass].key.isPreemptible, now: pass.now)
                 guard until > pass.now else { continue }
+                // An unused resource satisfies any request, because requests are clamped to the node.
                 if free.milliCPUs == nodes[node].capacity.milliCPUs { free.milliCPUs = ResourceVector.unlimited.milliCPUs }
                 if free.jobs == nodes[node].capacity.jobs { free.jobs = ResourceVector.unlimited.jobs }
-                (bound.resources, bound.until, hasCapacity) = (bound.resources.elementwiseMax(free), max(bound.until, until), true)
+                bound.resources = bound.resources.elementwiseMax(free)
+                bound.until = max(bound.until, until)
+                hasCapacity = true
                 // This node fits every job of the size class, so the others need not be scanned.
                 if until == .infinity, sizeClasses[sizeClass].maximum.fits(free) { break }
             }
@@ -198,6 +204,7 @@ extension SchedulingQueue {
         subqueues.indices.contains { subqueues[$0].count > 0 && subqueues[$0].key.gang != nil && head(of: $0) != nil }
     }
 
+    /// The first job of a subqueue that could start once running jobs have ended.
     private func head(of subqueue: Int) -> (bucket: Int, rank: Rank)? {
         let key = subqueues[subqueue].key
         let buckets = subqueues[subqueue].buckets
@@ -209,6 +216,7 @@ extension SchedulingQueue {
         return best
     }
 
+    /// The backfill search: the first job of a subqueue that can start now without delaying a booking.
     private func firstToFit(of subqueue: Int, _ freeBounds: [SchedulingPass.FreeBound], _ now: Double) -> (bucket: Int, rank: Rank)? {
         let key = subqueues[subqueue].key
         let buckets = subqueues[subqueue].buckets
@@ -304,6 +312,7 @@ extension SchedulingQueue {
         pass.freeBounds.removeAll(keepingCapacity: true)
     }
 
+    /// The earliest time at which both nodes and quota have capacity for a job, and those nodes.
     func earliestStart(for entry: QueueEntry, now: Double) -> (nodes: [Int], start: Double)? {
         var allowed = quotaStart(of: entry, from: now, now: now)
         // Alternate between quota and nodes until they agree. Each round moves to a later release, so the loop ends.

@@ -8,6 +8,7 @@ package import ClusterModel
 /// The caller identifies nodes, pools and accounts by indices from 0. Copies are cheap, so dry runs and simulations
 /// work on a copy.
 package struct SchedulingQueue: Sendable {
+    /// A group of users with one quota and one fair share.
     struct Account {
         var weight = 1.0
         var used = Usage()
@@ -24,6 +25,7 @@ package struct SchedulingQueue: Sendable {
         var capacity: ResourceVector
     }
 
+    /// The nodes that satisfy one set of job constraints; pools may overlap.
     struct Pool {
         var nodes = NodeSet()
         var capacity = ResourceVector()
@@ -40,6 +42,7 @@ package struct SchedulingQueue: Sendable {
         var since: Double
     }
 
+    /// Where a waiting job is stored.
     struct Position {
         var subqueue: Int
         var bucket: Int
@@ -180,7 +183,8 @@ package struct SchedulingQueue: Sendable {
     ///
     /// Only simulations need this; a real cluster keeps usage in the replicated state.
     package mutating func accrueUsage(seconds: Double) {
-        let meanLifetime = halfLife / 0.693_147_180_559_945_3
+        let logOfTwo = 0.693_147_180_559_945_3
+let meanLifetime = halfLife / logOfTwo
         // exp(-x) by squaring its Padé approximant: pure targets have no libm.
         let small = min(seconds / meanLifetime, 100) / 256
         var decay = (2 - small) / (2 + small)

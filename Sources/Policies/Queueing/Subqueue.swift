@@ -30,10 +30,12 @@ struct Subqueue: Sendable {
     var count = 0
     /// The expected usage of the jobs whose duration is known.
     private var knownWork = Usage()
+    /// The usage per second of the jobs whose duration must be guessed.
     private var unknownWorkRate = Usage()
 
     init(key: Key) { self.key = key }
 
+    /// Adds a job to the totals, or removes it if `times` is -1.
     mutating func tally(_ entry: QueueEntry, times: Int) {
         count += times
         let usage = Usage(entry.load, for: Double(times))

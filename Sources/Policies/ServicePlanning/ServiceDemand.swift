@@ -121,7 +121,11 @@ struct ServiceDemand {
         value = total / Double(present)
         instances = Self.count(total / target)
         isShort = value > Self.tolerance * target
-        if reading.isStarved { (isShort, limit, instances) = (true, .noCapacity, max(instances, present + 1)) }
+        if reading.isStarved {
+        isShort = true
+        limit = .noCapacity
+        instances = max(instances, present + 1)
+        }
         if isShort { instances += reading.stuck }
     }
 

@@ -46,9 +46,8 @@ struct GangAdmission {
             summary.reason = Self.conflict
         } else {
             let machines = new.compactMap { machine in projection.lastUse[machine].map { (machine, $0 - now.seconds) } }
-            (summary.verdict, summary.available) = (
-                machines.isEmpty ? .feasible : .feasibleAfterScaling, summary.required
-            )
+            summary.verdict = machines.isEmpty ? .feasible : .feasibleAfterScaling
+summary.available = summary.required
             summary.reason = plan + (machines.isEmpty ? "." : " with \(simulation.inventory.costSummary(machines)).")
         }
         return summary
@@ -79,7 +78,8 @@ struct GangAdmission {
         guard !admittedJobs.isEmpty else { return nil }
         var before = Placement.ScalingSimulation(state, suspects: suspects, now: now)
         var after = Placement.ScalingSimulation(new, suspects: suspects, now: now)
-        _ = (before.startMachines(), after.startMachines())
+        _ = before.startMachines()
+_ = after.startMachines()
         return admittedJobs.first { job in
             guard let deadline = job.deadline, let previous = before.projection(ofJob: job.id), previous.start < deadline.seconds
             else {

@@ -15,7 +15,7 @@ struct AbsentMachines: Sendable {
             guard let node = hypothetical.node(inventory.records[number].name) else { continue }
             machines.append((NodeView(node), inventory.settings(of: number).name))
         }
-        for kind in inventory.classes.indices { status[inventory.classes[kind].name] = inventory.status(of: kind) }
+        for classIndex in inventory.classes.indices { status[inventory.classes[classIndex].name] = inventory.status(of: classIndex) }
     }
 
     /// The classes that a job waits for, or nil if none suits it or an existing node will have capacity later.
@@ -70,11 +70,11 @@ package struct ClassStatus: Sendable {
 
 extension MachineInventory {
     /// The status of a class, or nil if it would start a machine on demand.
-    fileprivate func status(of kind: Int) -> ClassStatus? {
-        let settings = classes[kind]
-        let name = classes[kind].name
+    fileprivate func status(of classIndex: Int) -> ClassStatus? {
+        let settings = classes[classIndex]
+        let name = classes[classIndex].name
         let error = state.machines.histories[name]?.complaint
-        if let booting = fleet.machines(of: kind).first(where: { records[$0].power == .booting }) {
+        if let booting = fleet.machines(of: classIndex).first(where: { records[$0].power == .booting }) {
             let before = error.map { " The previous start failed: \($0)" } ?? ""
             let message = "Machine \(records[booting].name) is booting.\(before)"
             return ClassStatus(kind: .booting, message: message, error: error)
@@ -83,29 +83,29 @@ extension MachineInventory {
             return ClassStatus(kind: .paused, message: "Class \(name) is paused until `godwit scale resume \(name)`.")
         }
         if let why = state.obstacle(to: settings) { return ClassStatus(kind: .unavailable, message: why, error: why) }
-        let absent = fleet.machines(of: kind).filter { records[$0].power != .on && !isSurplus($0) }
+        let absent = fleet.machines(of: classIndex).filter { records[$0].power != .on && !isSurplus($0) }
         if !absent.isEmpty, absent.allSatisfy({ records[$0].manualOverride == .stopped }) {
             let message =
                 "An administrator stopped the machines of class \(name); `godwit scale resume \(name)` allows them again."
             return ClassStatus(kind: .stopped, message: message)
         }
-        if let shortfall = budgetShortfall(of: kind) { return ClassStatus(kind: .overBudget, message: shortfall) }
+        if let shortfall = budgetShortfall(of: classIndex) { return ClassStatus(kind: .overBudget, message: shortfall) }
         return error.map {
             ClassStatus(kind: .backoff, message: "Class \(name) tries again after a pause. \($0)", error: $0)
         }
     }
 
     /// A message if the class's budget does not cover another machine.
-    func budgetShortfall(of kind: Int) -> String? {
-        let settings = classes[kind]
-        guard let (left, needed) = fleet.shortfall(of: kind) else { return nil }
+    func budgetShortfall(of classIndex: Int) -> String? {
+        let settings = classes[classIndex]
+        guard let (left, needed) = fleet.shortfall(of: classIndex) else { return nil }
         return
-            "Class \(settings.name) starts no \(hasPaidMachine(kind) ? "further " : "")machine: \(settings.money(left)) of its "
+            "Class \(settings.name) starts no \(hasPaidMachine(classIndex) ? "further " : "")machine: \(settings.money(left)) of its "
             + "budget is left, and a start needs \(settings.money(needed)). Raise the budget with `godwit scale set \(settings.name)`."
     }
 
-    fileprivate func hasPaidMachine(_ kind: Int) -> Bool {
-        fleet.machines(of: kind).contains { records[$0].power.isPaid }
+    fileprivate func hasPaidMachine(_ classIndex: Int) -> Bool {
+        fleet.machines(of: classIndex).contains { records[$0].power.isPaid }
     }
 }
 
@@ -114,8 +114,8 @@ extension ClusterState {
     package func budgetShortfalls(at now: Timestamp) -> [String: String] {
         let inventory = MachineInventory(self, now: now)
         var lines: [String: String] = [:]
-        for kind in inventory.classes.indices where !inventory.hasPaidMachine(kind) {
-            lines[inventory.classes[kind].name] = inventory.budgetShortfall(of: kind)
+        for classIndex in inventory.classes.indices where !inventory.hasPaidMachine(classIndex) {
+            lines[inventory.classes[classIndex].name] = inventory.budgetShortfall(of: classIndex)
         }
         return lines
     }

@@ -119,7 +119,8 @@ extension Placement {
         guard !arrays.isEmpty else { return nil }
         var before = ScalingSimulation(old, suspects: suspects, now: now)
         var after = ScalingSimulation(new, suspects: suspects, now: now)
-        _ = (before.startMachines(), after.startMachines())
+        _ = before.startMachines()
+_ = after.startMachines()
         return arrays.first { array in
             guard let deadline = array.deadlineOfTasks, let was = before.projection(of: array)?.end, was <= deadline.seconds
             else { return false }

@@ -14,7 +14,9 @@ struct ArrayDeadlines: Sendable {
     private var nextCheck = Timestamp.epoch
     private var nextReview = Timestamp.epoch
     /// The message about the latest failure or delay.
-    private var (cause, unchecked) = ("", [JobID]())
+    private var cause = ""
+    /// The arrays that have not been simulated since then, with the earliest deadline last.
+    private var unchecked = [JobID]()
     /// The arrays that have been warned already.
     private var warned: Set<JobID> = []
 
@@ -28,7 +30,9 @@ struct ArrayDeadlines: Sendable {
             let due = arrays.filter { !warned.contains($0) }.compactMap { id in
                 state.job(id)?.deadlineOfTasks.map { (deadline: $0, id: id) }
             }
-            (cause, unchecked, nextCheck) = (newCause, due.sorted { $0 > $1 }.map(\.id), now + Self.period)
+            cause = newCause
+            unchecked = due.sorted { $0 > $1 }.map(\.id)
+            nextCheck = now + Self.period
         }
         let batch = unchecked.suffix(Self.limit).compactMap(state.job)
         unchecked = unchecked.dropLast(Self.limit)

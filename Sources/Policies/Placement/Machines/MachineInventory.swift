@@ -193,14 +193,18 @@ extension MachineClass {
             boot: settings.boot.inSeconds
         )
         names = state.machines.places(of: settings).map(\.rawValue)
-        (isAvailable, isFrozen) = (state.obstacle(to: settings) == nil, settings.isPaused && mayFreeze)
+        isAvailable = state.obstacle(to: settings) == nil
+        isFrozen = settings.isPaused && mayFreeze
         minimum = settings.minimum
         spare = settings.spare
         spareMilliCPUs = Int64(saturating: settings.spareVCPUs.rawValue * 1000)
-        (idle, wake) = (settings.idle?.inSeconds, settings.suspends ? boot : nil)
-        (bootLimit, shutdownLimit) = (settings.effectiveBootLimit.inSeconds, settings.shutdownLimit.inSeconds)
+        idle = settings.idle?.inSeconds
+        wake = settings.suspends ? boot : nil
+        bootLimit = settings.effectiveBootLimit.inSeconds
+        shutdownLimit = settings.shutdownLimit.inSeconds
         hasPilots = settings.timeLimit != nil
-        (pause, price) = (settings.pause.inSeconds, settings.price)
+        pause = settings.pause.inSeconds
+        price = settings.price
         currency = settings.currency.isEmpty ? "" : " \(settings.currency)"
         budgets = [
             Budget(amount: settings.dayBudget ?? .infinity, period: 86400),

@@ -26,7 +26,8 @@ struct PilotSuccession {
         let pilots = inventory.records.indices.compactMap { number in
             inventory.drainTime(of: number).map { (number: number, drain: $0) }
         }
-        var (succession, due): (PilotSuccession?, [NodeID]) = (nil, [])
+        var succession: PilotSuccession?
+var due: [NodeID] = []
         for (number, drain) in pilots.sorted(by: { ($0.drain, $0.number) < ($1.drain, $1.number) }) {
             let record = inventory.records[number]
             let classIndex = inventory.fleet.machines[number].classIndex

@@ -48,7 +48,8 @@ struct ScalingPass {
         switch (record.power, observation.reports[MachineStep(record)]) {
         case (.booting, _) where isReachable && silence ?? .zero < now - record.since:
             let classIndex = inventory.fleet.machines[number].classIndex
-            (histories[classIndex].vcpus, histories[classIndex].memory) = (node?.vcpus, node?.memory)
+            histories[classIndex].vcpus = node?.vcpus
+            histories[classIndex].memory = node?.memory
             histories[classIndex].gpus = node?.deviceCount
             histories[classIndex].complaint = nil
             receive(.joined, of: number, "Machine \(record.name) has joined after \((now - record.since).text).")
@@ -115,7 +116,8 @@ struct ScalingPass {
 
     private mutating func transition(_ number: Int, as power: PowerState, _ message: String) {
         inventory.fleet.change(number, to: power, now: now.seconds)
-        (inventory.records[number].power, inventory.records[number].since) = (power, now)
+        inventory.records[number].power = power
+        inventory.records[number].since = now
         // This pass may request a new machine of the same name, which the provider must not mistake for the old one.
         if power == .off { inventory.records[number].token = "" }
         // After an ordinary transition, the reason for the start or stop is more useful than this message.
@@ -184,18 +186,25 @@ struct ScalingPass {
         var order = order
         switch order.action {
         case .undrain: return
-        case .start, .wake: (record.power, record.since, record.suspends) = (.booting, now, order.action == .wake)
+        case .start, .wake:
+        record.power = .booting
+        record.since = now
+        record.suspends = order.action == .wake
         case .drain, .suspend, .destroy:
             leaving.insert(number)
             if record.power == .on, order.reason != .lost {
-                (record.power, record.drained, order.action) = (.draining, now, .drain)
+                record.power = .draining
+                record.drained = now
+                order.action = .drain
                 break
             }
             if record.power == .draining, order.reason != .lost, order.action == .drain || !mayStop(record) { return }
             if order.reason == .lost, state.node(record.name)?.labels.contains(NodeRecord.keptOutputLabel) == true {
                 audit(record, "The output that \(record.name) could not store is lost with it.")
             }
-            (record.power, record.since, record.suspends) = (.stopping, now, order.action == .suspend)
+            record.power = .stopping
+            record.since = now
+            record.suspends = order.action == .suspend
         }
         if case .jobs(let first, let count, let ready) = order.reason {
             let id = JobID(rawValue: String(first.prefix { $0 != "+" }))

@@ -17,7 +17,7 @@ extension Scheduler {
     /// Decides on one array that has become ready.
     ///
     /// This precedes the start of its first task, because a guarantee changes the vCPUs that tasks hold.
-    mutating func admissionOfArray() -> (command: Command, isPromise: Bool)? {
+    mutating func admissionOfArray() -> (command: Command, isAdmitted: Bool)? {
         arraysAwaitingAdmission = arraysAwaitingAdmission.filter { state.job($0).map(awaitsAdmission) == true }
         guard let id = arraysAwaitingAdmission.compactMap(state.job).min(by: { $0.sortKey < $1.sortKey })?.id else { return nil }
         arraysAwaitingAdmission.remove(id)

@@ -60,6 +60,7 @@ extension Scheduler {
         }
     }
 
+    /// The tasks and calls that are not in the queue yet, and how many of each array may be added now.
     mutating func backlogs() -> [(entry: QueueEntry, count: Int, allowed: Int)] {
         arrays.keys.sorted().compactMap(state.job).compactMap { array in
             guard array.mayQueueChildren, earliestStart(of: array) == nil, array.specification.hasContainer else { return nil }

@@ -45,7 +45,7 @@ extension Scheduler {
         guard !nodeCache.present.isEmpty else { return [] }
         let array = admissionOfArray()
         // An admitted array's tasks move to the front of the queue, which takes effect at the next sync.
-        if let array, array.isPromise { return [array.command] }
+        if let array, array.isAdmitted { return [array.command] }
         let (starts, booked) = pass(limit: limit) { [arraysAwaitingAdmission] in $0.parent.map(arraysAwaitingAdmission.contains) != true }
         var commands = array.map { [$0.command] } ?? []
         commands += starts.map { $0.command(at: now) }
@@ -61,6 +61,7 @@ extension Scheduler {
         return commands
     }
 
+    /// Takes the queue's offers in order, chooses a node for each job, and returns the starts and bookings.
     mutating func pass(
         limit: Int,
         accepts: (JobRecord) -> Bool = { _ in true }
@@ -222,6 +223,7 @@ extension Scheduler {
         return machines
     }
 
+    /// Translates the queue's blocker, or else the node filters, into a wait reason.
     private mutating func directReason(for record: JobRecord, _ booked: [SchedulingPass.Booked]) -> WaitReason {
         let terms = record.specification.scheduling
         let own = terms.reservation.flatMap(state.shares.reservation).flatMap { $0.end > now ? $0 : nil }

@@ -40,6 +40,7 @@ package struct Scheduler: Sendable {
     /// Whether the queue allocates the guaranteed vCPUs of deadlines and services, as arrays and gangs plan with the
     /// rest.
     private var guaranteesHoldCPUs = false
+    /// The waiting jobs whose reasons are written to the log.
     private(set) var explainedJobs: Set<JobID> = []
     /// The subset of `explainedJobs` whose wait reason may have changed.
     var unreportedJobs: Set<JobID> = []
@@ -96,7 +97,10 @@ package struct Scheduler: Sendable {
             changed += timers.filter { $0.value <= now }.keys.sorted()
             nextTimer = timers.values.filter { $0 > now }.min() ?? Timestamp(rawValue: .max)
         }
-        if !changed.isEmpty, now - lastReport > .seconds(10) { (unreportedJobs, lastReport) = (explainedJobs, now) }
+        if !changed.isEmpty, now - lastReport > .seconds(10) {
+        unreportedJobs = explainedJobs
+        lastReport = now
+        }
         if new.machines.revision != old.machines.revision { unreportedJobs = explainedJobs }
         absentMachines = nil
         var deadlineJobs: [JobRecord] = []
@@ -125,6 +129,7 @@ package struct Scheduler: Sendable {
         }
     }
 
+    /// Replaces everything that is cached about a job; a nil record removes it.
     mutating func reload(_ id: JobID, _ record: JobRecord?) {
         CurrentJob.$id.withValue(id) { update(id, record) }
     }

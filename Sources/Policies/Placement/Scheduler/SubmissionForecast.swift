@@ -160,14 +160,17 @@ package struct SubmissionForecast: Sendable {
 
     /// Revises the verdict for a job that must wait; `isTransient` means that the obstacle clears by itself.
     private mutating func wait(because reason: WaitReason, isTransient: Bool) {
-        (dryRun.start, obstacle, addendum) = (nil, reason, isTransient && isLate ? " \(admission.reason)" : "")
+        dryRun.start = nil
+        obstacle = reason
+        addendum = isTransient && isLate ? " \(admission.reason)" : ""
         defer { admission.reason = reason.message + addendum }
         admission.predictedEnd = nil
         if !isTransient { admission.verdict = .infeasible }
         if admission.verdict.isAdmitted, dryRun.end == nil,
             [.nodeExclusive, .insufficientNodes].contains(reason.reason.code)
         {
-            (admission.verdict, addendum) = (.infeasible, " It is not known when a node will be free for it.")
+            admission.verdict = .infeasible
+            addendum = " It is not known when a node will be free for it."
         }
         // The node's verdict shares the CPU from now on, but an exclusive job leaves none until its end.
         if admission.verdict.isAdmitted, reason.reason.code == .nodeExclusive, !dryRun.competitors.isEmpty {

@@ -136,7 +136,8 @@ package struct ClusterProfile: Sendable {
         compactionThreshold = UInt64(draw(10...120))
         driftPPM = name == .clocks ? 200_000 : draw(0...(name == .rest ? 1000 : ClusterSimulation.clockDriftPPM))
         if name == .sites {
-            (siteCount, lineDelay) = (min(count, count <= 9 ? 3 : 100), Int64(draw(5...70)) * millisecond)
+            siteCount = min(count, count <= 9 ? 3 : 100)
+            lineDelay = Int64(draw(5...70)) * millisecond
         }
         faults =
             switch name {

@@ -113,7 +113,10 @@ final class SimulatedAgent {
         previousState = machine.state
         lease = NodeLease(configuration: world.fencing)
         followState()
-        (liveness, idleBackoff, nextTick, busyUntil) = (nil, SimulatedIdleBackoff(), .max, world.now)
+        liveness = nil
+        idleBackoff = SimulatedIdleBackoff()
+        nextTick = .max
+        busyUntil = world.now
         durableTerm = durable.hardState.term
         if bugs.contains(.forgetsContainers) {
             for index in containers.indices { containers[index].isForgotten = true }

@@ -145,7 +145,8 @@ package struct ClassTable: Sendable {
         settings.minimum = try row.count("minimum", limit: maximum) ?? 0
         settings.spare = try row.count("spare", limit: maximum) ?? 0
         settings.spareMilliCPUs = Int64(try row.number("spare_cpus", in: 0...1e9).map { $0 * 1000 } ?? 0)
-        (settings.idle, settings.wake) = (try row.seconds("idle"), try row.seconds("wake"))
+        settings.idle = try row.seconds("idle")
+        settings.wake = try row.seconds("wake")
         settings.bootLimit = try row.seconds("boot_limit", least: 1)
         settings.shutdownLimit = try row.seconds("shutdown_limit", least: 1) ?? settings.shutdownLimit
         settings.pause = try row.seconds("pause", least: 1) ?? settings.pause
@@ -161,7 +162,8 @@ package struct ClassTable: Sendable {
     {
         var simulated = SimulatedClass(settings)
         simulated.initial = try row.count("on", limit: settings.maximum) ?? 0
-        (simulated.spread, simulated.shutdown) = (try row.seconds("spread") ?? 0, try row.seconds("shutdown") ?? 0)
+        simulated.spread = try row.seconds("spread") ?? 0
+        simulated.shutdown = try row.seconds("shutdown") ?? 0
         simulated.quota = try row.count("quota", limit: machineLimit) ?? .max
         simulated.failureRate = try row.number("failures", in: 0...0.99) ?? 0
         simulated.lifetime = try row.seconds("lifetime", least: 1)

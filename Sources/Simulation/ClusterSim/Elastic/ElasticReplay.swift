@@ -45,7 +45,8 @@ package struct ElasticReplay {
     /// The jobs on each machine.
     private var residents: [[Int]]
     /// The number of runs started so far.
-    private var (runCount, runningCount) = (0, 0)
+    private var runCount = 0
+    private var runningCount = 0
     /// By machine: whether it has had a job since it joined.
     private var isSetUp: [Bool]
     private var onCount = 0
@@ -73,7 +74,8 @@ package struct ElasticReplay {
         fleet = Fleet(classes.map(\.settings), now: 0)
         provider = SimulatedProvider(classes, machineCount: fleet.machines.count, seed: seed)
         reactive = ReactivePolicy(isSerial: policy == .serial)
-        (isSetUp, residents) = (fleet.machines.map { _ in false }, fleet.machines.map { _ in [] })
+        isSetUp = fleet.machines.map { _ in false }
+        residents = fleet.machines.map { _ in [] }
         statistics = ReplayStatistics(prepared, of: trace, classes: classes, machineCount: fleet.machines.count)
 
         queue.usesFirstFit = true
@@ -189,7 +191,8 @@ package struct ElasticReplay {
             let job = offer.entry.rank.index
             let machines = queue.preferredNodes(of: offer)
             queue.run(offer.entry, on: machines, since: now)
-            (runCount, runningCount) = (runCount + 1, runningCount + 1)
+            runCount += 1
+            runningCount += 1
             runs[job] = (runCount, machines, now)
             let isReady = machines.allSatisfy { isSetUp[$0] }
             push(.end(job: job, run: runCount), at: now + jobs[job].length + (isReady ? 0 : setup))
@@ -303,7 +306,8 @@ package struct ElasticReplay {
     private mutating func welcome(_ machine: Int) {
         let kind = fleet.machines[machine].classIndex
         queue.open(machine, to: poolsOfClass[kind])
-        (isSetUp[machine], onCount) = (false, onCount + 1)
+        isSetUp[machine] = false
+        onCount += 1
         if let (answer, time) = provider.loss(of: machine, kind: kind, now: now) { push(.answer(answer), at: time) }
     }
 }

@@ -54,14 +54,23 @@ extension ClassSettings {
     /// What an administrator would set for a line of the table.
     fileprivate init(_ line: MachineClass) {
         self.init(name: String(line.name.lowercased().map { $0 == "_" ? "-" : $0 }), site: ReplayedMachines.site)
-        (provider, via, gpus) = ("simulated", [ReplayedMachines.leader], line.capacity.wholeGPUs)
+        provider = "simulated"
+        via = [ReplayedMachines.leader]
+        gpus = line.capacity.wholeGPUs
         gpuKind.memory = line.gpuMemory
-        (vcpus, memory) = (VCPUCount(Double(line.capacity.milliCPUs) / 1000), .init(rawValue: min(line.capacity.memoryBytes, 1 << 50)))
-        (minimum, maximum, spare) = (line.minimum, line.maximum, line.spare)
-        (spareVCPUs, idle) = (VCPUCount(Double(line.spareMilliCPUs) / 1000), line.idle.map { .seconds($0) })
-        (boot, suspends) = (.seconds(max(1, line.wake ?? line.boot)), line.wake != nil)
-        (bootLimit, shutdownLimit) = (.seconds(line.effectiveBootLimit), .seconds(line.shutdownLimit))
-        (pause, price) = (.seconds(max(1, line.pause)), line.price)
+        vcpus = VCPUCount(Double(line.capacity.milliCPUs) / 1000)
+        memory = .init(rawValue: min(line.capacity.memoryBytes, 1 << 50))
+        minimum = line.minimum
+        maximum = line.maximum
+        spare = line.spare
+        spareVCPUs = VCPUCount(Double(line.spareMilliCPUs) / 1000)
+        idle = line.idle.map { .seconds($0) }
+        boot = .seconds(max(1, line.wake ?? line.boot))
+        suspends = line.wake != nil
+        bootLimit = .seconds(line.effectiveBootLimit)
+        shutdownLimit = .seconds(line.shutdownLimit)
+        pause = .seconds(max(1, line.pause))
+        price = line.price
         for budget in line.budgets where price > 0 {
             if budget.period == 86400 { dayBudget = budget.amount } else { monthBudget = budget.amount }
         }
@@ -119,7 +128,9 @@ extension LeaderReplay {
             count += 1
             return "t\(count)"
         }
-        (machines.tokenCount, machines.lastPass, machines.nextPass) = (count, seconds, .infinity)
+        machines.tokenCount = count
+        machines.lastPass = seconds
+        machines.nextPass = .infinity
         machines.requestPass(at: outcome.commands.isEmpty ? outcome.nextPass - Self.origin.seconds : seconds)
         for command in outcome.commands {
             try apply(command)

@@ -117,7 +117,8 @@ package struct LeaderReplay {
         try startJobs()
         while submitted < jobs.count, jobs[submitted].submitted ?? 0 <= seconds {
             try submit(jobs[submitted], as: JobID(rawValue: "\(submitted)"))
-            (submitted, progress) = (submitted + 1, seconds)
+            submitted += 1
+            progress = seconds
             try startJobs()
         }
         if nodes.values.contains(where: \.hasDeadlines) {
@@ -262,7 +263,8 @@ package struct LeaderReplay {
         )
         let isOnTime = record.deadline.map { now <= $0 + .milliseconds(1) } ?? false
         statistics.end(waited: run.start - (traced(id).submitted ?? 0), meetsDeadline: isOnTime, now: seconds)
-        (runs[id], progress) = (nil, seconds)
+        runs[id] = nil
+        progress = seconds
         machines.requestPass(at: seconds)
     }
 

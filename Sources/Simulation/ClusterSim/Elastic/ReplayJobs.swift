@@ -52,7 +52,8 @@ struct ReplayJobs {
             if trace.isOfBatchSystem, let wanted, let widest = kinds.lazy.map({ classes[$0].capacity.milliCPUs }).max() {
                 parts = max(parts, (wanted + widest - 1) / widest)
             }
-            (size.memoryBytes, size.gpus) = (size.memoryBytes / parts, (size.gpus + parts - 1) / parts)
+            size.memoryBytes = size.memoryBytes / parts
+            size.gpus = (size.gpus + parts - 1) / parts
             let request = GPURequest(count: traced.gpuShare == nil ? Int(size.gpus) : 1, share: traced.gpuShare)
             size.gpus = request.units(of: mostGPUMemory)
             kinds.removeAll { !classes[$0].fits(size) }

@@ -43,6 +43,7 @@ struct ReplayedNode {
 
     mutating func advance(_ seconds: Double) {
         cpus.advance(seconds)
-        (step, measuredCount) = (seconds, cpus.residents.count)
+        step = seconds
+        measuredCount = cpus.residents.count
     }
 }

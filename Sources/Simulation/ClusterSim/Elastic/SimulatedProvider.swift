@@ -27,7 +27,8 @@ struct SimulatedProvider {
         random = SeededGenerator(seed: seed)
         lives = Array(repeating: 0, count: machineCount)
         paidSince = Array(repeating: nil, count: machineCount)
-        (counts, paidSeconds) = (classes.map { _ in 0 }, classes.map { _ in 0 })
+        counts = classes.map { _ in 0 }
+        paidSeconds = classes.map { _ in 0 }
     }
 
     /// Begins to charge for a machine.

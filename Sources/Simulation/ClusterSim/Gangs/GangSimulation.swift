@@ -95,7 +95,8 @@ package struct GangSimulation {
     private mutating func judge(_ job: JobRecord) {
         check(job.state == .completed, "failed: \(job.id). \(job.message)")
         if job.role.isGang {
-            (report.gangs, report.attempts) = (report.gangs + 1, report.attempts + Int(job.incarnation.rawValue))
+            report.gangs += 1
+            report.attempts = report.attempts + Int(job.incarnation.rawValue)
         }
         guard job.hasAdmittedDeadline, let ended = job.ended, let deadline = job.deadline else { return }
         report.deadlines += 1
@@ -151,8 +152,11 @@ package struct GangSimulation {
             job.gang?.spansSites = true
             submit(job, length: 50)
         } else if second % 25 == 1 {
-            var (job, gang, length) = (newJob("gang", cpus: 2...4), GangSettings(count: draw(2...5)), draw(20...90))
-            (gang.spansSites, gang.launch) = (gang.count > 3, draw(0...1) == 0 ? .mpi : .all)
+            var job = newJob("gang", cpus: 2...4)
+            var gang = GangSettings(count: draw(2...5))
+            var length = draw(20...90)
+            gang.spansSites = gang.count > 3
+            gang.launch = draw(0...1) == 0 ? .mpi : .all
             gang.startTimeout = .seconds(10)
             if profile == .deadlines, second > 1, draw(0...1) == 0 {
                 gang.runTime = .seconds(length)

@@ -59,7 +59,10 @@ struct SimulatedMachine: Sendable {
     /// Releases a container's address, and returns its buffered packets.
     mutating func leaveNetwork(_ incarnation: Incarnation) -> [Int] {
         guard let index = container(incarnation) else { return [] }
-        defer { (containers[index].hold, containers[index].isOpen) = (nil, false) }
+        defer {
+        containers[index].hold = nil
+        containers[index].isOpen = false
+        }
         return containers[index].hold ?? []
     }
 

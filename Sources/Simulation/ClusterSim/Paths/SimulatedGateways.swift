@@ -56,7 +56,8 @@ package struct SimulatedGateways {
         numbers = Dictionary(uniqueKeysWithValues: zip(cores.map(\.node), 0...))
         links = Array(repeating: Array(repeating: nil, count: count), count: count)
         isAdvertUnderWay = links.map { $0.map { _ in false } }
-        (maps, exits) = (links.map { _ in [:] }, links.map { _ in [:] })
+        maps = links.map { _ in [:] }
+        exits = links.map { _ in [:] }
         for one in 0..<count { for other in 0..<count { happen(.advert(of: one, to: other)) } }
     }
 

@@ -32,7 +32,8 @@ package struct QueueSimulation: Sendable {
                 labels: [.init(key: "class", value: name)],
                 time: now
             )
-            (registration.deviceCount, registration.gpuDevices) = (gpus?.count ?? 0, gpus)
+            registration.deviceCount = gpus?.count ?? 0
+            registration.gpuDevices = gpus
             try apply(.node(.registerNode(registration)))
         }
         var limits = state.limits

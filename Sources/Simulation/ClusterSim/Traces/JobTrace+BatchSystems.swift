@@ -90,7 +90,8 @@ extension JobTrace {
                 continue
             }
             var job = Job(name: line.text(1), cpus: cpus, length: length)
-            (job.submitted, job.declared) = (try number(2, limit: 1e10) ?? 0, try number(9, limit: 1e10))
+            job.submitted = try number(2, limit: 1e10) ?? 0
+            job.declared = try number(9, limit: 1e10)
             // KiB for each processor.
             let asked = try number(10, limit: 1e12)
             let used = try number(7, limit: 1e12)

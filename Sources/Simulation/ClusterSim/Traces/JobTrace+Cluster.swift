@@ -39,7 +39,8 @@ extension JobTrace {
             job.gpuMegabytes = (need?.resources?.gpus?.share ?? 0) / 0x1p20
             job.nodes = max(1, Int(entry.memberCount ?? 1))
             if need != nil { job.cpus? *= Double(job.nodes) }
-            (job.megabytes, job.gpus) = (job.megabytes * Double(job.nodes), job.gpus * job.nodes)
+            job.megabytes = job.megabytes * Double(job.nodes)
+            job.gpus = job.gpus * job.nodes
             job.declared = entry.longestRunSeconds
             job.deadline = entry.deadlineUnixSeconds.map { $0 - submitted }
             job.account = entry.account ?? entry.user ?? ""
@@ -129,7 +130,8 @@ private struct Needs {
             guard let shown: Listed.Shown = try cluster.find("job", "show", String(id)) else { continue }
             let json = Array(shown.specificationJson.utf8)
             let need: Listed.Specification = try cluster.read(json, of: ["job", "show", String(id)])
-            (byOrigin[id], byFamily[family]) = (need, byFamily[family] ?? need)
+            byOrigin[id] = need
+            byFamily[family] = byFamily[family] ?? need
         }
     }
 }

@@ -123,7 +123,8 @@ package struct JobTrace: Sendable {
             guard job.gpuMegabytes == 0 || job.gpus <= 1 && job.nodes == 1 else {
                 throw row.problem("gpu_share_mb", "a share is part of one GPU on one node; leave it empty")
             }
-            (job.declared, job.deadline) = (try row.seconds("limit_s"), try row.seconds("deadline_s"))
+            job.declared = try row.seconds("limit_s")
+            job.deadline = try row.seconds("deadline_s")
             job.nodeClass = row["class"] ?? "any"
             job.account = row["account"] ?? ""
             switch row["scheduled"]?.lowercased() {

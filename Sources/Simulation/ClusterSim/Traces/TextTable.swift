@@ -89,7 +89,9 @@ struct TextTable {
             for separator in ",;\t|".utf8 {
                 let names = Self.cells(of: line, separator).map { String($0.lowercased().map { $0 == " " ? "_" : $0 }) }
                 guard isHeader(names) else { continue }
-                (columns, self.separator, self.lines) = (names, separator, text.lines()[(index + 1)...])
+                columns = names
+                self.separator = separator
+                self.lines = text.lines()[(index + 1)...]
                 return
             }
         }

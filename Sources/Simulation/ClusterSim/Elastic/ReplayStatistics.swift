@@ -25,7 +25,10 @@ struct ReplayStatistics {
     var doneCount: Int { waits.count }
 
     mutating func arrive(on machine: Int, now: Double) {
-        if uses[machine].count == 0 { (uses[machine].since, usedCount) = (now, usedCount + 1) }
+        if uses[machine].count == 0 {
+        uses[machine].since = now
+        usedCount += 1
+        }
         uses[machine].count += 1
     }
 
@@ -70,7 +73,8 @@ struct ReplayStatistics {
     /// Node hours and cost are what the provider has charged.
     mutating func close(_ provider: SimulatedProvider) -> ReplayReport {
         report.take(waits: waits)
-        (report.stuck, report.samples) = (jobCount - waits.count, log.samples)
+        report.stuck = jobCount - waits.count
+        report.samples = log.samples
         for (kind, simulated) in provider.classes.enumerated() {
             let staying = provider.staying(of: kind)
             let seconds = staying.reduce(provider.paidSeconds[kind]) { $0 + max(0, report.end - $1) }

@@ -4,7 +4,7 @@ import Placement
 import Testing
 
 /// Job 9 has an admitted deadline; nodes have 4 vCPUs and 8 GiB.
-struct PromiseTests {
+struct AdmittedDeadlineTests {
     typealias Recovery = JobSpecification.CheckpointRules.Recovery
 
     var bench = Bench()
@@ -19,7 +19,8 @@ struct PromiseTests {
     /// Three vCPUs on average, for 400 s.
     private mutating func promise(_ number: Int = 9, memory: Int64, as verdict: AdmissionSummary.Verdict = .feasible) {
         var job = JobSpecification(name: "due-\(number)", kind: .batch, image: .rootFolder(path: "/r"))
-        (job.resources.cpus, job.resources.memory) = (4, .gibibytes(memory))
+        job.resources.cpus = 4
+        job.resources.memory = .gibibytes(memory)
         job.objective = .cpuTime(amount: .seconds(1200), frame: .seconds(400))
         let admission = AdmissionSummary(verdict: verdict, reason: "")
         let submission =
@@ -37,7 +38,8 @@ struct PromiseTests {
 
     private func resize(_ number: Int, pin: Double? = nil, memory: Int64? = nil) -> Command {
         var resize = Resize(job: Bench.id(number), by: Bench.user, time: Bench.at(4))
-        (resize.allocation, resize.memory) = (pin.map { .pin(VCPUCount($0)) }, memory.map { .gibibytes($0) })
+        resize.allocation = pin.map { .pin(VCPUCount($0)) }
+        resize.memory = memory.map { .gibibytes($0) }
         return .job(.requestResize(resize))
     }
 
@@ -49,7 +51,8 @@ struct PromiseTests {
 
     /// The job that is blamed for making job 9 late.
     private func cause(_ command: Command) -> JobID? {
-        var (scheduler, tried) = (Scheduler(), bench)
+        var scheduler = Scheduler()
+        var tried = bench
         tried.apply(command)
         scheduler.sync(at: bench.state, now: Bench.at(4))
         guard let broken = scheduler.admittedJob(brokenBy: [command]) else { return nil }
@@ -57,7 +60,7 @@ struct PromiseTests {
         return broken.cause.id
     }
 
-    @Test mutating func nothingIsTakenFromADeadlineThatRuns() {
+    @Test mutating func changesCannotBreakARunningAdmittedDeadline() {
         bench.node(1)
         start(1) { $0.resources.memory = .gibibytes(1) }
         promise(memory: 4)
@@ -68,17 +71,19 @@ struct PromiseTests {
         #expect(cause(resize(9, pin: 0.1)) == nil)
     }
 
-    @Test mutating func aDeadlineThatWasNotAdmittedHoldsNothingUp() {
+    @Test mutating func anUnadmittedDeadlineBlocksNoChange() {
         bench.node(1)
         start(1)
         promise(memory: 4, as: .infeasible)
         #expect(cause(resize(1, pin: 4, memory: 8)) == nil)
     }
 
-    @Test mutating func nothingIsTakenFromADeadlineThatWaits() {
+    @Test mutating func changesCannotBreakAWaitingAdmittedDeadline() {
         bench.node(1)
         start(1) {
-            ($0.resources.memory, $0.scheduling.timeLimit, $0.checkpoint.recovery) = (.gibibytes(4), .seconds(60), .fail)
+            $0.resources.memory = .gibibytes(4)
+            $0.scheduling.timeLimit = .seconds(60)
+            $0.checkpoint.recovery = .fail
         }
         start(2) { ($0.resources.memory, $0.checkpoint.recovery) = (.gibibytes(1), .fail) }
         promise(memory: 6)
@@ -96,7 +101,7 @@ struct PromiseTests {
     @Test(arguments: [
         (Recovery.fail, 1, false, true), (.restore, 1, false, false), (.fail, 2, false, false), (.fail, 1, true, false),
     ])
-    mutating func aJobIsNotPausedInTheWay(recovery: Recovery, nodes: Int, isHeld: Bool, isRefused: Bool) {
+    mutating func aPauseMayNotBlockAnAdmittedDeadline(recovery: Recovery, nodes: Int, isHeld: Bool, isRefused: Bool) {
         for node in 1...nodes {
             bench.node(node)
             start(node) {
@@ -111,7 +116,7 @@ struct PromiseTests {
     }
 
     @Test(arguments: [(0.5, true), (2, false)])
-    mutating func aPinnedJobNeitherStartsNorMovesIntoTheWay(pin: Double, fits: Bool) {
+    mutating func aPinnedJobNeitherStartsNorMigratesAtADeadlinesExpense(pin: Double, fits: Bool) {
         bench.node(1)
         promise(memory: 1)
         bench.job(1)
@@ -137,7 +142,7 @@ struct PromiseTests {
         #expect(bench.place(of: 2) == nil)
     }
 
-    @Test mutating func aJobThatComesBackKeepsItsPromiseOnlyAlone() {
+    @Test mutating func aResumedJobKeepsItsGuaranteeOnlyIfThereIsNoOther() {
         bench.node(1)
         promise(memory: 1)
         #expect(bench.state.withdrawals(ofReturning: [due], now: Bench.at(4)).isEmpty)
