@@ -54,7 +54,7 @@ struct AdmittedDeadlineTests {
         var scheduler = Scheduler()
         var tried = bench
         tried.apply(command)
-        scheduler.sync(at: bench.state, now: Bench.at(4))
+        scheduler.sync(to: bench.state, now: Bench.at(4))
         guard let broken = scheduler.admittedJob(brokenBy: [command]) else { return nil }
         #expect(broken.promise.id == due)
         return broken.cause.id

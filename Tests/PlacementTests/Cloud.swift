@@ -161,7 +161,7 @@ struct Cloud {
             work()
             endAllocations()
             for turn in state.dueRuns(at: time) { bench.apply(turn, location: location) }
-            scheduler.sync(at: state, now: time)
+            scheduler.sync(to: state, now: time)
             for command in scheduler.plan() { bench.apply(command, location: location) }
             look(location)
         }

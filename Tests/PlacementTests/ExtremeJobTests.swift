@@ -95,7 +95,7 @@ struct ExtremeJobTests {
         var rescue = RescuePlan()
         for job in try Self.jobs(5, &random) {
             var scheduler = Scheduler()
-            scheduler.sync(at: cloud.state, now: cloud.time)
+            scheduler.sync(to: cloud.state, now: cloud.time)
             #expect(scheduler.dryRun(of: job, by: Bench.user, limit: 8).end ?? cloud.time >= cloud.time)
             // The agents of a `Cloud` do not run gangs.
             guard job.gang == nil else { continue }

@@ -183,7 +183,7 @@ struct GPUSharingTests {
         due.resources.gpuOptions.runTime = .seconds(1000)
         due.objective = .cpuTime(amount: .seconds(1000), frame: .seconds(3600))
         var scheduler = Scheduler()
-        scheduler.sync(at: bench.state, now: Bench.at(2))
+        scheduler.sync(to: bench.state, now: Bench.at(2))
         let prospect = scheduler.dryRun(of: due, by: Bench.user, limit: 10)
         var forecast = SubmissionForecast(AdmissionSummary(verdict: .feasible, reason: ""), prospect)
         forecast.complete(for: due, by: Bench.user, in: bench.state, suspects: [], now: Bench.at(2))
@@ -236,7 +236,7 @@ struct GPUSharingTests {
                 bench.apply(.job(.requestCancel(job: Bench.id(step - 15), grace: .zero, by: Bench.user, time: time)))
             }
             guard step % 3 == 0 else { continue }
-            scheduler.sync(at: bench.state, now: time)
+            scheduler.sync(to: bench.state, now: time)
             for command in scheduler.plan() { bench.apply(command) }
             for job in bench.state.waitingJobs {
                 for node in [Bench.node(1), Bench.node(2)] {

@@ -81,7 +81,7 @@ struct GangPlacementTests {
         job.gang = GangSettings(count: 3)
         job.objective = .cpuTime(amount: .seconds(90), frame: .seconds(frame))
         job.gang?.runTime = .seconds(90)
-        scheduler.sync(at: cloud.state, now: cloud.time)
+        scheduler.sync(to: cloud.state, now: cloud.time)
         let prospect = scheduler.dryRun(of: job, by: Bench.user, limit: 10)
         var forecast = SubmissionForecast(AdmissionSummary(verdict: .feasible, reason: ""), prospect)
         forecast.complete(for: job, by: Bench.user, in: cloud.state, suspects: [], now: cloud.time)

@@ -61,7 +61,7 @@ struct BlockingServiceTests {
 
     private func scheduler() -> Scheduler {
         var scheduler = Scheduler()
-        scheduler.sync(at: bench.state, now: Bench.at(3))
+        scheduler.sync(to: bench.state, now: Bench.at(3))
         return scheduler
     }
 
@@ -97,7 +97,7 @@ struct BlockingServiceTests {
         for command in scheduler.plan() { bench.apply(command) }
         #expect(bench.nodes(ofGang: 1).isEmpty)
         bench.scale(guarantee: .zero)
-        scheduler.sync(at: bench.state, now: Bench.at(4))
+        scheduler.sync(to: bench.state, now: Bench.at(4))
         for command in scheduler.plan() { bench.apply(command) }
         #expect(bench.nodes(ofGang: 1).sorted() == [1, 2])
     }
@@ -147,9 +147,9 @@ struct InstancePlacementTests {
         #expect(bench.shop?.instances.last?.message.hasPrefix("Waits for vCPUs") == true)
 
         var scheduler = Scheduler()
-        scheduler.sync(at: bench.state, now: Bench.start)
+        scheduler.sync(to: bench.state, now: Bench.start)
         bench.scale(guarantee: 1)
-        scheduler.sync(at: bench.state, now: Bench.start)
+        scheduler.sync(to: bench.state, now: Bench.start)
         for command in scheduler.plan() { bench.apply(command) }
         #expect(bench.shop?.instances.last?.assignedNode == Bench.node(1))
     }

@@ -11,10 +11,10 @@ struct MountFaultTests {
             bench.job(number) { $0.mounts = [.init(source: path, target: "/a", isReadOnly: true)] }
         }
         var scheduler = Scheduler()
-        scheduler.sync(at: bench.state, now: Bench.at(1))
+        scheduler.sync(to: bench.state, now: Bench.at(1))
         func plan(unavailable keys: [MountKey]) {
             bench.node(1) { $0.labels = MountKey.labels(for: keys) }
-            scheduler.sync(at: bench.state, now: Bench.at(1))
+            scheduler.sync(to: bench.state, now: Bench.at(1))
             for command in scheduler.plan() { bench.apply(command) }
         }
         plan(unavailable: [.path("/nfs")])

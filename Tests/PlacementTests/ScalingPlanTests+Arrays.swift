@@ -42,7 +42,7 @@ extension ScalingPlanTests {
             var scheduler = Scheduler()
             job.name = "later"
             job.objective = .cpuTime(amount: .seconds(work), frame: .seconds(300))
-            scheduler.sync(at: cloud.state, now: cloud.time)
+            scheduler.sync(to: cloud.state, now: cloud.time)
             let prospect = scheduler.dryRun(of: job, by: Bench.user, limit: 0)
             // Its node has nothing to spare.
             var forecast = SubmissionForecast(AdmissionSummary(verdict: .infeasible, reason: ""), prospect)

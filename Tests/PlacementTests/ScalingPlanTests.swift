@@ -80,7 +80,7 @@ struct ScalingPlanTests {
     mutating func aPlanIsInfeasibleOnlyIfNoMachineWillBeStarted(isPaused: Bool) {
         if isPaused { cloud.scale(.pause, "a") }
         var scheduler = Scheduler()
-        scheduler.sync(at: cloud.state, now: cloud.time)
+        scheduler.sync(to: cloud.state, now: cloud.time)
         let job = JobSpecification(name: "new", kind: .batch, image: .rootFolder(path: "/r"))
         var forecast = SubmissionForecast(
             AdmissionSummary(verdict: .bestEffort, reason: ""),
@@ -96,7 +96,7 @@ struct ScalingPlanTests {
         let array = cloud.submit { $0.array = .init(indices: .init(count: 1)) }
         cloud.run(20, "a-1 booting")
         var scheduler = Scheduler()
-        scheduler.sync(at: cloud.state, now: cloud.time)
+        scheduler.sync(to: cloud.state, now: cloud.time)
         check(scheduler.reasons(for: [array])[0]?.message, has: "Machine a-1 is booting.")
     }
 

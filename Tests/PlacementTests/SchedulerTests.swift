@@ -71,7 +71,7 @@ struct SchedulerTests {
             .job(.exited(job: task, incarnation: first, exit: .exited(code: 1), consumed: nil, time: Bench.at(1)))
         )
         var scheduler = Scheduler()
-        scheduler.sync(at: bench.state, now: Bench.at(1))
+        scheduler.sync(to: bench.state, now: Bench.at(1))
         #expect(scheduler.dryRun(of: large, by: UserID(rawValue: "bob"), limit: 8).estimate != nil)
     }
 
@@ -151,7 +151,7 @@ struct SchedulerTests {
         bench.queued(2, cpus: 0.5)
         bench.plan()
         var scheduler = Scheduler()
-        scheduler.sync(at: bench.state, now: Bench.at(1))
+        scheduler.sync(to: bench.state, now: Bench.at(1))
         let forecast = Forecast(scheduler.makeSimulator())
         let starts = [1, 2].map { forecast[Bench.id($0)]?.start.map { ($0 - Bench.start.seconds).rounded() } }
         #expect(bench.state.activeJobs.count == started && starts == [101, start], "\(starts)")
@@ -196,7 +196,7 @@ struct SchedulerTests {
                 )
             }
             let suspects: Set = below(8) == 0 ? [node] : []
-            scheduler.sync(at: bench.state, suspects: suspects, now: now)
+            scheduler.sync(to: bench.state, suspects: suspects, now: now)
             let plan = scheduler.plan()
             try #require(
                 starts(plan) == starts(Placement.plan(bench.state, suspects: suspects, now: now)),

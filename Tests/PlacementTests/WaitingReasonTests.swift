@@ -110,7 +110,7 @@ struct WaitingReasonTests {
         var cloud = Cloud(vcpus: 4)
         var scheduler = Scheduler()
         let array = cloud.submit { ($0.array, $0.resources.memory) = (.init(indices: .init(count: 3)), .gibibytes(16)) }
-        scheduler.sync(at: cloud.state, now: cloud.time)
+        scheduler.sync(to: cloud.state, now: cloud.time)
         #expect(scheduler.reasons(for: [array]).map { $0?.reason.code } == [.nodesTooSmall])
     }
 
@@ -138,7 +138,7 @@ struct WaitingReasonTests {
                 JobSpecification(name: "new", kind: .batch, image: .rootFolder(path: "/r")), Scheduler()
             )
             change(&job)
-            scheduler.sync(at: bench.state, now: Bench.at(1))
+            scheduler.sync(to: bench.state, now: Bench.at(1))
             let dryRun = scheduler.dryRun(of: job, by: Bench.user, limit: 0)
             #expect(dryRun.laterNode == nil)
             return dryRun.reason?.refusal

@@ -128,7 +128,7 @@ struct ServiceWorld {
             for job in instances { work(on: job) }
             for node in state.nodes.map(\.node) where !silent.contains(node) { report(from: node) }
             lead(location)
-            scheduler.sync(at: state, suspects: silent, now: now)
+            scheduler.sync(to: state, suspects: silent, now: now)
             for command in scheduler.plan() { must(command, location: location) }
         }
     }

@@ -81,11 +81,11 @@ private struct QueuePass: ParsableCommand {
         }
         let whole = (1...9).map { number in
             time {
-                cluster.scheduler.sync(at: cluster.state, suspects: [NodeID(rawValue: "n\(number)")], now: cluster.now)
+                cluster.scheduler.sync(to: cluster.state, suspects: [NodeID(rawValue: "n\(number)")], now: cluster.now)
                 commands = cluster.scheduler.plan()
             }
         }
-        cluster.scheduler.sync(at: cluster.state, now: cluster.now)
+        cluster.scheduler.sync(to: cluster.state, now: cluster.now)
         let first = (1...3).map { _ in time { commands = Placement.plan(cluster.state, now: cluster.now) } }
         let forecasts = (1...3).map { _ in time { _ = Forecast(cluster.scheduler.makeSimulator()) } }
         let rows = [

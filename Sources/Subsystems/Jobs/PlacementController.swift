@@ -28,7 +28,7 @@ struct PlacementController: LeaderController {
         let memory = memory ?? Memory()
         self.memory = memory
         return memory.scheduler.withLock {
-            $0.sync(at: view.state, suspects: view.doubted, now: view.now)
+            $0.sync(to: view.state, suspects: view.doubted, now: view.now)
             return $0.plan()
         }.map { .propose($0) }
     }

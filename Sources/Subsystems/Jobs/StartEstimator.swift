@@ -159,7 +159,7 @@ package actor StartEstimator: Service {
 
     private func syncScheduler() async {
         let state = await replica.state
-        scheduler.sync(at: state, suspects: suspects, now: now())
+        scheduler.sync(to: state, suspects: suspects, now: now())
     }
 
     private func refresh(after age: Duration) async {

@@ -59,7 +59,7 @@ extension RandomCluster {
         case .functions: return state.jobs(in: .functions).flatMap(calls)
         case .placement:
             guard state.jobCount(in: .queued) > 0 else { return [] }
-            leader.scheduler.sync(at: state, suspects: silent, now: now)
+            leader.scheduler.sync(to: state, suspects: silent, now: now)
             return leader.scheduler.plan()
         case .gangStarts: return state.expiredStarts(at: now)
         case .reservations: return ReservationPlan.commands(state, suspects: silent, now: now)

@@ -113,7 +113,7 @@ extension RandomCluster {
     private func forecast(_ submission: Submission) -> Submission {
         let job = submission.specification
         var scheduler = Scheduler()
-        scheduler.sync(at: state, suspects: silent, now: now)
+        scheduler.sync(to: state, suspects: silent, now: now)
         // What `job list` asks of the same scheduler; it must not trap.
         _ = scheduler.reasons(for: state.waitingJobs.map(\.id))
         let prospect = scheduler.dryRun(of: job, by: submission.submitter, limit: 8)

@@ -11,7 +11,7 @@ extension Scheduler {
     mutating func demand(on inventory: MachineInventory, hypothetical: ClusterState, suspects: Set<NodeID>) -> Demand {
         let machines = inventory.records.map(\.name)
         let absent = machines.indices.filter(inventory.isHypothetical).map { machines[$0] }
-        sync(at: hypothetical, suspects: suspects.subtracting(absent), now: inventory.now)
+        sync(to: hypothetical, suspects: suspects.subtracting(absent), now: inventory.now)
         // Make the entries before copying the queue, because that may add accounts and pools to it.
         let backlogs = backlogs()
         let end = now + .seconds(saturating: inventory.fleet.lookahead)

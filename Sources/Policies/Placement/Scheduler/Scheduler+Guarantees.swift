@@ -70,7 +70,7 @@ extension Scheduler {
         guard let weight = waiting.map(\.specification.weight).min() else { return nil }
         var before = self
         var after = self
-        after.sync(at: new, suspects: nodeCache.suspects, now: now)
+        after.sync(to: new, suspects: nodeCache.suspects, now: now)
         for record in changed where queue.isRunning(record.id) {
             guard let old = state.job(record.id) else { continue }
             if isPreemptible(record, for: weight) {

@@ -11,7 +11,7 @@ extension Placement {
         limit: Int = 512
     ) -> [Command] {
         var scheduler = Scheduler()
-        scheduler.sync(at: state, suspects: suspects, now: now)
+        scheduler.sync(to: state, suspects: suspects, now: now)
         return scheduler.plan(limit: limit)
     }
 }

@@ -5,7 +5,7 @@ import Queueing
 
 /// Decides which jobs start on which nodes.
 ///
-/// ``sync(at:suspects:now:)`` updates a `SchedulingQueue` from the difference between two replicated states.
+/// ``sync(to:suspects:now:)`` updates a `SchedulingQueue` from the difference between two replicated states.
 /// ``plan(limit:)`` then runs a pass, in which the queue offers jobs in order and ``Placement`` chooses among the
 /// offered nodes.
 ///
@@ -61,7 +61,7 @@ package struct Scheduler: Sendable {
     ///
     /// `new` may be any state, but should include the proposals of the last plan. `suspects` are the nodes that gossip
     /// suspects or that the leader does not hear from.
-    package mutating func sync(at new: ClusterState, suspects: Set<NodeID> = [], now moment: Timestamp) {
+    package mutating func sync(to new: ClusterState, suspects: Set<NodeID> = [], now moment: Timestamp) {
         // Pool keys depend on the set of node owners.
         let hasNewOwners = new.nodes != nodeCache.records && NodeCache.owners(among: new.nodes) != nodeCache.owners
         // Waiting fractional GPU requests are measured against the largest GPU.

@@ -231,7 +231,7 @@ package struct LeaderReplay {
     /// Carries out the scheduler's plans until it has none.
     private mutating func startJobs() throws(Refusal) {
         while true {
-            scheduler.sync(at: state, now: now)
+            scheduler.sync(to: state, now: now)
             let commands = scheduler.plan()
             guard !commands.isEmpty else { return }
             for command in commands {

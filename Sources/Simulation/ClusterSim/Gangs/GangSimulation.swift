@@ -118,7 +118,7 @@ package struct GangSimulation {
             }
         }
         for command in state.expiredStarts(at: now) { apply(command) }
-        scheduler.sync(at: state, now: now)
+        scheduler.sync(to: state, now: now)
         for command in scheduler.plan() { apply(command) }
         reconcileNodes()
     }
@@ -187,7 +187,7 @@ package struct GangSimulation {
         var submission = Submission(id: id, specification: job, submitter: user, time: now)
         lengths[id] = length
         guard job.objective != nil else { return apply(.job(.submit(submission))) }
-        scheduler.sync(at: state, now: now)
+        scheduler.sync(to: state, now: now)
         let prospect = scheduler.dryRun(of: job, by: user, limit: Scheduler.submissionLimit)
         let present = (prospect.start?.node ?? prospect.laterNode).map(state.jobsLeft) ?? []
         let answer = QoSController().admit(

@@ -57,7 +57,7 @@ package struct QueueSimulation: Sendable {
 
     /// What the leader computes for one pass.
     package mutating func plan() -> [Command] {
-        scheduler.sync(at: state, now: now)
+        scheduler.sync(to: state, now: now)
         return scheduler.plan()
     }
 
