@@ -68,7 +68,8 @@ struct CopyTransferTests {
         transfer.receive(.corrupt(reason: "another index", number: 1), now: Self.at(1))
         #expect(
             transfer.drainEffects() == [
-                .request(Self.a, offset: 0, number: 1), .cancelRequest, .reportCorrupt(Self.a, reason: "another index"), .discard,
+                .request(Self.a, offset: 0, number: 1), .cancelRequest, .reportCorrupt(Self.a, reason: "another index"),
+                .discard,
                 .request(Self.b, offset: 0, number: 2),
             ]
         )

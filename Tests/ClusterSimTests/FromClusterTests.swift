@@ -90,7 +90,9 @@ struct FromClusterTests {
         }
         #expect(found == ["own 2-2 2000 0 0.0", "own-2 1-1 4000 1 0.0", "large 0-2 8000 0 70.0"])
         let large = classes[2]
-        let values: [Double?] = [large.price, large.idle, large.wake, large.bootLimit, Double(large.capacity.memoryBytes)]
+        let values: [Double?] = [
+            large.price, large.idle, large.wake, large.bootLimit, Double(large.capacity.memoryBytes),
+        ]
         #expect(values == [0.7, 300, 70, nil, 0x1p34])
         #expect(large.budgets.map(\.amount) == [20, 300])
     }

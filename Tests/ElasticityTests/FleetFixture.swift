@@ -17,7 +17,12 @@ struct FleetFixture {
         maximum: Int = 4,
         _ change: (inout MachineClass) -> Void = { _ in }
     ) -> MachineClass {
-        var settings = MachineClass(name: name, capacity: ResourceVector(milliCPUs: 1000, jobs: 100), maximum: maximum, boot: 100)
+        var settings = MachineClass(
+            name: name,
+            capacity: ResourceVector(milliCPUs: 1000, jobs: 100),
+            maximum: maximum,
+            boot: 100
+        )
         change(&settings)
         return settings
     }

@@ -41,7 +41,9 @@ struct FleetTests {
         machines.submit()
         #expect(machines.reconcile() == "start a-2, start a-3")
         #expect(machines.reconcile(at: 10) == "")
-        var slots = FleetFixture(FleetFixture.machineClass("a") { ($0.capacity.milliCPUs, $0.spareMilliCPUs) = (4000, 3500) })
+        var slots = FleetFixture(
+            FleetFixture.machineClass("a") { ($0.capacity.milliCPUs, $0.spareMilliCPUs) = (4000, 3500) }
+        )
         slots.adopt("a-1")
         #expect(slots.reconcile(at: 500) == "")
         slots.fleet.hold(ResourceVector(milliCPUs: 1000), on: 0, now: 500)
@@ -81,7 +83,10 @@ struct FleetTests {
     }
 
     @Test func aRefusalPutsOnlyItsClassIntoBackoff() {
-        var fixture = FleetFixture(FleetFixture.machineClass("cheap") { $0.price = 1 }, FleetFixture.machineClass("dear") { $0.price = 2 })
+        var fixture = FleetFixture(
+            FleetFixture.machineClass("cheap") { $0.price = 1 },
+            FleetFixture.machineClass("dear") { $0.price = 2 }
+        )
         fixture.submit()
         #expect(fixture.reconcile() == "start cheap-1")
         fixture.receive(.refused, "cheap-1", at: 1)
@@ -104,7 +109,9 @@ struct FleetTests {
     }
 
     @Test func aBudgetWarnsThenDrainsAndIsRenewed() {
-        var fixture = FleetFixture(FleetFixture.machineClass("a") { ($0.price, $0.budgets) = (3600, [Budget(amount: 1000, period: 5000)]) })
+        var fixture = FleetFixture(
+            FleetFixture.machineClass("a") { ($0.price, $0.budgets) = (3600, [Budget(amount: 1000, period: 5000)]) }
+        )
         fixture.adopt("a-1", busyFor: 9000)
         #expect(fixture.reconcile() == "" && fixture.plan.deadline == 800)
         #expect(fixture.reconcile(at: 800) == "" && fixture.plan.deadline == 1000)
@@ -122,7 +129,9 @@ struct FleetTests {
     @Test func aMonthlyBudgetFollowsTheCalendar() {
         // February 2024, and December of that year.
         for (now, end) in [(1_709_000_000.0, 1_709_251_200.0), (1_735_000_000, 1_735_689_600)] {
-            var fixture = FleetFixture(FleetFixture.machineClass("a") { ($0.price, $0.budgets) = (1, [Budget(amount: 1e6, period: nil)]) })
+            var fixture = FleetFixture(
+                FleetFixture.machineClass("a") { ($0.price, $0.budgets) = (1, [Budget(amount: 1e6, period: nil)]) }
+            )
             fixture.adopt("a-1", busyFor: 2e9)
             #expect(fixture.reconcile(at: now) == "" && fixture.plan.deadline == end)
         }

@@ -57,7 +57,10 @@ struct ScaleUpTests {
         (Double.infinity, "start slow-1"), (1100, "start slow-1"), (1099, "start quick-1"), (500, "start slow-1"),
     ])
     func aCostlierMachineStartsOnlyToMeetADeadline(deadline: Double, orders: String) {
-        var fixture = FleetFixture(FleetFixture.machineClass("quick") { ($0.boot, $0.price) = (10, 2) }, FleetFixture.machineClass("slow") { $0.price = 1 })
+        var fixture = FleetFixture(
+            FleetFixture.machineClass("quick") { ($0.boot, $0.price) = (10, 2) },
+            FleetFixture.machineClass("slow") { $0.price = 1 }
+        )
         fixture.submit(deadline: deadline)
         #expect(fixture.reconcile() == orders)
         #expect(fixture.reconcile(at: 5) == "")

@@ -89,7 +89,9 @@ struct Cloud {
         job.scheduling.timeLimit = due == nil ? .seconds(runs) : nil
         job.objective = due.map { .cpuTime(amount: .seconds($0.work), frame: .seconds($0.frame)) }
         change(&job)
-        let awaited = other.flatMap(state.job).map { DependencyStatus(job: $0.id, name: $0.specification.name, on: .success) }
+        let awaited = other.flatMap(state.job).map {
+            DependencyStatus(job: $0.id, name: $0.specification.name, on: .success)
+        }
         job.after = awaited.map { [.init(job: $0.name, on: $0.on)] }
         var submission = Submission(id: Bench.id(drawn), specification: job, submitter: Bench.user, time: time)
         submission.admission = Placement.admission(

@@ -21,7 +21,9 @@ struct PilotTests {
 
     @Test(arguments: [(500.0, true), (590, false), (nil, false)])
     mutating func aJobThatCannotBeCheckpointedStartsAPilotOnlyIfItFits(seconds: Double?, fits: Bool) {
-        let job = cloud.submit { ($0.scheduling.timeLimit, $0.checkpoint.recovery) = (seconds.map { .seconds($0) }, .fail) }
+        let job = cloud.submit {
+            ($0.scheduling.timeLimit, $0.checkpoint.recovery) = (seconds.map { .seconds($0) }, .fail)
+        }
         cloud.run(100, fits ? "a-1 on" : "")
         #expect((cloud.state.job(job)?.state == .running) == fits)
         #expect(cloud.state.job(job)?.message.contains("may end before the job") == !fits)

@@ -159,7 +159,11 @@ extension ScalingPlanTests {
         let judged = try #require(cloud.state.job(array))
         check(judged.admission?.reason, has: maximum == 2 ? "On time with two more `a`" : " guarantee")
         #expect(judged.hasAdmittedDeadline == (maximum == 2) && !judged.awaitsAdmission)
-        #expect(cloud.state.jobs(in: .children(of: array)).allSatisfy { $0.hasAdmittedDeadline == judged.hasAdmittedDeadline })
+        #expect(
+            cloud.state.jobs(in: .children(of: array)).allSatisfy {
+                $0.hasAdmittedDeadline == judged.hasAdmittedDeadline
+            }
+        )
         cloud.run(380)
         #expect((cloud.state.job(array)?.state == .completed) == (maximum == 2))
     }

@@ -384,7 +384,9 @@ struct ScalingPlanTests {
 
     // MARK: Random faults
 
-    @Test(arguments: 1...12 as ClosedRange<UInt64>) mutating func randomFailuresLeaveNoJobOrMachineBehind(seed: UInt64) throws {
+    @Test(arguments: 1...12 as ClosedRange<UInt64>) mutating func randomFailuresLeaveNoJobOrMachineBehind(
+        seed: UInt64
+    ) throws {
         var random = SeededGenerator(seed: seed)
         func below(_ bound: UInt64) -> Int { Int(random.next() % bound) }
         cloud.set { ($0.bootLimit, $0.pause, $0.idle) = (.seconds(60), .seconds(2), .seconds(below(2) * 30)) }

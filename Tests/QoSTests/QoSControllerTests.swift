@@ -80,17 +80,17 @@ struct QoSControllerTests {
     }
 
     @Test("Shares of the published rule leave an admitted deadline what it needs", arguments: [false, true])
-    func paperBesideAPromise(hasNoPromise: Bool) {
+    func paperBesideADeadline(isUnadmitted: Bool) {
         var controller = QoSController()
         var due = job("due", cpuTime(150, within: 100))
-        due.isUnadmitted = hasNoPromise
+        due.isUnadmitted = isUnadmitted
         let others = (1...4).map {
             var paper = job("paper-\($0)", cpuTime(1, within: 1000))
             paper.policy = .paper
             return paper
         }
         let allocations = controller.decide(jobs: [due] + others, capacity: 2, now: start).map(\.allocation.rawValue)
-        #expect(hasNoPromise ? allocations[1] == 1 : allocations[0] >= 1.5 && allocations.reduce(0, +) < 2.01)
+        #expect(isUnadmitted ? allocations[1] == 1 : allocations[0] >= 1.5 && allocations.reduce(0, +) < 2.01)
     }
 
     @Test("Spare CPU goes to the earliest deadline")

@@ -67,11 +67,15 @@ struct ForecastTests {
         func below(_ bound: Int) -> Int { Int(random.next() % UInt64(bound)) }
         for number in 0..<14 {
             var entry = job(number, cpus: 1 + below(4), length: 10 + below(90)) { $0.priority = number }
-            if below(3) > 0 { (entry.hasAdmittedDeadline, entry.deadline) = (true, entry.duration + Double(below(300))) }
+            if below(3) > 0 {
+                (entry.hasAdmittedDeadline, entry.deadline) = (true, entry.duration + Double(below(300)))
+            }
             var with = queue
             with.add(entry)
             let forecast = Forecast(QueueSimulator(with, now: 0))
-            func isLate(_ job: QueueEntry) -> Bool { (forecast[job.id]?.start ?? .infinity) + job.duration > job.deadline }
+            func isLate(_ job: QueueEntry) -> Bool {
+                (forecast[job.id]?.start ?? .infinity) + job.duration > job.deadline
+            }
             guard !isLate(entry) else { continue }
             #expect(kept.filter(isLate).map(\.id) == [], "seed \(seed), after job \(number)")
             queue = with

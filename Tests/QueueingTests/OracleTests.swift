@@ -76,7 +76,9 @@ private struct Oracle {
                 open = open.map { ($0.job, order($0.job)) }
                 continue
             }
-            guard !places(1e12).isEmpty, job.hasAdmittedDeadline || job.holdsCPU && subqueues.insert(Subqueue.Key(job)).inserted else {
+            guard !places(1e12).isEmpty,
+                job.hasAdmittedDeadline || job.holdsCPU && subqueues.insert(Subqueue.Key(job)).inserted
+            else {
                 continue
             }
             let onNode = job.hasAdmittedDeadline || fits(job, on: nil, at: now)
@@ -103,17 +105,33 @@ struct OracleTests {
         var oracle = Oracle()
         func below(_ bound: Int) -> Int { Int(random.next() % UInt64(bound)) }
         func resources(_ bound: Int, gpus: Bool, jobs: Int64) -> ResourceVector {
-            ResourceVector(milliCPUs: Int64(1 + below(bound)), memoryBytes: Int64(below(bound)), gpus: gpus ? 1 : 0, jobs: jobs)
+            ResourceVector(
+                milliCPUs: Int64(1 + below(bound)),
+                memoryBytes: Int64(below(bound)),
+                gpus: gpus ? 1 : 0,
+                jobs: jobs
+            )
         }
         for node in 0..<4 {
             let all = resources(8, gpus: node < 2, jobs: 4) + ResourceVector(milliCPUs: 3, memoryBytes: 4)
             let from = Double(below(150))
-            let booking = Booking(node == 0 ? all : ResourceVector(memoryBytes: 3), from: from, until: from + 15, isDistant: below(2) == 0)
+            let booking = Booking(
+                node == 0 ? all : ResourceVector(memoryBytes: 3),
+                from: from,
+                until: from + 15,
+                isDistant: below(2) == 0
+            )
             queue.setNode(node, capacity: all, reserved: [booking])
             queue.capacity += all
             oracle.nodes.append(all)
             oracle.holds.append(
-                .init(node: node, need: booking.resources, from: from, until: booking.until, isDistant: booking.isDistant)
+                .init(
+                    node: node,
+                    need: booking.resources,
+                    from: from,
+                    until: booking.until,
+                    isDistant: booking.isDistant
+                )
             )
         }
         for quota in [.unlimited, .unlimited, ResourceVector(milliCPUs: 7, memoryBytes: 9, gpus: 1, jobs: 3)] {

@@ -214,7 +214,12 @@ struct RolloutTests {
         switch cause {
         case "cancel": world.must(.job(.requestCancel(job: job.id, grace: nil, by: user, time: world.now)))
         case "drain": world.must(.node(.drain(node: node, restartsJobs: true, by: user, time: world.now)))
-        default: world.must(.migration(.preemptForReservation(job: job.id, checkpoints: false, reason: "Reserved.", time: world.now)))
+        default:
+            world.must(
+                .migration(
+                    .preemptForReservation(job: job.id, checkpoints: false, reason: "Reserved.", time: world.now)
+                )
+            )
         }
         world.run(10)
         #expect(world.state.job(job.id)?.state == .running && world.serving.count == 1)

@@ -259,7 +259,9 @@ package struct CopyTransfer: Sendable {
     private mutating func request(now: ContinuousClock.Instant) {
         guard let source = candidate() else {
             let areAllCorrupt = !sources.isEmpty && isExcluded.allSatisfy { $0 }
-            return finish(.failed(areAllCorrupt ? .damaged(reason: damage ?? lastError) : .unreachable(reason: lastError)))
+            return finish(
+                .failed(areAllCorrupt ? .damaged(reason: damage ?? lastError) : .unreachable(reason: lastError))
+            )
         }
         number += 1
         state = .requesting(source: source)

@@ -275,9 +275,9 @@ extension ImageIndex {
                 throw .invalid(place: place(), problem: "unknown encoding \(encodingByte)")
             }
             let source: UInt16 = try reader.integer()
-let offset: UInt64 = try reader.integer()
+            let offset: UInt64 = try reader.integer()
             let length: UInt32 = try reader.integer()
-let pageCount: UInt8 = try reader.integer()
+            let pageCount: UInt8 = try reader.integer()
             let extent = StoredExtent(
                 source: source,
                 offset: offset,

@@ -22,8 +22,8 @@ package struct OpenFiles: Sendable {
     private enum Number {
         static let regular: UInt64 = 3
         static let flags: UInt64 = 2
-static let name: UInt64 = 6
-static let size: UInt64 = 8
+        static let name: UInt64 = 6
+        static let size: UInt64 = 8
         static let socket: UInt64 = 4
         static let transport: UInt64 = 5
         static let state: UInt64 = 6
@@ -147,7 +147,9 @@ static let size: UInt64 = 8
                     port: UInt16(clamping: values(numbers.port).last ?? 0)
                 )
             }
-            guard values(Number.transport) == [Linux.tcpProtocol], let state = values(Number.state).last else { return nil }
+            guard values(Number.transport) == [Linux.tcpProtocol], let state = values(Number.state).last else {
+                return nil
+            }
             return TCPSocket(local: endpoint(Number.local), remote: endpoint(Number.remote), state: state)
         }
     }

@@ -102,13 +102,16 @@ package struct PageMap: Sendable, Equatable {
         }
         var map = PageMap(pagesFile: "pages-\(pages).img", runs: [])
         var offset: UInt64 = 0
-var end: UInt64 = 0
-var sum: UInt64 = 0
+        var end: UInt64 = 0
+        var sum: UInt64 = 0
         while let entry = try image.next() {
             // Older formats are read as in CRIU's init_compat_pagemap_entry.
-            var flags = PageFlags(rawValue: UInt32(truncatingIfNeeded: entry[Field.flags] ?? UInt64(PageFlags.present.rawValue)))
+            var flags = PageFlags(
+                rawValue: UInt32(truncatingIfNeeded: entry[Field.flags] ?? UInt64(PageFlags.present.rawValue))
+            )
             if entry[Field.inParent] == 1 { flags.insert(.parent) }
-            guard let address = entry[Field.address], let count = entry[Field.pageCount] ?? entry[Field.legacyPageCount] else {
+            guard let address = entry[Field.address], let count = entry[Field.pageCount] ?? entry[Field.legacyPageCount]
+            else {
                 throw image.error("no address, or no number of pages")
             }
             guard !flags.contains(.parent) else { throw image.error("pages that are in an earlier dump") }

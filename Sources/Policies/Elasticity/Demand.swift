@@ -34,7 +34,9 @@ package struct Demand: Sendable {
         self.upcoming = upcoming
     }
 
-    func queueNode(of machine: Int, classIndex: Int) -> QueueNode { queueNodes?[machine] ?? QueueNode(node: machine, group: classIndex) }
+    func queueNode(of machine: Int, classIndex: Int) -> QueueNode {
+        queueNodes?[machine] ?? QueueNode(node: machine, group: classIndex)
+    }
 
     /// Whether any waiting or expected job could run on a group of machines.
     func hasJobs(_ group: Int) -> Bool {

@@ -32,12 +32,17 @@ extension Fleet {
             plan.orders.append(start(arrival.machine, because: reason, now: now))
         }
         for classIndex in classes.indices where !classes[classIndex].isFrozen {
-            for number in machines(of: classIndex) where classes[classIndex].hasPilots && machines[number].power == .booting {
-                if demand.hasJobs(demand.queueNode(of: number, classIndex: classIndex).group) { markNeeded(number, now: now) }
+            for number in machines(of: classIndex)
+            where classes[classIndex].hasPilots && machines[number].power == .booting {
+                if demand.hasJobs(demand.queueNode(of: number, classIndex: classIndex).group) {
+                    markNeeded(number, now: now)
+                }
             }
             let allowance = allowances[classIndex] - chosen.count { $0.classIndex == classIndex }
             if !isFixed(classIndex) { adjustSize(classIndex, allowance: allowance, forecast, &plan, now: now) }
-            if isBackingOff(classIndex, now: now) { plan.deadline = min(plan.deadline, records[classIndex].backoffUntil) }
+            if isBackingOff(classIndex, now: now) {
+                plan.deadline = min(plan.deadline, records[classIndex].backoffUntil)
+            }
             planBudget(of: classIndex, &plan, now: now)
         }
         if demand.queue.waitingCount > 0 || !plan.orders.isEmpty {
@@ -52,7 +57,9 @@ extension Fleet {
     }
 
     /// How many seconds ahead an expected job can affect the current pass.
-    package var lookahead: Double { 2 * (records.map { max($0.boot, $0.wake) }.max() ?? 0) + Self.recheckInterval + passInterval }
+    package var lookahead: Double {
+        2 * (records.map { max($0.boot, $0.wake) }.max() ?? 0) + Self.recheckInterval + passInterval
+    }
 
     /// Whether every class is at a fixed size and has no budget, so that a pass has nothing to decide.
     package var isFixed: Bool { classes.indices.allSatisfy { isFixed($0) && records[$0].spendings.isEmpty } }
@@ -60,7 +67,8 @@ extension Fleet {
     /// Whether all machines of a class are on and its minimum requires them all.
     private func isFixed(_ classIndex: Int) -> Bool {
         let count = machines(of: classIndex).count
-        return records[classIndex].onCount == count && classes[classIndex].minimum >= count && records[classIndex].scaleUpDisabledCount == 0
+        return records[classIndex].onCount == count && classes[classIndex].minimum >= count
+            && records[classIndex].scaleUpDisabledCount == 0
     }
 
     // MARK: Scaling up for jobs
@@ -74,7 +82,8 @@ extension Fleet {
         var booting = [ScaleUpPlanner.Arrival]()
         var horizon = -Double.infinity
         let isWanted = demand.pools.indices.map(demand.hasJobs)
-        for classIndex in classes.indices where (demand.queueNodes != nil || isWanted[classIndex]) && !isFixed(classIndex) {
+        for classIndex in classes.indices
+        where (demand.queueNodes != nil || isWanted[classIndex]) && !isFixed(classIndex) {
             let first = sources.count
             for number in machines(of: classIndex) {
                 let machine = machines[number]
@@ -82,11 +91,17 @@ extension Fleet {
                 guard isWanted[queueNode.group] else { continue }
                 if machine.power == .booting {
                     let due = max(readyTime(of: number, now: now), now + passInterval)
-                    booting.append(.init(machine: queueNode.node, classIndex: classIndex, group: queueNode.group, time: due))
+                    booting.append(
+                        .init(machine: queueNode.node, classIndex: classIndex, group: queueNode.group, time: due)
+                    )
                 } else if !machine.power.isPaid, !machine.isScaleUpDisabled, allowances[classIndex] > 0 {
                     let ready = readyTime(of: number, now: now)
                     let index = sources[first...].firstIndex { $0.group == queueNode.group && $0.ready == ready }
-                    if index == nil { sources.append(.init(classIndex: classIndex, group: queueNode.group, machines: [], ready: ready)) }
+                    if index == nil {
+                        sources.append(
+                            .init(classIndex: classIndex, group: queueNode.group, machines: [], ready: ready)
+                        )
+                    }
                     sources[index ?? sources.count - 1].machines.append(queueNode.node)
                 } else if idleEnd(of: number) <= now {
                     horizon = max(horizon, now + restartTime(of: classIndex))
@@ -109,7 +124,9 @@ extension Fleet {
         for (machine, queueNode) in zip(machines, demand.queueNodes ?? []) where machine.power != .on {
             simulator.queue.close(queueNode.node)
         }
-        for backlog in demand.backlogs { simulator.expect(backlog.count, like: backlog.entry, allowed: backlog.allowed) }
+        for backlog in demand.backlogs {
+            simulator.expect(backlog.count, like: backlog.entry, allowed: backlog.allowed)
+        }
         // Expected jobs arrive one pass interval early, so that their machines are started in time.
         for (entry, time) in demand.upcoming { simulator.expect(entry, at: max(now, time - passInterval)) }
         return simulator
@@ -144,14 +161,17 @@ extension Fleet {
     }
 
     /// Seconds after which a machine that is stopped now could take a job again.
-    private func restartTime(of classIndex: Int) -> Double { startupTime(of: classIndex, isSuspended: classes[classIndex].wake != nil) }
+    private func restartTime(of classIndex: Int) -> Double {
+        startupTime(of: classIndex, isSuspended: classes[classIndex].wake != nil)
+    }
 
     /// When a machine's idle timeout expires, or infinity unless it is on, idle and may be scaled down.
     ///
     /// The default timeout equals the restart time, which costs at most twice the optimum (the ski rental rule of
     /// Karlin, Manasse, Rudolph and Sleator).
     package func idleEnd(of number: Int) -> Double {
-        guard machines[number].jobCount == 0, !machines[number].isScaleDownDisabled, case .on = machines[number].power else {
+        guard machines[number].jobCount == 0, !machines[number].isScaleDownDisabled, case .on = machines[number].power
+        else {
             return .infinity
         }
         return machines[number].lastUsed + idleTime(of: machines[number].classIndex)
@@ -175,7 +195,9 @@ extension Fleet {
     ) {
         let numbers = machines(of: classIndex)
         // Machines that an administrator stopped are not replaced.
-        let minimum = classes[classIndex].minimum - numbers.prefix(classes[classIndex].maximum).count { machines[$0].isScaleUpDisabled }
+        let minimum =
+            classes[classIndex].minimum
+            - numbers.prefix(classes[classIndex].maximum).count { machines[$0].isScaleUpDisabled }
         var count = numbers.count { machines[$0].power == .on || machines[$0].power == .booting }
         let wanted = max(minimum, sizeWithSpare(of: classIndex, forecast))
         if count < wanted, !isBackingOff(classIndex, now: now), classes[classIndex].isAvailable {
@@ -223,7 +245,10 @@ extension Fleet {
             if machines[number].jobCount > 0 || !starts.isEmpty { busy += 1 }
             milliCPUs += min(settings.capacity.milliCPUs, starts.reduce(0) { $0 + $1.entry.size.milliCPUs })
         }
-        return max(busy + settings.spare, Int((milliCPUs + settings.capacity.milliCPUs - 1) / settings.capacity.milliCPUs))
+        return max(
+            busy + settings.spare,
+            Int((milliCPUs + settings.capacity.milliCPUs - 1) / settings.capacity.milliCPUs)
+        )
     }
 
     // MARK: Budgets
@@ -255,7 +280,9 @@ extension Fleet {
     }
 
     /// Whether a class has fewer paid machines than its maximum.
-    package func isBelowMaximum(_ classIndex: Int) -> Bool { records[classIndex].paidCount < classes[classIndex].maximum }
+    package func isBelowMaximum(_ classIndex: Int) -> Bool {
+        records[classIndex].paidCount < classes[classIndex].maximum
+    }
 
     /// Whether any budget of a class is exhausted.
     package func isSpent(_ classIndex: Int) -> Bool { records[classIndex].spendings.contains { $0.left <= 0 } }
@@ -273,7 +300,8 @@ extension Fleet {
             return allowance
         }
         var kept = 0
-        for number in machines(of: classIndex) where machines[number].power == .on || machines[number].power == .draining {
+        for number in machines(of: classIndex)
+        where machines[number].power == .on || machines[number].power == .draining {
             guard !machines[number].isScaleDownDisabled, !machines[number].isScaleUpDisabled else { continue }
             kept += 1
             if left > 0 || kept <= settings.minimum {

@@ -15,9 +15,13 @@ package struct Fleet: Sendable {
     package init(_ classes: [MachineClass], now: Double) {
         self.classes = classes
         var ranges = classes.map { _ in 0..<0 }
-        func price(_ classIndex: Int) -> Double { classes[classIndex].price / Double(classes[classIndex].capacity.milliCPUs) }
+        func price(_ classIndex: Int) -> Double {
+            classes[classIndex].price / Double(classes[classIndex].capacity.milliCPUs)
+        }
         for classIndex in classes.indices.sorted(by: { (price($0), $0) < (price($1), $1) }) {
-            let names = classes[classIndex].names ?? (0..<classes[classIndex].maximum).map { "\(classes[classIndex].name)-\($0 + 1)" }
+            let names =
+                classes[classIndex].names
+                ?? (0..<classes[classIndex].maximum).map { "\(classes[classIndex].name)-\($0 + 1)" }
             ranges[classIndex] = machines.count..<machines.count + names.count
             machines += names.map {
                 Machine(name: $0, classIndex: classIndex, power: classes[classIndex].wake == nil ? .off : .suspended)

@@ -57,7 +57,9 @@ package struct MachineClass: Sendable, Equatable {
     package var effectiveBootLimit: Double { bootLimit ?? max(600, 3 * boot) }
 
     /// Whether a job's memory and GPUs fit on one machine; a job can run on fewer vCPUs than it requests.
-    package func fits(_ size: ResourceVector) -> Bool { ResourceVector(memoryBytes: size.memoryBytes, gpus: size.gpus).fits(capacity) }
+    package func fits(_ size: ResourceVector) -> Bool {
+        ResourceVector(memoryBytes: size.memoryBytes, gpus: size.gpus).fits(capacity)
+    }
 }
 
 /// A spending limit per period.

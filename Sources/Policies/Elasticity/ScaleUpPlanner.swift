@@ -55,7 +55,9 @@ struct ScaleUpPlanner {
         var forecast = simulate(booting, sources)
         // A source wins one round for its full machines and one for the rest. Leftover demand waits for the next pass.
         for _ in 0..<4 * sources.count {
-            let costs = sources.indices.map { costsPerVCPU(of: sources[$0], forecast.snapshots[$0], forecast, allowances) }
+            let costs = sources.indices.map {
+                costsPerVCPU(of: sources[$0], forecast.snapshots[$0], forecast, allowances)
+            }
             func rank(_ source: Int) -> (Double, Double) { (costs[source][0], sources[source].ready) }
             let ranking = sources.indices.filter { !costs[$0].isEmpty }.sorted { rank($0) < rank($1) }
             guard let best = ranking.first else { break }
@@ -90,7 +92,9 @@ struct ScaleUpPlanner {
         var allowances = allowances
         for source in sources {
             let machines = source.machines.prefix(allowances[source.classIndex])
-            all += machines.map { Arrival(machine: $0, classIndex: source.classIndex, group: source.group, time: source.ready) }
+            all += machines.map {
+                Arrival(machine: $0, classIndex: source.classIndex, group: source.group, time: source.ready)
+            }
             allowances[source.classIndex] -= machines.count
         }
         let served = simulate(others + all, []).served
@@ -101,7 +105,12 @@ struct ScaleUpPlanner {
     }
 
     /// The price per used vCPU of each machine of a source that would get jobs, in ascending order.
-    private func costsPerVCPU(of source: Source, _ moment: QueueSimulator?, _ forecast: Forecast, _ allowances: [Int]) -> [Double] {
+    private func costsPerVCPU(
+        of source: Source,
+        _ moment: QueueSimulator?,
+        _ forecast: Forecast,
+        _ allowances: [Int]
+    ) -> [Double] {
         guard var trial = moment, allowances[source.classIndex] > 0 else { return [] }
         // Leave out jobs that already have a machine coming, unless only this earlier source meets their deadline.
         for start in forecast.served.values.joined() where start.time > source.ready {
@@ -114,8 +123,10 @@ struct ScaleUpPlanner {
         var used: [Int: Int64] = [:]
         for start in trial.step() ?? [] { used[start.node, default: 0] += start.entry.size.milliCPUs }
         let settings = classes[source.classIndex]
-        return machines.compactMap { used[$0] }.map { settings.price / Double(max(1, min($0, settings.capacity.milliCPUs))) }
-            .sorted()
+        return machines.compactMap { used[$0] }.map {
+            settings.price / Double(max(1, min($0, settings.capacity.milliCPUs)))
+        }
+        .sorted()
     }
 
     /// Simulates the queue up to the horizon, opening each machine at its arrival time.

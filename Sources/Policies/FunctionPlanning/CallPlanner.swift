@@ -47,7 +47,8 @@ package struct CallPlanner: Sendable {
         let handled = state.handledObjects(of: function.id)
         backlog = backlog.drop { handled.contains($0.key) }
         deadline = nil
-        guard let settings = function.specification.function, let status = function.function, function.mayQueueChildren else {
+        guard let settings = function.specification.function, let status = function.function, function.mayQueueChildren
+        else {
             return []
         }
         let live = state.jobs(in: .children(of: function.id)).filter { $0.caller == nil }

@@ -93,7 +93,9 @@ package struct MigrationPlan: Sendable {
         guard requested.isEmpty || nodes.contains(where: { $0.record.site.rawValue == requested }) else {
             let known = nodes.flatMap { [$0.record.node.rawValue, $0.record.site.rawValue] }
             let closest = closestText(to: requested, among: known).map { " Did you mean '\($0)'?" } ?? ""
-            return Choice(reason: "There is no node and no site '\(requested)'.\(closest) `godwit node list` shows them.")
+            return Choice(
+                reason: "There is no node and no site '\(requested)'.\(closest) `godwit node list` shows them."
+            )
         }
         let candidates = requested.isEmpty ? views : views.filter { $0.record.site.rawValue == requested }
         // Nodes that recently declined the job are tried last.
@@ -105,7 +107,8 @@ package struct MigrationPlan: Sendable {
         let others = candidates.compactMap { view in
             UnschedulableReason.first(to: candidate, on: view).map { "\(view.record.node) \($0.text)" }
         }
-        let place = requested.isEmpty ? "other node" + (site.map { " of site \($0)" } ?? "") : "node of site \(requested)"
+        let place =
+            requested.isEmpty ? "other node" + (site.map { " of site \($0)" } ?? "") : "node of site \(requested)"
         return Choice(
             reason:
                 "No \(place) can take it\(others.isEmpty ? ": there is none" : ": " + others.joined(separator: "; "))."

@@ -146,7 +146,10 @@ package struct NodeView: Sendable {
     func breaksGuarantees(since before: NodeView) -> Bool {
         if isGuaranteed.vcpus, pinned > max(before.pinned, capacity.vcpus) + 1e-9 { return true }
         if isGuaranteed.memory, capacity.memory > max(before.capacity.memory, capacity.memoryLimit) { return true }
-        return excess(of: admittedDemands, beside: pinned) > before.excess(of: before.admittedDemands, beside: before.pinned) + 1e-6
+        return excess(of: admittedDemands, beside: pinned) > before.excess(
+            of: before.admittedDemands,
+            beside: before.pinned
+        ) + 1e-6
     }
 
     /// The CPU seconds of `work` that cannot be done in time beside `pinned` vCPUs.

@@ -77,7 +77,9 @@ extension Placement {
         let sites = job.spread == .sites ? counts(like: job, among: nodes) : [:]
         let isLate = job.deadline != nil && job.pinned == nil && job.demand == nil
         let candidates = allowed ?? Array(nodes.indices)
-        let packs = (job.spread != .sites || job.role.spreadsOverMachines) && candidates.contains { nodes[$0].capacity.machineRank != nil }
+        let packs =
+            (job.spread != .sites || job.role.spreadsOverMachines)
+            && candidates.contains { nodes[$0].capacity.machineRank != nil }
         let size = preferredSize(for: job, among: candidates.lazy.map { nodes[$0].capacity })
         for index in candidates where canTake(job, index, of: nodes) {
             feasible.append(index)
@@ -118,7 +120,8 @@ extension Placement {
     }
 
     /// The node size to prefer: the job's vCPU request, capped at the largest node; nil if no node is smaller.
-    private static func preferredSize(for job: PlacementCandidate, among nodes: some Sequence<NodeCapacity>) -> Double? {
+    private static func preferredSize(for job: PlacementCandidate, among nodes: some Sequence<NodeCapacity>) -> Double?
+    {
         var least = job.parallelism
         var most = 0.0
         for node in nodes where node.isSchedulable && node.takesJobs {

@@ -144,7 +144,8 @@ package struct PlacementCandidate: Sendable {
             && specification.constraints == JobSpecification.Constraints()
             && specification.scheduling.queue == nil && specification.resources.gpus == 0
             && specification.container.addedCapabilities == nil && specification.container.disk == nil
-            && specification.requiredCPUs == nil && !specification.execution.needsLoginNode && !specification.isExclusive
+            && specification.requiredCPUs == nil && !specification.execution.needsLoginNode
+            && !specification.isExclusive
             && specification.volumes.isEmpty
     }
 

@@ -47,7 +47,8 @@ package enum ReservationPlan {
                         job.instance?.retirement == nil
                     else { continue }
                     var others = views ?? NodeView.all(of: state, suspects: suspects, now: now)
-                    if let command = migrationOrEviction(of: job, why: why, isDue: left <= 0, &others, state, now: now) {
+                    if let command = migrationOrEviction(of: job, why: why, isDue: left <= 0, &others, state, now: now)
+                    {
                         commands.append(command)
                     } else if job.role.isReplacedByParent {
                         instances.insert(job.id)
@@ -92,7 +93,8 @@ package enum ReservationPlan {
             return .migration(.preemptForReservation(job: job.id, checkpoints: true, reason: reason, time: now))
         }
         guard isDue, job.role.isReplacedByParent || job.specification.checkpoint.recovery != .fail else { return nil }
-        let reason = "\(why) The job cannot be \(job.role.isReplacedByParent ? "migrated" : "checkpointed"), so it is stopped."
+        let reason =
+            "\(why) The job cannot be \(job.role.isReplacedByParent ? "migrated" : "checkpointed"), so it is stopped."
         return .migration(.preemptForReservation(job: job.id, checkpoints: false, reason: reason, time: now))
     }
 

@@ -105,7 +105,9 @@ package struct CutOff: Sendable {
     }
 
     /// A message that says when the partition began and what happens to the job.
-    package func sentence(for job: JobRecord) -> String { "Site \(site) is cut off since \(since). \(consequence(of: job))" }
+    package func sentence(for job: JobRecord) -> String {
+        "Site \(site) is cut off since \(since). \(consequence(of: job))"
+    }
 
     private func consequence(of job: JobRecord) -> String {
         let there =

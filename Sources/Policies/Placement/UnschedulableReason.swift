@@ -220,7 +220,8 @@ package enum UnschedulableReason: Sendable, Equatable {
     /// Whether a node takes only jobs that name it or its role, like a taint, and this job names neither.
     package static func isRefused(_ specification: JobSpecification, by record: NodeRecord) -> Bool {
         let constraints = specification.constraints
-        return !record.takesJobs && constraints.roles.isEmpty && constraints.nodes.isEmpty && specification.execution.usesClusterResources
+        return !record.takesJobs && constraints.roles.isEmpty && constraints.nodes.isEmpty
+            && specification.execution.usesClusterResources
     }
 
     /// The first constraint that a node violates, or nil.

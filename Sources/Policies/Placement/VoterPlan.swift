@@ -116,7 +116,8 @@ package struct VoterPlan: Sendable, Equatable {
         }
         let target = target(members, leader: leader)
         return removal(members, leader) ?? replacement(voters, leader) ?? promotion(members, target, leader)
-            ?? demotion(members, target, leader) ?? VoterAdvice(reason: reasonForNoChange(members, voters, target, leader))
+            ?? demotion(members, target, leader)
+            ?? VoterAdvice(reason: reasonForNoChange(members, voters, target, leader))
     }
 
     /// The member that should take over from a leader that may not vote, or nil if none can.

@@ -50,7 +50,14 @@ package enum FluidSchedule {
             let start = first > 0 ? max(0, demands[first - 1].deadline) : 0
             let length = end - start
             if length > 0 {
-                let floor = waterLevel(&breakpoints, levels, demands, from: first, length: length, budget: capacity * length)
+                let floor = waterLevel(
+                    &breakpoints,
+                    levels,
+                    demands,
+                    from: first,
+                    length: length,
+                    budget: capacity * length
+                )
                 for active in first..<count {
                     let lowered = max(levels[active] - length, min(levels[active], floor))
                     if start == 0 { rates[active] = demands[active].limit * (levels[active] - lowered) / length }

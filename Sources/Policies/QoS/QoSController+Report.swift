@@ -153,7 +153,8 @@ extension QoSController {
     // MARK: Changes of allocation
 
     /// Reports a change of allocation if it is large, and not too soon after the last report.
-    private func reportAllocation(_ job: JobView, _ context: Context, _ memory: inout Memory, _ outcome: inout Outcome) {
+    private func reportAllocation(_ job: JobView, _ context: Context, _ memory: inout Memory, _ outcome: inout Outcome)
+    {
         if case .paper = outcome.cause { return }
         guard job.isRunning else { return }
         let told = memory.told

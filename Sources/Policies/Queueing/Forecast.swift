@@ -91,7 +91,10 @@ package struct Forecast: Sendable {
             jobs += stride(from: 0, to: backlog.count, by: part).map { (backlog.entry, min(part, backlog.count - $0)) }
         }
         func work(_ index: Int) -> Usage {
-            Usage(jobs[index].entry.load, for: queue.expectedDuration(of: jobs[index].entry) * Double(jobs[index].times))
+            Usage(
+                jobs[index].entry.load,
+                for: queue.expectedDuration(of: jobs[index].entry) * Double(jobs[index].times)
+            )
         }
         // Cached, because `isPossible` may scan every node.
         var feasibility: [Subqueue.Key: [ResourceVector: Bool]] = [:]
@@ -116,9 +119,12 @@ package struct Forecast: Sendable {
         var accountWork = queue.accounts.map { _ in Usage() }
         for job in ranked {
             let (entry, times) = jobs[job.index]
-let work = work(job.index)
+            let work = work(job.index)
             let wait = max(
-                max(totalWork.dominantSeconds(of: queue.capacity), poolWork[entry.pool].dominantSeconds(of: queue.pools[entry.pool].capacity)),
+                max(
+                    totalWork.dominantSeconds(of: queue.capacity),
+                    poolWork[entry.pool].dominantSeconds(of: queue.pools[entry.pool].capacity)
+                ),
                 accountWork[entry.account].dominantSeconds(of: queue.accounts[entry.account].quota.capacity)
             )
             record(entry, times: times, start: job.priority == .min ? nil : simulator.now + wait, isRough: true)
@@ -147,7 +153,8 @@ let work = work(job.index)
                 let new = estimates[item.id]?.start, new >= old + 1
             {
                 let found = candidates.filter {
-                    $0.place > oldPlace && $0.item.arrayOrJob != item.arrayOrJob && pools[$0.item.pool].intersects(pools[item.pool])
+                    $0.place > oldPlace && $0.item.arrayOrJob != item.arrayOrJob
+                        && pools[$0.item.pool].intersects(pools[item.pool])
                 }.map(\.item.arrayOrJob)
                 names = Array((found + names.filter { !found.contains($0) }).prefix(Self.overtakerLimit))
             }
@@ -163,7 +170,11 @@ extension SchedulingQueue {
     /// Estimates a new job's start from the work totals of the subqueues, without simulating.
     ///
     /// `backlogs` are the array tasks that are not in the queue yet.
-    package func roughEstimate(for entry: QueueEntry, backlogs: [(entry: QueueEntry, count: Int)], now: Double) -> Estimate {
+    package func roughEstimate(
+        for entry: QueueEntry,
+        backlogs: [(entry: QueueEntry, count: Int)],
+        now: Double
+    ) -> Estimate {
         let key = Subqueue.Key(entry)
         let pool = pools[entry.pool]
         var sums = subqueues.filter { $0.count > 0 }.map {
@@ -181,19 +192,25 @@ extension SchedulingQueue {
             }
         }
         // At equal priority, other accounts go first until they reach the share that this account has at the start.
-        let targetShare = (higher[key.account] + equal[key.account]).dominantSeconds(of: capacity) / accounts[key.account].weight
+        let targetShare =
+            (higher[key.account] + equal[key.account]).dominantSeconds(of: capacity) / accounts[key.account].weight
         var ahead = Usage()
         var own = Usage()
         var count = 0.0
         for (subqueue, work, jobs) in sums {
-            let due = targetShare * accounts[subqueue.account].weight - higher[subqueue.account].dominantSeconds(of: capacity)
+            let due =
+                targetShare * accounts[subqueue.account].weight - higher[subqueue.account].dominantSeconds(of: capacity)
             let isBefore = subqueue.priority > key.priority || subqueue.account == key.account
-            let part = isBefore ? 1 : max(0, min(1, due / max(1e-9, equal[subqueue.account].dominantSeconds(of: capacity))))
+            let part =
+                isBefore ? 1 : max(0, min(1, due / max(1e-9, equal[subqueue.account].dominantSeconds(of: capacity))))
             ahead += work * part
             count += Double(jobs) * part
             if subqueue.account == key.account { own += work }
         }
-        let wait = max(ahead.dominantSeconds(of: pool.capacity), own.dominantSeconds(of: accounts[key.account].quota.capacity))
+        let wait = max(
+            ahead.dominantSeconds(of: pool.capacity),
+            own.dominantSeconds(of: accounts[key.account].quota.capacity)
+        )
         let start = (isPossible(entry.size, key) ? earliestStart(for: entry, now: now) : nil).map {
             ($0.start - now < QueueEntry.unknownDuration / 2 ? $0.start : now) + wait
         }

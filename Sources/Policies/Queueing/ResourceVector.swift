@@ -19,18 +19,25 @@ package struct ResourceVector: Sendable, Hashable {
     }
 
     /// An amount above any real capacity, which can still be added to without overflow.
-    package static var unlimited: ResourceVector { ResourceVector(milliCPUs: 1 << 61, memoryBytes: 1 << 61, gpus: 1 << 61, jobs: 1 << 61) }
+    package static var unlimited: ResourceVector {
+        ResourceVector(milliCPUs: 1 << 61, memoryBytes: 1 << 61, gpus: 1 << 61, jobs: 1 << 61)
+    }
 
     /// Whether this request fits into `resources`.
     ///
     /// A resource that is not requested may be overcommitted.
     package func fits(_ resources: ResourceVector) -> Bool {
-        (milliCPUs <= resources.milliCPUs || milliCPUs == 0) && (memoryBytes <= resources.memoryBytes || memoryBytes == 0)
+        (milliCPUs <= resources.milliCPUs || milliCPUs == 0)
+            && (memoryBytes <= resources.memoryBytes || memoryBytes == 0)
             && (gpus <= resources.gpus || gpus == 0) && (jobs <= resources.jobs || jobs == 0)
     }
 
-    package static func + (left: ResourceVector, right: ResourceVector) -> ResourceVector { left.combined(with: right, &+) }
-    package static func - (left: ResourceVector, right: ResourceVector) -> ResourceVector { left.combined(with: right, &-) }
+    package static func + (left: ResourceVector, right: ResourceVector) -> ResourceVector {
+        left.combined(with: right, &+)
+    }
+    package static func - (left: ResourceVector, right: ResourceVector) -> ResourceVector {
+        left.combined(with: right, &-)
+    }
     package static func += (left: inout ResourceVector, right: ResourceVector) { left = left + right }
     package static func -= (left: inout ResourceVector, right: ResourceVector) { left = left - right }
 

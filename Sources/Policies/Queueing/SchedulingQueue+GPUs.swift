@@ -88,7 +88,8 @@ extension SchedulingQueue {
 
     /// Allocates or books devices for a job, and returns the most GPU units that they amount to on one node.
     @discardableResult
-    mutating func hold(_ ids: [[String]], for entry: QueueEntry, on places: [Int], from: Double, until: Double) -> Int64 {
+    mutating func hold(_ ids: [[String]], for entry: QueueEntry, on places: [Int], from: Double, until: Double) -> Int64
+    {
         guard let request = gpuRequests[entry.pool] else { return entry.size.gpus }
         var units = entry.size.gpus
         for (node, ids) in zip(places, ids) {
@@ -134,7 +135,9 @@ extension SchedulingQueue {
 }
 
 extension QueueEntry {
-    var gpuQuery: SchedulingQueue.GPUQuery { SchedulingQueue.GPUQuery(pool: pool, account: account, units: size.gpus, duration: duration) }
+    var gpuQuery: SchedulingQueue.GPUQuery {
+        SchedulingQueue.GPUQuery(pool: pool, account: account, units: size.gpus, duration: duration)
+    }
 }
 
 extension ResourceVector {

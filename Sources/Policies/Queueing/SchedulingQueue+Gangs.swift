@@ -33,7 +33,8 @@ extension SchedulingQueue {
         among set: NodeSet,
         now: Double
     ) -> [[Int]] {
-        guard gang.sharesNodes || set.count >= gang.count, let density = membersPerNode(of: gang, need, pool: query.pool)
+        guard gang.sharesNodes || set.count >= gang.count,
+            let density = membersPerNode(of: gang, need, pool: query.pool)
         else {
             return []
         }
@@ -46,13 +47,19 @@ extension SchedulingQueue {
     }
 
     /// The earliest time at which all members have capacity for the whole run, and their nodes.
-    func earliestStart(for gang: QueueEntry.Gang, _ entry: QueueEntry, from: Double, now: Double) -> (nodes: [Int], start: Double)?
-    {
+    func earliestStart(
+        for gang: QueueEntry.Gang,
+        _ entry: QueueEntry,
+        from: Double,
+        now: Double
+    ) -> (nodes: [Int], start: Double)? {
         let need = entry.need
         guard let density = membersPerNode(of: gang, need, pool: entry.pool) else { return nil }
         var best = (nodes: [Int](), start: Double.infinity)
         for domain in placementDomains(
-            of: slots(for: need, among: pools[entry.pool].nodes, density: density) { fitsBesideGuarantees(need, upTo: $0) },
+            of: slots(for: need, among: pools[entry.pool].nodes, density: density) {
+                fitsBesideGuarantees(need, upTo: $0)
+            },
             gang
         ) {
             var moment = from
@@ -90,7 +97,8 @@ extension SchedulingQueue {
             let node = nodes[slot.node]
             let resources = totalNeed(need, upTo: slot)
             guard density != nil else { return resources.fits(node.capacity) }
-            return now + entry.duration <= node.freeUntil(for: resources, now: now) && fitsBesideGuarantees(need, upTo: slot)
+            return now + entry.duration <= node.freeUntil(for: resources, now: now)
+                && fitsBesideGuarantees(need, upTo: slot)
                 && hasGPUs(entry.gpuQuery, on: slot.node, members: slot.level, now: now)
         }
         let most = Dictionary(grouping: found) { gang.spansSites ? 0 : sites[$0.node] }.values.map(\.count).max() ?? 0
@@ -112,13 +120,20 @@ extension SchedulingQueue {
         return totalNeed(need, upTo: slot).fits(nodes[slot.node].capacity - held.withGuarantees)
     }
 
-    private func totalNeed(_ need: ResourceVector, upTo slot: Slot) -> ResourceVector { nodes[slot.node].clamped(need) * slot.level }
+    private func totalNeed(_ need: ResourceVector, upTo slot: Slot) -> ResourceVector {
+        nodes[slot.node].clamped(need) * slot.level
+    }
 
     /// The usable slots in order of preference.
     ///
     /// Members spread over nodes first. Nodes that were opened later come later, so that autoscaling starts no machine
     /// in place of a running one. Among the rest, GPU nodes come last for a job that needs no GPU.
-    private func slots(for need: ResourceVector, among set: NodeSet, density: Int, where isUsable: (Slot) -> Bool) -> [Slot] {
+    private func slots(
+        for need: ResourceVector,
+        among set: NodeSet,
+        density: Int,
+        where isUsable: (Slot) -> Bool
+    ) -> [Slot] {
         var found = [Slot]()
         var last = -1
         while let node = set.next(after: last) {

@@ -93,7 +93,8 @@ extension SchedulingQueue {
             let key = subqueues[cursor.subqueue].key
             let mayBook = pass.bookedPools.count < SchedulingPass.bookingLimit && !pass.bookedPools.contains(key.pool)
             if !mayBook, !accounts[key.account].hasQuota { cursor.isAtHead = false }
-            let found = cursor.isAtHead ? head(of: cursor.subqueue) : firstToFit(of: cursor.subqueue, pass.freeBounds, pass.now)
+            let found =
+                cursor.isAtHead ? head(of: cursor.subqueue) : firstToFit(of: cursor.subqueue, pass.freeBounds, pass.now)
             guard let (bucket, rank) = found else { continue }
             cursor.rank = rank
             cursor.share = key.priority == .max ? 0 : dominantShare(of: key.account)
@@ -103,7 +104,8 @@ extension SchedulingQueue {
                 continue
             }
             let entry = subqueues[cursor.subqueue].buckets[bucket][rank]
-            if let offer = offer(entry, sizeClass: subqueues[cursor.subqueue].buckets[bucket].sizeClass, now: pass.now) {
+            if let offer = offer(entry, sizeClass: subqueues[cursor.subqueue].buckets[bucket].sizeClass, now: pass.now)
+            {
                 pass.offered = cursor
                 return offer
             }
@@ -147,7 +149,9 @@ extension SchedulingQueue {
         for node in offer.nodes {
             let all = nodes[node].capacity
             var load =
-                Usage(all - nodes[node].free, for: 1).dominantSeconds(of: ResourceVector(milliCPUs: all.milliCPUs, memoryBytes: all.memoryBytes))
+                Usage(all - nodes[node].free, for: 1).dominantSeconds(
+                    of: ResourceVector(milliCPUs: all.milliCPUs, memoryBytes: all.memoryBytes)
+                )
                 + (offer.entry.size.gpus == 0 && all.gpus > 0 ? 1 : 0)
             if splitsGPU(offer.entry, on: node, now: offer.time) { load += 2 }
             if load < best.load { best = (node, load) }
@@ -164,7 +168,14 @@ extension SchedulingQueue {
             let key = subqueues[subqueue].key
             let hasAdmittedDeadline = key.priority == .max
             let share = hasAdmittedDeadline ? 0 : dominantShare(of: key.account)
-            all.append(.init(priority: key.priority, share: share, subqueue: subqueue, isAtHead: key.holdsCPU && !hasAdmittedDeadline))
+            all.append(
+                .init(
+                    priority: key.priority,
+                    share: share,
+                    subqueue: subqueue,
+                    isAtHead: key.holdsCPU && !hasAdmittedDeadline
+                )
+            )
         }
         return Heap(all)
     }
@@ -180,13 +191,21 @@ extension SchedulingQueue {
             var last = -1
             while sizeClasses[sizeClass].count > 0, let node = sizeClasses[sizeClass].candidateNodes.next(after: last) {
                 last = node
-                if !nodes[node].hasCapacity(for: sizeClasses[sizeClass].allTimeMinimum) { sizeClasses[sizeClass].candidateNodes[node] = false }
+                if !nodes[node].hasCapacity(for: sizeClasses[sizeClass].allTimeMinimum) {
+                    sizeClasses[sizeClass].candidateNodes[node] = false
+                }
                 let need = nodes[node].clamped(sizeClasses[sizeClass].minimum)
                 var free = nodes[node].free
-                let until = nodes[node].freeUntil(for: need, isPreemptible: sizeClasses[sizeClass].key.isPreemptible, now: pass.now)
+                let until = nodes[node].freeUntil(
+                    for: need,
+                    isPreemptible: sizeClasses[sizeClass].key.isPreemptible,
+                    now: pass.now
+                )
                 guard until > pass.now else { continue }
                 // An unused resource satisfies any request, because requests are clamped to the node.
-                if free.milliCPUs == nodes[node].capacity.milliCPUs { free.milliCPUs = ResourceVector.unlimited.milliCPUs }
+                if free.milliCPUs == nodes[node].capacity.milliCPUs {
+                    free.milliCPUs = ResourceVector.unlimited.milliCPUs
+                }
                 if free.jobs == nodes[node].capacity.jobs { free.jobs = ResourceVector.unlimited.jobs }
                 bound.resources = bound.resources.elementwiseMax(free)
                 bound.until = max(bound.until, until)
@@ -217,7 +236,11 @@ extension SchedulingQueue {
     }
 
     /// The backfill search: the first job of a subqueue that can start now without delaying a booking.
-    private func firstToFit(of subqueue: Int, _ freeBounds: [SchedulingPass.FreeBound], _ now: Double) -> (bucket: Int, rank: Rank)? {
+    private func firstToFit(
+        of subqueue: Int,
+        _ freeBounds: [SchedulingPass.FreeBound],
+        _ now: Double
+    ) -> (bucket: Int, rank: Rank)? {
         let key = subqueues[subqueue].key
         let buckets = subqueues[subqueue].buckets
         var best: (bucket: Int, rank: Rank)?
@@ -241,7 +264,13 @@ extension SchedulingQueue {
                         now: now
                     ).isEmpty
                 }
-                return nextFittingNode(for: need, query, sizeClasses[sizeClass].key.isPreemptible, among: sizeClasses[sizeClass].candidateNodes, now: now) != nil
+                return nextFittingNode(
+                    for: need,
+                    query,
+                    sizeClasses[sizeClass].key.isPreemptible,
+                    among: sizeClasses[sizeClass].candidateNodes,
+                    now: now
+                ) != nil
             }
             guard fits(minimum.size, minimum.duration) else { continue }
             if let rank = buckets[bucket].first(before: best?.rank, where: fits) { best = (bucket, rank) }
@@ -353,7 +382,12 @@ extension SchedulingQueue {
     }
 
     private func quotaStart(of entry: QueueEntry, from: Double, now: Double) -> Double? {
-        accounts[entry.account].quota.firstGap(for: entry.accountCharge, duration: entry.duration, from: from, now: now)?.from
+        accounts[entry.account].quota.firstGap(
+            for: entry.accountCharge,
+            duration: entry.duration,
+            from: from,
+            now: now
+        )?.from
     }
 
     private mutating func bookQuota(_ entry: QueueEntry, from: Double, until: Double, in pass: inout SchedulingPass) {
@@ -410,7 +444,9 @@ extension SchedulingQueue {
             } else if need.fits(free) {
                 found = .reservation(node: node, from: now + entry.duration <= until ? now : max(now, until))
                 mostFree = .max
-            } else if ResourceVector(memoryBytes: need.memoryBytes, gpus: need.gpus).fits(free), free.milliCPUs > mostFree {
+            } else if ResourceVector(memoryBytes: need.memoryBytes, gpus: need.gpus).fits(free),
+                free.milliCPUs > mostFree
+            {
                 mostFree = free.milliCPUs
                 found = free.jobs >= need.jobs ? .vcpus(node: node, free: max(0, free.milliCPUs)) : .jobs(node: node)
             }

@@ -79,7 +79,7 @@ package struct SchedulingQueue: Sendable {
     /// The waiting jobs with admitted deadlines, sorted by rank; they are also in their subqueues.
     private(set) var admittedEntries: [QueueEntry] = []
     private(set) var runningJobs = JobMap<RunningJob>()
-    private var places = JobMap<Position>()
+    private var positions = JobMap<Position>()
     private var subqueueIndices: [Subqueue.Key: Int] = [:]
     private var sizeClassIndices: [SizeClass.Key: Int] = [:]
     private var serial = 0
@@ -115,7 +115,9 @@ package struct SchedulingQueue: Sendable {
         }
         while pools.count <= number { pools.append(Pool()) }
         pools[number] = pool
-        for sizeClass in sizeClasses.indices where sizeClasses[sizeClass].key.pool == number { sizeClasses[sizeClass].candidateNodes = pool.nodes }
+        for sizeClass in sizeClasses.indices where sizeClasses[sizeClass].key.pool == number {
+            sizeClasses[sizeClass].candidateNodes = pool.nodes
+        }
     }
 
     /// Adds a node to the given pools without rebuilding them.
@@ -130,7 +132,9 @@ package struct SchedulingQueue: Sendable {
             pools[number].nodeCounts[nodeKind(node), default: 0] += 1
             if !pools[number].kinds.contains(kind) { pools[number].kinds.append(kind) }
         }
-        for sizeClass in sizeClasses.indices where pools[sizeClasses[sizeClass].key.pool].nodes[node] { sizeClasses[sizeClass].candidateNodes[node] = true }
+        for sizeClass in sizeClasses.indices where pools[sizeClasses[sizeClass].key.pool].nodes[node] {
+            sizeClasses[sizeClass].candidateNodes[node] = true
+        }
     }
 
     /// Removes a node from all pools, like a cordon; its running jobs stay.
@@ -176,7 +180,8 @@ package struct SchedulingQueue: Sendable {
 
     /// A job's expected run time in seconds, guessed if the job declares none.
     package func expectedDuration(of entry: QueueEntry) -> Double {
-        entry.expectedDuration == QueueEntry.unknownDuration ? guessedDuration(for: entry.account) : entry.expectedDuration
+        entry.expectedDuration == QueueEntry.unknownDuration
+            ? guessedDuration(for: entry.account) : entry.expectedDuration
     }
 
     /// Decays each account's usage and adds that of its running jobs.
@@ -184,13 +189,14 @@ package struct SchedulingQueue: Sendable {
     /// Only simulations need this; a real cluster keeps usage in the replicated state.
     package mutating func accrueUsage(seconds: Double) {
         let logOfTwo = 0.693_147_180_559_945_3
-let meanLifetime = halfLife / logOfTwo
+        let meanLifetime = halfLife / logOfTwo
         // exp(-x) by squaring its Padé approximant: pure targets have no libm.
         let small = min(seconds / meanLifetime, 100) / 256
         var decay = (2 - small) / (2 + small)
         for _ in 0..<8 { decay *= decay }
         for index in accounts.indices {
-            accounts[index].used = accounts[index].used * decay + Usage(accounts[index].held, for: meanLifetime * (1 - decay))
+            accounts[index].used =
+                accounts[index].used * decay + Usage(accounts[index].held, for: meanLifetime * (1 - decay))
         }
     }
 
@@ -210,7 +216,9 @@ let meanLifetime = halfLife / logOfTwo
         serial += 1
         entry.rank.serial = before?.rank.serial ?? serial
         entry.rank.effectiveDeadline = entry.hasAdmittedDeadline ? effectiveDeadline(of: entry) : entry.deadline
-        if let before, before.hasAdmittedDeadline, entry.hasAdmittedDeadline { entry.rank.effectiveDeadline = before.rank.effectiveDeadline }
+        if let before, before.hasAdmittedDeadline, entry.hasAdmittedDeadline {
+            entry.rank.effectiveDeadline = before.rank.effectiveDeadline
+        }
         if entry.hasAdmittedDeadline {
             admittedEntries.insert(entry, at: admittedEntries.firstSortedIndex(where: { $0.rank >= entry.rank }))
         }
@@ -221,11 +229,14 @@ let meanLifetime = halfLife / logOfTwo
             subqueueIndices[key] = subqueue
             subqueues.append(Subqueue(key: key))
         }
-        let bucket = subqueues[subqueue].buckets.firstIndex { $0.sizeClass == sizeClass } ?? subqueues[subqueue].buckets.count
-        if bucket == subqueues[subqueue].buckets.count { subqueues[subqueue].buckets.append(SizeBucket(sizeClass: sizeClass)) }
+        let bucket =
+            subqueues[subqueue].buckets.firstIndex { $0.sizeClass == sizeClass } ?? subqueues[subqueue].buckets.count
+        if bucket == subqueues[subqueue].buckets.count {
+            subqueues[subqueue].buckets.append(SizeBucket(sizeClass: sizeClass))
+        }
         subqueues[subqueue].buckets[bucket].insert(entry)
         subqueues[subqueue].tally(entry, times: 1)
-        places[entry.id] = Position(subqueue: subqueue, bucket: bucket, rank: entry.rank)
+        positions[entry.id] = Position(subqueue: subqueue, bucket: bucket, rank: entry.rank)
         waitingCount += 1
     }
 
@@ -263,11 +274,13 @@ let meanLifetime = halfLife / logOfTwo
 
     /// Removes a waiting job, or releases the resources of a running one.
     package mutating func remove(_ id: JobID) {
-        if let place = places.remove(id) {
-            let entry = subqueues[place.subqueue].buckets[place.bucket].remove(place.rank)
-            if entry.hasAdmittedDeadline { admittedEntries.remove(at: admittedEntries.firstSortedIndex(where: { $0.rank >= place.rank })) }
-            sizeClasses[subqueues[place.subqueue].buckets[place.bucket].sizeClass].count -= 1
-            subqueues[place.subqueue].tally(entry, times: -1)
+        if let position = positions.remove(id) {
+            let entry = subqueues[position.subqueue].buckets[position.bucket].remove(position.rank)
+            if entry.hasAdmittedDeadline {
+                admittedEntries.remove(at: admittedEntries.firstSortedIndex(where: { $0.rank >= position.rank }))
+            }
+            sizeClasses[subqueues[position.subqueue].buckets[position.bucket].sizeClass].count -= 1
+            subqueues[position.subqueue].tally(entry, times: -1)
             waitingCount -= 1
         } else if let run = runningJobs.remove(id) {
             let account = run.entry.account
@@ -278,15 +291,20 @@ let meanLifetime = halfLife / logOfTwo
             for (node, resources) in run.places {
                 nodes[node].release(resources, allocatedUntil: run.end)
                 if resources.gpus > 0 { releaseGPUs(on: node) { $0.job == id } }
-                for sizeClass in sizeClasses.indices where nodes[node].hasCapacity(for: sizeClasses[sizeClass].allTimeMinimum) {
-                    if pools[sizeClasses[sizeClass].key.pool].nodes[node] { sizeClasses[sizeClass].candidateNodes[node] = true }
+                for sizeClass in sizeClasses.indices
+                where nodes[node].hasCapacity(for: sizeClasses[sizeClass].allTimeMinimum) {
+                    if pools[sizeClasses[sizeClass].key.pool].nodes[node] {
+                        sizeClasses[sizeClass].candidateNodes[node] = true
+                    }
                 }
             }
         }
     }
 
     /// The entry of a job, if it is waiting.
-    package func waitingEntry(_ id: JobID) -> QueueEntry? { places[id].map { subqueues[$0.subqueue].buckets[$0.bucket][$0.rank] } }
+    package func waitingEntry(_ id: JobID) -> QueueEntry? {
+        positions[id].map { subqueues[$0.subqueue].buckets[$0.bucket][$0.rank] }
+    }
 
     /// Whether a job has resources allocated.
     package func isRunning(_ id: JobID) -> Bool { runningJobs[id] != nil }

@@ -16,12 +16,21 @@ struct ServiceHoldings: Sendable {
     mutating func add(_ run: SchedulingQueue.RunningJob) { count(run, +) }
     mutating func remove(_ run: SchedulingQueue.RunningJob) { count(run, -) }
 
-    private mutating func count(_ run: SchedulingQueue.RunningJob, _ operation: (ResourceVector, ResourceVector) -> ResourceVector) {
-        accounts[run.entry.account] = operation(accounts[run.entry.account] ?? ResourceVector(), run.entry.accountCharge)
+    private mutating func count(
+        _ run: SchedulingQueue.RunningJob,
+        _ operation: (ResourceVector, ResourceVector) -> ResourceVector
+    ) {
+        accounts[run.entry.account] = operation(
+            accounts[run.entry.account] ?? ResourceVector(),
+            run.entry.accountCharge
+        )
         for (number, resources) in run.places {
             var node = nodes[number] ?? Node()
             node.resources = operation(node.resources, resources)
-            node.withGuarantees = operation(node.withGuarantees, resources.elementwiseMax(ResourceVector(milliCPUs: run.entry.guaranteedMilliCPUs)))
+            node.withGuarantees = operation(
+                node.withGuarantees,
+                resources.elementwiseMax(ResourceVector(milliCPUs: run.entry.guaranteedMilliCPUs))
+            )
             nodes[number] = node.withGuarantees == ResourceVector() ? nil : node
         }
     }
@@ -59,14 +68,18 @@ extension SchedulingQueue {
     func fitsBesideServices(_ size: ResourceVector, _ key: Subqueue.Key, on node: Int, members: Int = 1) -> Bool {
         let need = nodes[node].clamped(key.need(size)) * members
         guard let held = services.nodes[node] else { return need.fits(nodes[node].capacity) }
-        guard need.fits(nodes[node].capacity - (key.gang == nil ? held.resources : held.withGuarantees)) else { return false }
+        guard need.fits(nodes[node].capacity - (key.gang == nil ? held.resources : held.withGuarantees)) else {
+            return false
+        }
         guard size.gpus > 0, held.resources.gpus > 0 else { return true }
         let query = GPUQuery(pool: key.pool, account: key.account, units: .max, duration: 1)
         return firstTime(with: query, on: node, members: members, from: Self.distantFuture, now: 0) { $0 } != nil
     }
 
     private func fitsEmptyCluster(_ size: ResourceVector, _ key: Subqueue.Key) -> Bool {
-        guard QueueEntry.accountCharge(size, gang: key.gang).fits(accounts[key.account].quota.capacity) else { return false }
+        guard QueueEntry.accountCharge(size, gang: key.gang).fits(accounts[key.account].quota.capacity) else {
+            return false
+        }
         if let gang = key.gang { return membersPerNode(of: gang, key.need(size), pool: key.pool) != nil }
         return pools[key.pool].kinds.contains { size.fits($0) }
     }

@@ -22,7 +22,9 @@ struct Subqueue: Sendable {
             gang = entry.gang
         }
 
-        func need(_ size: ResourceVector) -> ResourceVector { QueueEntry.need(size, holdsCPU: holdsCPU, isExclusive: isExclusive) }
+        func need(_ size: ResourceVector) -> ResourceVector {
+            QueueEntry.need(size, holdsCPU: holdsCPU, isExclusive: isExclusive)
+        }
     }
 
     let key: Key
@@ -39,7 +41,11 @@ struct Subqueue: Sendable {
     mutating func tally(_ entry: QueueEntry, times: Int) {
         count += times
         let usage = Usage(entry.load, for: Double(times))
-        if entry.expectedDuration == QueueEntry.unknownDuration { unknownWorkRate += usage } else { knownWork += usage * entry.expectedDuration }
+        if entry.expectedDuration == QueueEntry.unknownDuration {
+            unknownWorkRate += usage
+        } else {
+            knownWork += usage * entry.expectedDuration
+        }
     }
 
     func work(guessing seconds: Double) -> Usage { knownWork + unknownWorkRate * seconds }

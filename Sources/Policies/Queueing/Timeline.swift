@@ -77,7 +77,9 @@ struct Timeline: Sendable {
 
     mutating func book(_ booking: Booking) {
         changes.reserveCapacity(2)
-        for (time, resources) in [(booking.from, ResourceVector() - booking.resources), (booking.until, booking.resources)] {
+        for (time, resources) in [
+            (booking.from, ResourceVector() - booking.resources), (booking.until, booking.resources),
+        ] {
             let index = changes.firstSortedIndex(where: { $0.time > time })
             changes.insert(Change(time: time, resources: resources, isDistant: booking.isDistant), at: index)
         }
@@ -90,7 +92,8 @@ struct Timeline: Sendable {
     func freeUntil(for need: ResourceVector, isPreemptible: Bool = false, now: Double) -> Double {
         guard need.fits(free) else { return -.infinity }
         if changes.isEmpty { return .infinity }
-        return firstGap(for: need, duration: 0, isPreemptible: isPreemptible, from: now, before: now, now: now)?.until ?? -.infinity
+        return firstGap(for: need, duration: 0, isPreemptible: isPreemptible, from: now, before: now, now: now)?.until
+            ?? -.infinity
     }
 
     /// The first interval of at least `duration` in which a request fits.

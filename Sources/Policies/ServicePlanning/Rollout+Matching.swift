@@ -61,7 +61,8 @@ extension Rollout {
         matching.surplus =
             rest.filter { served.contains(place(of: $0)) } + rest.filter { !served.contains(place(of: $0)) }
         matching.missing =
-            matching.missing.filter { !occupied.contains($0.node) } + matching.missing.filter { occupied.contains($0.node) }
+            matching.missing.filter { !occupied.contains($0.node) }
+            + matching.missing.filter { occupied.contains($0.node) }
         return matching
     }
 

@@ -122,9 +122,9 @@ struct ServiceDemand {
         instances = Self.count(total / target)
         isShort = value > Self.tolerance * target
         if reading.isStarved {
-        isShort = true
-        limit = .noCapacity
-        instances = max(instances, present + 1)
+            isShort = true
+            limit = .noCapacity
+            instances = max(instances, present + 1)
         }
         if isShort { instances += reading.stuck }
     }

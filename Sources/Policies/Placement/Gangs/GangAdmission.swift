@@ -25,12 +25,14 @@ struct GangAdmission {
         var summary = AdmissionSummary(verdict: .infeasible, reason: "", deadline: deadline)
         summary.required = VCPUCount(job.resources.cpus.rawValue * Double(job.memberCount))
         guard waitingAdmittedJobs.count < SchedulingPass.bookingLimit else {
-            summary.reason = "\(SchedulingPass.bookingLimit) admitted deadlines already wait for nodes. Try again later."
+            summary.reason =
+                "\(SchedulingPass.bookingLimit) admitted deadlines already wait for nodes. Try again later."
             return summary
         }
         var simulation = Placement.ScalingSimulation(after, suspects: suspects, now: now)
         let new = simulation.startMachines()
-        guard let projection = simulation.projection(ofJob: submission.id), projection.start < now.seconds + QueueEntry.unknownDuration / 4
+        guard let projection = simulation.projection(ofJob: submission.id),
+            projection.start < now.seconds + QueueEntry.unknownDuration / 4
         else {
             summary.reason =
                 job.gang == nil ? Self.unknownGPUWait : "It is not known when enough nodes will be free for it."
@@ -40,14 +42,16 @@ struct GangAdmission {
         let plan = "It runs for \((job.declaredRunTime ?? .zero).text), and ends by \(end.secondsText)"
         summary.predictedEnd = end
         if !simulation.endsSafely(projection.end, before: deadline) {
-            let needed = Duration.seconds(saturating: MachineInventory.withSafetyMargin(projection.end - now.seconds).rounded(.up))
+            let needed = Duration.seconds(
+                saturating: MachineInventory.withSafetyMargin(projection.end - now.seconds).rounded(.up)
+            )
             summary.reason = "\(plan). With a margin for its start it needs a deadline of at least \(needed.text)."
         } else if admittedJob(delayedIn: after, among: waitingAdmittedJobs) != nil {
             summary.reason = Self.conflict
         } else {
             let machines = new.compactMap { machine in projection.lastUse[machine].map { (machine, $0 - now.seconds) } }
             summary.verdict = machines.isEmpty ? .feasible : .feasibleAfterScaling
-summary.available = summary.required
+            summary.available = summary.required
             summary.reason = plan + (machines.isEmpty ? "." : " with \(simulation.inventory.costSummary(machines)).")
         }
         return summary
@@ -70,7 +74,9 @@ summary.available = summary.required
 
     var waitingAdmittedJobs: [JobRecord] {
         [JobGroup.waitingDeadline, .interrupted].flatMap { group in
-            state.jobs(in: group).filter { $0.hasAdmittedDeadline && $0.role.hasOwnAdmission && $0.deadline ?? now > now }
+            state.jobs(in: group).filter {
+                $0.hasAdmittedDeadline && $0.role.hasOwnAdmission && $0.deadline ?? now > now
+            }
         }
     }
 
@@ -79,9 +85,10 @@ summary.available = summary.required
         var before = Placement.ScalingSimulation(state, suspects: suspects, now: now)
         var after = Placement.ScalingSimulation(new, suspects: suspects, now: now)
         _ = before.startMachines()
-_ = after.startMachines()
+        _ = after.startMachines()
         return admittedJobs.first { job in
-            guard let deadline = job.deadline, let previous = before.projection(ofJob: job.id), previous.start < deadline.seconds
+            guard let deadline = job.deadline, let previous = before.projection(ofJob: job.id),
+                previous.start < deadline.seconds
             else {
                 return false
             }

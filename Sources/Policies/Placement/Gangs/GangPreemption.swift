@@ -76,7 +76,8 @@ struct GangPreemption {
         if gang.request?.isEviction == true { return true }
         let own = gang.specification
         return gang.deadline == nil && own.weight <= job.specification.weight && own.scheduling.reservation == nil
-            && (gang.canEvictWithCheckpoint(at: job.now) || gang.state == .checkpointing && own.checkpoint.recovery == .restore)
+            && (gang.canEvictWithCheckpoint(at: job.now)
+                || gang.state == .checkpointing && own.checkpoint.recovery == .restore)
             && own.resources.gpus == 0 && own.container.devices == nil && (own.network != nil || own.memberCount == 1)
             && state.members(of: gang.id).allSatisfy {
                 $0.state.mayHaveContainer && $0.node.flatMap(state.node)?.hasCheckpointFeature(for: own) == true

@@ -13,7 +13,11 @@ extension Scheduler {
             entry.array = member.number == 0 ? gang.arrayID : nil
         } else {
             let sharesNodes = record.specification.membersMayShareNodes
-            entry.gang = QueueEntry.Gang(count: settings.count, spansSites: settings.spansSites, sharesNodes: sharesNodes)
+            entry.gang = QueueEntry.Gang(
+                count: settings.count,
+                spansSites: settings.spansSites,
+                sharesNodes: sharesNodes
+            )
         }
         return withDeclaredRunTime(entry, for: record)
     }
@@ -42,7 +46,11 @@ extension Scheduler {
     }
 
     /// Chooses a node for every member, or returns nil.
-    mutating func choose(forGang record: JobRecord, _ offer: SchedulingPass.Offer, beside booked: [SchedulingPass.Booked]) -> Start? {
+    mutating func choose(
+        forGang record: JobRecord,
+        _ offer: SchedulingPass.Offer,
+        beside booked: [SchedulingPass.Booked]
+    ) -> Start? {
         let placed = state.members(of: record.id)
         let count = record.specification.memberCount
         let members =
@@ -79,7 +87,11 @@ extension Scheduler {
     }
 
     /// Assigns each member the best free slot, checking what the queue does not track: disks, addresses, checkpoints.
-    private func match(_ members: [PlacementCandidate], to slots: [Int], beside booked: [SchedulingPass.Booked]) -> [NodeID]? {
+    private func match(
+        _ members: [PlacementCandidate],
+        to slots: [Int],
+        beside booked: [SchedulingPass.Booked]
+    ) -> [NodeID]? {
         var views = nodeCache.views
         var free = slots
         var nodes = [NodeID]()
@@ -88,7 +100,9 @@ extension Scheduler {
         for member in members {
             func rank(_ view: Int) -> (Int, Double, Int) {
                 let capacity = views[view].capacity
-                let isBusy = sparesBestEffort && capacity.committedVCPUs + capacity.bestEffortVCPUs + member.parallelism > capacity.vcpus + 1e-9
+                let isBusy =
+                    sparesBestEffort
+                    && capacity.committedVCPUs + capacity.bestEffortVCPUs + member.parallelism > capacity.vcpus + 1e-9
                 let distance = member.checkpoint?.distance(to: views[view].record) ?? 0
                 return (views[view].jobCount - nodeCache.views[view].jobCount, distance, isBusy ? 1 : 0)
             }

@@ -15,7 +15,9 @@ struct AbsentMachines: Sendable {
             guard let node = hypothetical.node(inventory.records[number].name) else { continue }
             machines.append((NodeView(node), inventory.settings(of: number).name))
         }
-        for classIndex in inventory.classes.indices { status[inventory.classes[classIndex].name] = inventory.status(of: classIndex) }
+        for classIndex in inventory.classes.indices {
+            status[inventory.classes[classIndex].name] = inventory.status(of: classIndex)
+        }
     }
 
     /// The classes that a job waits for, or nil if none suits it or an existing node will have capacity later.

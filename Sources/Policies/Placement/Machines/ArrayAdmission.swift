@@ -46,7 +46,9 @@ extension Placement {
         guard let array = asBestEffort.job(id), let deadline = array.deadlineOfTasks else { return nil }
         var simulation = ScalingSimulation(asBestEffort, suspects: suspects, now: now)
         // A scheduled run may be on time only because its machines were started in advance.
-        guard let endWithout = simulation.projection(of: array)?.end, endWithout > deadline.seconds || array.index != nil else {
+        guard let endWithout = simulation.projection(of: array)?.end,
+            endWithout > deadline.seconds || array.index != nil
+        else {
             return nil
         }
         let isOnTimeAlready = endWithout <= deadline.seconds
@@ -54,7 +56,9 @@ extension Placement {
             let new = simulation.startMachines()
             guard let withMachines = simulation.projection(of: array) else { return nil }
             if isOnTimeAlready {
-                guard verdict.isAdmitted, !withMachines.lastUse.isEmpty, simulation.endsSafely(withMachines.end, before: deadline) else {
+                guard verdict.isAdmitted, !withMachines.lastUse.isEmpty,
+                    simulation.endsSafely(withMachines.end, before: deadline)
+                else {
                     return nil
                 }
                 let used = withMachines.lastUse.sorted { $0.key < $1.key }.map { ($0.key, $0.value - now.seconds) }
@@ -69,7 +73,9 @@ extension Placement {
             }
             guard withMachines.end < endWithout else { return nil }
             let used = new.compactMap { machine in withMachines.lastUse[machine].map { (machine, $0 - now.seconds) } }
-            guard !used.isEmpty, !verdict.isAdmitted || simulation.endsSafely(withMachines.end, before: deadline) else { return nil }
+            guard !used.isEmpty, !verdict.isAdmitted || simulation.endsSafely(withMachines.end, before: deadline) else {
+                return nil
+            }
             func lateness(_ end: Double) -> String { "\((Timestamp(seconds: end) - deadline).text) late" }
             let outcome = withMachines.end <= deadline.seconds ? "On time" : "It is \(lateness(withMachines.end)) even"
             let otherwise = endWithout < .infinity ? lateness(endWithout) : "no node can run it"
@@ -120,9 +126,10 @@ extension Placement {
         var before = ScalingSimulation(old, suspects: suspects, now: now)
         var after = ScalingSimulation(new, suspects: suspects, now: now)
         _ = before.startMachines()
-_ = after.startMachines()
+        _ = after.startMachines()
         return arrays.first { array in
-            guard let deadline = array.deadlineOfTasks, let was = before.projection(of: array)?.end, was <= deadline.seconds
+            guard let deadline = array.deadlineOfTasks, let was = before.projection(of: array)?.end,
+                was <= deadline.seconds
             else { return false }
             let end = after.projection(of: array)?.end ?? .infinity
             return end > was + 0.001 && !after.endsSafely(end, before: deadline)

@@ -90,7 +90,9 @@ extension MachineInventory {
         let count = waiting.count + (array.tasks?.implicitCount ?? 0)
         // A guarantee also applies while the array's own tasks exhaust its concurrency limit or quota.
         let isDue = array.hasAdmittedDeadline && array.mayQueueChildren && count > 0
-        guard isDue || waiting.contains(where: { RescuePlan.lacksOnlyCapacity($0, state, now: now) }) else { return nil }
+        guard isDue || waiting.contains(where: { RescuePlan.lacksOnlyCapacity($0, state, now: now) }) else {
+            return nil
+        }
         return fleet.projection(of: array.id, tasks: count, demand, now: now.seconds)
     }
 

@@ -109,12 +109,16 @@ struct DeadlineProvisioner {
         var tried: Set<[Int]> = []
         let usable = fleet.machines.indices.filter { number in
             let machine = fleet.machines[number]
-            guard inventory.isHypothetical(number), !machine.isScaleUpDisabled, machine.jobCount == 0 else { return false }
+            guard inventory.isHypothetical(number), !machine.isScaleUpDisabled, machine.jobCount == 0 else {
+                return false
+            }
             // A drain for an exhausted budget is not cancelled: the job would wait, and keep the machine from stopping.
             if inventory.records[number].power == .draining, fleet.isSpent(machine.classIndex) { return false }
             guard isNew(number) else { return true }
             let settings = fleet.classes[machine.classIndex]
-            guard machine.power == .stopping ? settings.isAvailable && !settings.isFrozen : allowances[machine.classIndex] > 0
+            guard
+                machine.power == .stopping
+                    ? settings.isAvailable && !settings.isFrozen : allowances[machine.classIndex] > 0
             else { return false }
             // New machines of a class are identical, so one of them is enough to try.
             return !inventory.classes[machine.classIndex].nodes.isEmpty
@@ -123,7 +127,10 @@ struct DeadlineProvisioner {
         func rank(_ number: Int) -> (Int, Double, Double, Int) {
             let classIndex = fleet.machines[number].classIndex
             guard isNew(number) else { return (0, 0, wait(for: number), number) }
-            return (fleet.isBackingOff(classIndex, now: now) ? 2 : 1, fleet.classes[classIndex].price, wait(for: number), number)
+            return (
+                fleet.isBackingOff(classIndex, now: now) ? 2 : 1, fleet.classes[classIndex].price, wait(for: number),
+                number
+            )
         }
         return usable.sorted { rank($0) < rank($1) }
     }
@@ -169,7 +176,11 @@ extension Placement {
         // A job with a reservation runs on the reserved nodes, so no machine would be started for it.
         guard !state.machines.classes.isEmpty, job.specification.scheduling.reservation == nil else { return nil }
         let inventory = MachineInventory(state, now: now)
-        var provisioner = DeadlineProvisioner(inventory, hypothetical: inventory.stateWithAllMachines(), suspects: suspects)
+        var provisioner = DeadlineProvisioner(
+            inventory,
+            hypothetical: inventory.stateWithAllMachines(),
+            suspects: suspects
+        )
         let waiting = DeadlineProvisioner.waiting(in: state, now: now)
         guard waiting.count < DeadlineProvisioner.limit else { return nil }
         for record in waiting { _ = provisioner.place(PlacementCandidate(record, now: now)) }
@@ -180,7 +191,8 @@ extension Placement {
         let time = provisioner.time(of: job, on: number)
         let plan =
             isNew
-            ? inventory.costSummary([(number, time)]) : "\(inventory.records[number].name), which is already being started"
+            ? inventory.costSummary([(number, time)])
+            : "\(inventory.records[number].name), which is already being started"
         let end =
             without.flatMap { $0 > deadline ? $0 : nil }
             ?? provisioner.timeWithoutMachines(of: job).map { now + .seconds(saturating: $0) }

@@ -27,20 +27,25 @@ struct PilotSuccession {
             inventory.drainTime(of: number).map { (number: number, drain: $0) }
         }
         var succession: PilotSuccession?
-var due: [NodeID] = []
+        var due: [NodeID] = []
         for (number, drain) in pilots.sorted(by: { ($0.drain, $0.number) < ($1.drain, $1.number) }) {
             let record = inventory.records[number]
             let classIndex = inventory.fleet.machines[number].classIndex
             var isDue = drain <= now || pass.observation.reports[MachineStep(record)] == .reclaimed
-            let lead = MachineInventory.withSafetyMargin(inventory.fleet.startupTime(of: classIndex, isSuspended: false))
+            let lead = MachineInventory.withSafetyMargin(
+                inventory.fleet.startupTime(of: classIndex, isSuspended: false)
+            )
             if isDue || drain - now <= .seconds(saturating: lead), let node = inventory.state.node(record.name) {
                 let jobs = inventory.state.jobsLeft(on: record.name).filter {
-                    $0.migration == nil && !$0.role.isReplacedByParent && PilotAllocation.canLeave($0.specification, node)
+                    $0.migration == nil && !$0.role.isReplacedByParent
+                        && PilotAllocation.canLeave($0.specification, node)
                 }.map { PlacementCandidate($0, now: now).leaving(node) }.filter {
                     isDue || $0.maximumRunTime.map { now + $0 > drain } != false
                 }
                 if !jobs.isEmpty, succession == nil { succession = PilotSuccession(inventory, pass.observation) }
-                let destinations = jobs.map { succession?.findDestination($0, leaving: number, at: drain, &pass, hypothetical) ?? .missing }
+                let destinations = jobs.map {
+                    succession?.findDestination($0, leaving: number, at: drain, &pass, hypothetical) ?? .missing
+                }
                 // Drain early if the successor is already running, since it would waste core hours.
                 let isWaiting = destinations.contains(.idleMachine) && !destinations.contains(.missing)
                 if isWaiting, (drain - now).inSeconds > inventory.fleet.idleTime(of: classIndex) { isDue = true }
@@ -106,10 +111,16 @@ var due: [NodeID] = []
         let fleet = inventory.fleet
         let classIndex = inventory.fleet.machines[source].classIndex
         let counted = Set(targets.compactMap(\.machine))
-        let queued = fleet.machines(of: classIndex).filter { fleet.machines[$0].power == .booting && !counted.contains($0) }
-        guard fleet.allowance(of: classIndex) > 0, !fleet.isBackingOff(classIndex, now: inventory.now.seconds) else { return queued }
+        let queued = fleet.machines(of: classIndex).filter {
+            fleet.machines[$0].power == .booting && !counted.contains($0)
+        }
+        guard fleet.allowance(of: classIndex) > 0, !fleet.isBackingOff(classIndex, now: inventory.now.seconds) else {
+            return queued
+        }
         return queued
-            + fleet.machines(of: classIndex).filter { fleet.machines[$0].power == .off && !fleet.machines[$0].isScaleUpDisabled }
+            + fleet.machines(of: classIndex).filter {
+                fleet.machines[$0].power == .off && !fleet.machines[$0].isScaleUpDisabled
+            }
             .prefix(1)
     }
 }

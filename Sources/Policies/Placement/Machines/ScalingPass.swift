@@ -187,9 +187,9 @@ struct ScalingPass {
         switch order.action {
         case .undrain: return
         case .start, .wake:
-        record.power = .booting
-        record.since = now
-        record.suspends = order.action == .wake
+            record.power = .booting
+            record.since = now
+            record.suspends = order.action == .wake
         case .drain, .suspend, .destroy:
             leaving.insert(number)
             if record.power == .on, order.reason != .lost {

@@ -78,13 +78,18 @@ package struct ScalingPlan: Sendable {
         if let decision = try pass.decision(warnings: plan.warnings, token: token) {
             outcome.commands.insert(.machine(.decideMachines(decision)), at: 0)
         }
-        outcome.explanations = pass.messages + outcome.explanations + pass.blockedStops + Self.explanations(of: pass.inventory)
+        outcome.explanations =
+            pass.messages + outcome.explanations + pass.blockedStops + Self.explanations(of: pass.inventory)
         return outcome
     }
 
     // MARK: Deadlines
 
-    private mutating func provisionForDeadlines(_ pass: inout ScalingPass, hypothetical: ClusterState, _ outcome: inout Outcome) {
+    private mutating func provisionForDeadlines(
+        _ pass: inout ScalingPass,
+        hypothetical: ClusterState,
+        _ outcome: inout Outcome
+    ) {
         let state = pass.inventory.state
         let now = pass.inventory.now
         let waiting = DeadlineProvisioner.waiting(in: state, now: now)
@@ -93,7 +98,11 @@ package struct ScalingPlan: Sendable {
         guard !waiting.isEmpty || state.activeJobs.contains(where: { $0.deadline != nil }) else {
             return overloadedSince = [:]
         }
-        var provisioner = DeadlineProvisioner(pass.inventory, hypothetical: hypothetical, suspects: pass.observation.suspects)
+        var provisioner = DeadlineProvisioner(
+            pass.inventory,
+            hypothetical: hypothetical,
+            suspects: pass.observation.suspects
+        )
         for record in waiting {
             let job = PlacementCandidate(record, now: now)
             let old = before[record.id]
@@ -107,7 +116,9 @@ package struct ScalingPlan: Sendable {
                 let name = pass.inventory.records[number].name
                 let end = now + .seconds(saturating: provisioner.time(of: job, on: number))
                 awaited[record.id] = (name, old?.isLate ?? false)
-                outcome.explanations.append("Job '\(record.specification.name)' waits for \(name), to meet its deadline.")
+                outcome.explanations.append(
+                    "Job '\(record.specification.name)' waits for \(name), to meet its deadline."
+                )
                 if let failure { report(.stillOnTime(with: name, end: end, after: failure)) }
             }
             guard target == nil else { continue }
@@ -207,7 +218,9 @@ package struct ScalingPlan: Sendable {
         }
         for classIndex in inventory.classes.indices where fleet.isBackingOff(classIndex, now: now) {
             let pause = text(until: fleet.backoffEnd(of: classIndex))
-            lines.append("Class \(inventory.classes[classIndex].name) starts no machine for \(pause), since one has failed.")
+            lines.append(
+                "Class \(inventory.classes[classIndex].name) starts no machine for \(pause), since one has failed."
+            )
         }
         return lines + inventory.classes.indices.compactMap(inventory.budgetShortfall)
     }

@@ -24,7 +24,9 @@ extension Scheduler {
                 entry.array = nil
                 entry.deadline = .infinity
                 entry.hasAdmittedDeadline = false
-                let count = job.specification.array.map { min($0.indices.count, $0.atOnce ?? .max, Self.scheduledTaskLimit) }
+                let count = job.specification.array.map {
+                    min($0.indices.count, $0.atOnce ?? .max, Self.scheduledTaskLimit)
+                }
                 for index in 0..<(count ?? 1) {
                     entry.id = JobID(rawValue: "\(job.id)+\(index)")
                     upcoming.append((entry, due.seconds))

@@ -19,12 +19,20 @@ extension Scheduler {
     /// This precedes the start of its first task, because a guarantee changes the vCPUs that tasks hold.
     mutating func admissionOfArray() -> (command: Command, isAdmitted: Bool)? {
         arraysAwaitingAdmission = arraysAwaitingAdmission.filter { state.job($0).map(awaitsAdmission) == true }
-        guard let id = arraysAwaitingAdmission.compactMap(state.job).min(by: { $0.sortKey < $1.sortKey })?.id else { return nil }
+        guard let id = arraysAwaitingAdmission.compactMap(state.job).min(by: { $0.sortKey < $1.sortKey })?.id else {
+            return nil
+        }
         arraysAwaitingAdmission.remove(id)
         dirtyJobs.append(id)
         let now = now
-        let plan = Placement.admission(ofArray: id, mayGuarantee: true, in: state, suspects: nodeCache.suspects, now: now) {
-            .machine(.admitDeadline(job: id, sentence: "", end: $0.isPromise ? now : nil, time: now))
+        let plan = Placement.admission(
+            ofArray: id,
+            mayGuarantee: true,
+            in: state,
+            suspects: nodeCache.suspects,
+            now: now
+        ) {
+            .machine(.admitDeadline(job: id, sentence: "", end: $0.isAdmitted ? now : nil, time: now))
         }
         if let plan, plan.verdict.isAdmitted {
             return (.machine(.admitDeadline(job: id, sentence: plan.reason, end: plan.predictedEnd, time: now)), true)
@@ -68,7 +76,8 @@ extension Scheduler {
 
     /// Marks a job that has become ready as at risk if no existing node could ever run it.
     mutating func noteIfUnschedulable(_ record: JobRecord) {
-        guard awaitsAdmission(record), atRiskJobs.count < 1000, RescuePlan.lacksOnlyCapacity(record, state, now: now) else {
+        guard awaitsAdmission(record), atRiskJobs.count < 1000, RescuePlan.lacksOnlyCapacity(record, state, now: now)
+        else {
             return
         }
         let job = PlacementCandidate(record, now: now)

@@ -124,7 +124,12 @@ struct NodeCache: Sendable {
         poolsValidUntil = hasPilots ? now + .seconds(2) : Timestamp(rawValue: .max)
     }
 
-    private mutating func setQueueNodes(of view: Int, _ all: ResourceVector, queue: inout SchedulingQueue, now: Timestamp) {
+    private mutating func setQueueNodes(
+        of view: Int,
+        _ all: ResourceVector,
+        queue: inout SchedulingQueue,
+        now: Timestamp
+    ) {
         let reservations = shares.reservations.filter { $0.nodes.contains(views[view].record.node) }
         let site = siteNumbers[views[view].record.site] ?? siteNumbers.count
         siteNumbers[views[view].record.site] = site
@@ -148,7 +153,12 @@ struct NodeCache: Sendable {
                 )
             }
             queue.setNode(queueNodeNumbers[queueNode] ?? 0, capacity: capacity, site: site, reserved: bookings)
-            queue.setGPUs(views[view].record.gpuDevices, of: queueNodeNumbers[queueNode] ?? 0, machine: view, reserved: bookings)
+            queue.setGPUs(
+                views[view].record.gpuDevices,
+                of: queueNodeNumbers[queueNode] ?? 0,
+                machine: view,
+                reserved: bookings
+            )
         }
     }
 
@@ -167,7 +177,12 @@ struct NodeCache: Sendable {
 
     // MARK: Pools
 
-    mutating func pool(of record: JobRecord, avoiding nodes: [NodeID], queue: inout SchedulingQueue, now: Timestamp) -> Int {
+    mutating func pool(
+        of record: JobRecord,
+        avoiding nodes: [NodeID],
+        queue: inout SchedulingQueue,
+        now: Timestamp
+    ) -> Int {
         let terms = record.specification.scheduling
         let resources = record.specification.resources
         // A running job's pool only shows which jobs it competes with, so its key has fewer details.
@@ -221,7 +236,8 @@ struct NodeCache: Sendable {
             let node = views[view].record
             guard node.deviceCount >= key.gpus?.count ?? 0, !key.avoided.contains(node.node) else { return false }
             switch UnschedulableReason.first(to: job, on: views[view]) {
-            case nil, .memory, .devices, .gpu(.memory), .addresses, .exclusive: return views[view].capacity.isSchedulable
+            case nil, .memory, .devices, .gpu(.memory), .addresses, .exclusive:
+                return views[view].capacity.isSchedulable
             case .disk(_, let total, let wanted): return wanted <= total && views[view].capacity.isSchedulable
             default: return false
             }
@@ -250,7 +266,8 @@ struct NodeCache: Sendable {
             views[view].add(placed.job)
             if placed.job.deadline != nil { freshUntil[view] = min(freshUntil[view], now + .seconds(1)) }
             let reservation = record.specification.scheduling.reservation
-            return queueNodeNumbers[QueueNode(view: view, reservation: reservation)] ?? queueNodeNumbers[QueueNode(view: view)]
+            return queueNodeNumbers[QueueNode(view: view, reservation: reservation)]
+                ?? queueNodeNumbers[QueueNode(view: view)]
         }
     }
 

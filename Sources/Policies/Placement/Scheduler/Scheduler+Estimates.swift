@@ -63,7 +63,9 @@ extension Scheduler {
     /// The tasks and calls that are not in the queue yet, and how many of each array may be added now.
     mutating func backlogs() -> [(entry: QueueEntry, count: Int, allowed: Int)] {
         arrays.keys.sorted().compactMap(state.job).compactMap { array in
-            guard array.mayQueueChildren, earliestStart(of: array) == nil, array.specification.hasContainer else { return nil }
+            guard array.mayQueueChildren, earliestStart(of: array) == nil, array.specification.hasContainer else {
+                return nil
+            }
             let throttled = state.count(of: .throttled(by: array.id))
             let live = state.count(of: .children(of: array.id)) - throttled
             // While a function has a backlog, it also has throttled calls; without those its number is out of date.
@@ -81,7 +83,8 @@ extension Scheduler {
         return ids.map { id in
             let record =
                 state.job(id)?.tasks == nil
-                ? state.job(id) : state.jobs(in: .queuedChildren(of: id)).first { copy.queue.waitingEntry($0.id) != nil }
+                ? state.job(id)
+                : state.jobs(in: .queuedChildren(of: id)).first { copy.queue.waitingEntry($0.id) != nil }
             guard let record, copy.queue.waitingEntry(record.id) != nil else { return nil }
             return copy.reason(for: record, booked)
         }
@@ -119,7 +122,9 @@ extension Scheduler {
             dryRun.reason = copy.reason(for: record, booked)
             dryRun.laterNode =
                 booked.first { $0.job == id }.map { nodeCache.node($0.node) }
-                ?? nodeCache.present.first { mayTakeLater(job, nodeCache.views[$0]) }.map { nodeCache.views[$0].record.node }
+                ?? nodeCache.present.first { mayTakeLater(job, nodeCache.views[$0]) }.map {
+                    nodeCache.views[$0].record.node
+                }
             if case .members(_, isPossible: false) = copy.queue.blocker(to: entry, now: now.seconds) {
                 dryRun.laterNode = nil
             }
@@ -137,8 +142,10 @@ extension Scheduler {
             }
         }
         let others = booked.map { ($0.job, nodeCache.node($0.node)) } + starts.map { ($0.job, $0.node) }
-        dryRun.competitors = others.filter { $1 == dryRun.start?.node ?? dryRun.laterNode }.compactMap { state.job($0.0) }
-            .filter { $0.deadline != nil }
+        dryRun.competitors = others.filter { $1 == dryRun.start?.node ?? dryRun.laterNode }.compactMap {
+            state.job($0.0)
+        }
+        .filter { $0.deadline != nil }
         return dryRun
     }
 }

@@ -12,7 +12,9 @@ extension ClusterState {
     /// Such a job needs more CPU than it was admitted with, and others may have been admitted in its place. The
     /// guarantee stays if it is the only one in the cluster.
     package func withdrawals(ofReturning returning: [JobID], now: Timestamp) -> [Command] {
-        let affected = returning.compactMap(job).filter { $0.hasAdmittedDeadline && $0.role.hasOwnAdmission && !$0.state.isFinal }
+        let affected = returning.compactMap(job).filter {
+            $0.hasAdmittedDeadline && $0.role.hasOwnAdmission && !$0.state.isFinal
+        }
         guard !affected.isEmpty else { return [] }
         let all = (activeJobs + jobs(in: .waitingDeadline)).filter {
             $0.hasAdmittedDeadline && $0.role.hasOwnAdmission && $0.deadline ?? now > now
@@ -41,7 +43,9 @@ extension Scheduler {
         guard let first = changed.first else { return nil }
         let affected = Set(changed.map(\.id) + changed.compactMap(\.parent))
         admittedJobs.removeAll { affected.contains($0.id) || $0.arrayID.map(affected.contains) == true }
-        if let (admittedJob, node) = running(admittedJobs, lateIn: new) ?? waiting(admittedJobs, lateIn: new, by: changed) {
+        if let (admittedJob, node) = running(admittedJobs, lateIn: new)
+            ?? waiting(admittedJobs, lateIn: new, by: changed)
+        {
             return (admittedJob, changed.first { $0.occupiedNodes.contains(node) } ?? first)
         }
         let array = Placement.array(lateIn: new, since: state, except: affected, suspects: nodeCache.suspects, now: now)
@@ -66,7 +70,9 @@ extension Scheduler {
         lateIn new: ClusterState,
         by changed: [JobRecord]
     ) -> (JobRecord, NodeID)? {
-        let waiting = admittedJobs.filter { $0.role.hasOwnAdmission && queue.waitingEntry($0.id)?.hasAdmittedDeadline == true }
+        let waiting = admittedJobs.filter {
+            $0.role.hasOwnAdmission && queue.waitingEntry($0.id)?.hasAdmittedDeadline == true
+        }
         guard let weight = waiting.map(\.specification.weight).min() else { return nil }
         var before = self
         var after = self
@@ -88,12 +94,15 @@ extension Scheduler {
     private func isPreemptible(_ record: JobRecord, for weight: Double) -> Bool {
         let job = record.specification
         return record.deadline == nil && record.heldAllocation == nil && job.weight <= weight
-            && job.checkpoint.recovery == .restore && !job.resources.hasUnsavableGPUs && job.scheduling.reservation == nil
+            && job.checkpoint.recovery == .restore && !job.resources.hasUnsavableGPUs
+            && job.scheduling.reservation == nil
             && ResourceVector(state.shares.rules(of: record.shareAccount).quota) == .unlimited
     }
 
     /// Whether nothing bounds a job's run time, so that a simulation would guess it.
-    mutating func hasUnknownEnd(_ record: JobRecord) -> Bool { makeEntry(for: record).duration == QueueEntry.unknownDuration }
+    mutating func hasUnknownEnd(_ record: JobRecord) -> Bool {
+        makeEntry(for: record).duration == QueueEntry.unknownDuration
+    }
 
     /// Makes a running job hold its resources beyond the horizon of any simulation.
     mutating func assumeRunsIndefinitely(_ record: JobRecord) {

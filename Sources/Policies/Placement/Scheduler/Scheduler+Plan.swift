@@ -46,7 +46,9 @@ extension Scheduler {
         let array = admissionOfArray()
         // An admitted array's tasks move to the front of the queue, which takes effect at the next sync.
         if let array, array.isAdmitted { return [array.command] }
-        let (starts, booked) = pass(limit: limit) { [arraysAwaitingAdmission] in $0.parent.map(arraysAwaitingAdmission.contains) != true }
+        let (starts, booked) = pass(limit: limit) { [arraysAwaitingAdmission] in
+            $0.parent.map(arraysAwaitingAdmission.contains) != true
+        }
         var commands = array.map { [$0.command] } ?? []
         commands += starts.map { $0.command(at: now) }
         let verdicts = admissions(after: commands)
@@ -159,7 +161,9 @@ extension Scheduler {
         guard job.pinned != nil else { return false }
         var before = view ?? nodeCache.views[number]
         for booking in booked where nodeCache.queueNodes[booking.node].view == number && booking.job != job.id {
-            guard let other = record(booking.job), other.hasAdmittedDeadline, other.role.hasOwnAdmission, other.role.runsOnNode else { continue }
+            guard let other = record(booking.job), other.hasAdmittedDeadline, other.role.hasOwnAdmission,
+                other.role.runsOnNode
+            else { continue }
             let waiting = PlacementCandidate(other, now: now)
             before.add(
                 waiting.paused(for: .seconds(saturating: min(1e9, max(0, booking.start - now.seconds)))) ?? waiting
@@ -189,7 +193,8 @@ extension Scheduler {
         }
         // A job stays assigned to a suspect node if no other can take it, and to a node that reports a more precise
         // obstacle itself. It is unassigned if it holds vCPUs, GPUs or quota, which the queue may have given to others.
-        if let place = state.node(node), place.acceptsAssignments, !takesCPUOrQuota(record), record.assignment?.gpus == nil,
+        if let place = state.node(node), place.acceptsAssignments, !takesCPUOrQuota(record),
+            record.assignment?.gpus == nil,
             !UnschedulableReason.isDiskFull(place) || record.restoreObstacle != nil
         {
             return nil
@@ -211,7 +216,8 @@ extension Scheduler {
             }
         }
         // No machine is started for a job with a reservation.
-        guard wait.lacksCapacity, !state.machines.classes.isEmpty, record.specification.scheduling.reservation == nil else {
+        guard wait.lacksCapacity, !state.machines.classes.isEmpty, record.specification.scheduling.reservation == nil
+        else {
             return wait
         }
         return machines().explaining(wait, of: PlacementCandidate(record, now: now))

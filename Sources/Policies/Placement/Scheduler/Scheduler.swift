@@ -65,13 +65,16 @@ package struct Scheduler: Sendable {
         // Pool keys depend on the set of node owners.
         let hasNewOwners = new.nodes != nodeCache.records && NodeCache.owners(among: new.nodes) != nodeCache.owners
         // Waiting fractional GPU requests are measured against the largest GPU.
-        let hasOtherGPUs = new.nodes != nodeCache.records && NodeCache.largestGPUMemory(among: new.nodes) != nodeCache.largestGPUMemory
+        let hasOtherGPUs =
+            new.nodes != nodeCache.records && NodeCache.largestGPUMemory(among: new.nodes) != nodeCache.largestGPUMemory
         // Jobs that have shared a pool may differ in a mount that has just failed.
         let hasNewFaults =
-            new.nodes != nodeCache.records && !NodeCache.faultyMounts(among: new.nodes).isSubset(of: nodeCache.faultyMounts)
+            new.nodes != nodeCache.records
+            && !NodeCache.faultyMounts(among: new.nodes).isSubset(of: nodeCache.faultyMounts)
         let mayHavePilots = new.machines.classes.contains { $0.timeLimit != nil }
         let needsRebuild =
-            hasNewOwners || mayHavePilots != nodeCache.mayHavePilots || new.shares != state.shares || moment >= validUntil
+            hasNewOwners || mayHavePilots != nodeCache.mayHavePilots || new.shares != state.shares
+            || moment >= validUntil
             || queue.needsRebuild || hasOtherGPUs || hasNewFaults
         if needsRebuild {
             self = Scheduler()
@@ -98,8 +101,8 @@ package struct Scheduler: Sendable {
             nextTimer = timers.values.filter { $0 > now }.min() ?? Timestamp(rawValue: .max)
         }
         if !changed.isEmpty, now - lastReport > .seconds(10) {
-        unreportedJobs = explainedJobs
-        lastReport = now
+            unreportedJobs = explainedJobs
+            lastReport = now
         }
         if new.machines.revision != old.machines.revision { unreportedJobs = explainedJobs }
         absentMachines = nil
@@ -246,7 +249,9 @@ package struct Scheduler: Sendable {
             entry.duration = max(0.001, left.inSeconds)
             entry.expectedDuration = entry.duration
         }
-        if let array = entry.array, case let average?? = arrays[array] { entry.expectedDuration = min(entry.duration, average) }
+        if let array = entry.array, case let average?? = arrays[array] {
+            entry.expectedDuration = min(entry.duration, average)
+        }
         if let gang = record.specification.gang { return gangEntry(entry, for: record, gang) }
         if record.specification.hasFixedCPUs { return withDeclaredRunTime(entry, for: record) }
         guard let deadline = record.deadline ?? record.deadlineOfTasks else { return entry }
@@ -256,14 +261,17 @@ package struct Scheduler: Sendable {
         entry.expectedDuration = min(entry.duration, demand.work / width)
         entry.hasAdmittedDeadline = record.hasAdmittedDeadline
         entry.isPreemptible = entry.isPreemptible && entry.expectedDuration < ReservationPlan.horizon.inSeconds / 2
-        if entry.expectedDuration <= demand.deadline { entry.duration = min(entry.duration, (deadline - now).inSeconds) }
+        if entry.expectedDuration <= demand.deadline {
+            entry.duration = min(entry.duration, (deadline - now).inSeconds)
+        }
         return entry
     }
 
     /// Adds a job's guaranteed vCPUs to its entry, and allocates them while `guaranteesHoldCPUs` is set.
     func holdingGuaranteedCPUs(_ entry: QueueEntry, of record: JobRecord) -> QueueEntry {
         guard !entry.holdsCPU,
-            record.role.hasCPUGuarantee || guaranteesHoldCPUs && (entry.hasAdmittedDeadline || record.pinnedAllocation != nil)
+            record.role.hasCPUGuarantee
+                || guaranteesHoldCPUs && (entry.hasAdmittedDeadline || record.pinnedAllocation != nil)
         else {
             return entry
         }
@@ -326,7 +334,7 @@ extension JobRecord {
     }
 }
 
-extension Room {
+extension ResourceVector {
     init(_ amounts: Amounts) {
         func whole(_ amount: Double) -> Int64 { Int64(min(amount.rounded(), 0x1p52)) }
         self.init(

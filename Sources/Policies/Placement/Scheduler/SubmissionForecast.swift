@@ -47,7 +47,9 @@ package struct SubmissionForecast: Sendable {
             wait(because: reason, isTransient: dryRun.laterNode != nil || job.objective == nil && reason.expectsMachine)
         }
         guard job.objective != nil else {
-            if job.type.requiresAllCPUs, obstacle == nil { admission.reason = "No deadline: each member has fixed vCPUs." }
+            if job.type.requiresAllCPUs, obstacle == nil {
+                admission.reason = "No deadline: each member has fixed vCPUs."
+            }
             return
         }
         let gangs = GangAdmission(state: state, suspects: suspects, now: now)

@@ -124,10 +124,10 @@ extension ClusterSimulation {
                 write(until: limit) { self.everyNodeIsAnswered(except: leader, since: elected) }
             )
         case .spurious, .spuriousOnStreams:
-            let reigns = statistics.terms
+            let termsBefore = statistics.terms
             _ = write(until: start + Int64(minutes) * 60 * second) { false }
             let terms = agents.compactMap { $0.raft?.term.rawValue }.max() ?? 0
-            return Double(max(statistics.terms - reigns, Int(terms - term.rawValue)))
+            return Double(max(statistics.terms - termsBefore, Int(terms - term.rawValue)))
         }
     }
 

@@ -16,7 +16,9 @@ struct SimulatedIdleBackoff {
 
     func isIdle(at now: ContinuousClock.Instant) -> Bool { lastActivity.map { $0 + Self.delay <= now } ?? false }
 
-    func isBackingOff(at now: ContinuousClock.Instant) -> Bool { isIdle(at: now) && nextRenewal.map { now < $0 } ?? false }
+    func isBackingOff(at now: ContinuousClock.Instant) -> Bool {
+        isIdle(at: now) && nextRenewal.map { now < $0 } ?? false
+    }
 
     mutating func noteActivity(at now: ContinuousClock.Instant) { lastActivity = now }
 
@@ -35,7 +37,8 @@ extension SimulatedAgent {
 
     /// Requests a lease, even if this agent is the leader.
     func requestLease() {
-        guard let leader = raft?.leader.map({ world.agents[Int($0.rawValue) - 1] }), !idleBackoff.isBackingOff(at: now) else {
+        guard let leader = raft?.leader.map({ world.agents[Int($0.rawValue) - 1] }), !idleBackoff.isBackingOff(at: now)
+        else {
             return
         }
         let isKept = containers.compactMap(\.fence).allSatisfy { lease.allows($0, at: now) }

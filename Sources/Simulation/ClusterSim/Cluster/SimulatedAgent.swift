@@ -380,8 +380,12 @@ final class SimulatedAgent {
             return serveReaders()
         }
         if raft.isLeader {
-            if bugs.contains(.readsWithoutConfirmation), !requester.isNode { return answer(requester, .index(machine.applied)) }
-            if bugs.contains(.grantsWithoutConfirmation), requester.isNode { return answer(requester, .index(raft.lastIndex)) }
+            if bugs.contains(.readsWithoutConfirmation), !requester.isNode {
+                return answer(requester, .index(machine.applied))
+            }
+            if bugs.contains(.grantsWithoutConfirmation), requester.isNode {
+                return answer(requester, .index(raft.lastIndex))
+            }
             lastNumber += 1
             let context = lastNumber
             reads[context] = requester

@@ -21,7 +21,10 @@ extension ClusterSimulation {
             schedule.missed = .all
             schedule.overlap = draw(0..<2) == 0 ? .wait : .allow
             $0.specification.schedule = schedule
-            $0.flow?.schedule = ScheduleStatus(due: Timestamp(seconds: submission.time.seconds.rounded(.down)), zone: nil)
+            $0.flow?.schedule = ScheduleStatus(
+                due: Timestamp(seconds: submission.time.seconds.rounded(.down)),
+                zone: nil
+            )
         }
         let dependents = [nil, 6].map { (index: Int?) in
             job(index == nil ? "last" : "early") {

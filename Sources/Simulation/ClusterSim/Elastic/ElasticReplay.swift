@@ -88,7 +88,10 @@ package struct ElasticReplay {
             queue.setNode(number, capacity: fleet.classes[machine.classIndex].capacity)
             queue.capacity += fleet.classes[machine.classIndex].capacity
             guard let memory = fleet.classes[machine.classIndex].gpuMemory else { continue }
-            let devices = GPUDevice.planned(fleet.classes[machine.classIndex].capacity.wholeGPUs, of: GPUKind(memory: memory))
+            let devices = GPUDevice.planned(
+                fleet.classes[machine.classIndex].capacity.wholeGPUs,
+                of: GPUKind(memory: memory)
+            )
             queue.setGPUs(devices, of: number, machine: number)
         }
         for (kind, simulated) in classes.enumerated() {

@@ -180,16 +180,16 @@ package struct LeaderReplay {
     private func traced(_ id: JobID) -> ReplayJobs.Job { jobs[Int(id.rawValue) ?? 0] }
 
     private mutating func submit(_ traced: ReplayJobs.Job, as id: JobID) throws(Refusal) {
-        let ticket = traced.entry
+        let entry = traced.entry
         let cpus = Double(traced.entry.size.milliCPUs) / 1000
-        var job = JobSpecification(name: ticket.id.rawValue, kind: .batch, image: .rootFolder(path: "/"))
+        var job = JobSpecification(name: entry.id.rawValue, kind: .batch, image: .rootFolder(path: "/"))
         job.resources.cpus = VCPUCount(cpus)
-        job.resources.gpus = ticket.size.wholeGPUs
+        job.resources.gpus = entry.size.wholeGPUs
         if let share = traced.gpuShare { job.resources.shareGPU(share) }
-        job.resources.memory = ticket.size.memoryBytes > 0 ? ByteCount(rawValue: ticket.size.memoryBytes) : nil
-        job.constraints.labels = [ReplayedMachines.label(pool: ticket.pool)]
+        job.resources.memory = entry.size.memoryBytes > 0 ? ByteCount(rawValue: entry.size.memoryBytes) : nil
+        job.constraints.labels = [ReplayedMachines.label(pool: entry.pool)]
         job.checkpoint.recovery = .restart
-        let user = UserID(rawValue: "u\(ticket.account)")
+        let user = UserID(rawValue: "u\(entry.account)")
         job.scheduling.account = AccountID(rawValue: user.rawValue)
         var admission: AdmissionSummary?
         if let frame = traced.deadline {
@@ -197,8 +197,8 @@ package struct LeaderReplay {
             admission = admit(job, by: user)
             if admission?.verdict.isAdmitted != true { statistics.report.deadlinesRefused += 1 }
             log?(seconds, "\(job.name): \(admission?.reason ?? "")")
-        } else if ticket.duration != QueueEntry.unknownDuration {
-            job.scheduling.timeLimit = .seconds(ticket.duration)
+        } else if entry.duration != QueueEntry.unknownDuration {
+            job.scheduling.timeLimit = .seconds(entry.duration)
         }
         try apply(
             .job(.submit(Submission(id: id, specification: job, submitter: user, time: now, admission: admission)))

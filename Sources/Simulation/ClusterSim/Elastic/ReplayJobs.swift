@@ -47,9 +47,14 @@ struct ReplayJobs {
             }
             var kinds = isBound ? usable.filter { names[$0] == traced.nodeClass } : usable
             let wanted = traced.cpus.map { Int64(($0 * 1000).rounded(.up)) }
-            var size = ResourceVector(memoryBytes: Int64(min(traced.megabytes * 0x1p20, 0x1p60)), gpus: Int64(traced.gpus), jobs: 1)
+            var size = ResourceVector(
+                memoryBytes: Int64(min(traced.megabytes * 0x1p20, 0x1p60)),
+                gpus: Int64(traced.gpus),
+                jobs: 1
+            )
             var parts = Int64(traced.nodes)
-            if trace.isOfBatchSystem, let wanted, let widest = kinds.lazy.map({ classes[$0].capacity.milliCPUs }).max() {
+            if trace.isOfBatchSystem, let wanted, let widest = kinds.lazy.map({ classes[$0].capacity.milliCPUs }).max()
+            {
                 parts = max(parts, (wanted + widest - 1) / widest)
             }
             size.memoryBytes = size.memoryBytes / parts

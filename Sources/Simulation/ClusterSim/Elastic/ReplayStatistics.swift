@@ -26,8 +26,8 @@ struct ReplayStatistics {
 
     mutating func arrive(on machine: Int, now: Double) {
         if uses[machine].count == 0 {
-        uses[machine].since = now
-        usedCount += 1
+            uses[machine].since = now
+            usedCount += 1
         }
         uses[machine].count += 1
     }

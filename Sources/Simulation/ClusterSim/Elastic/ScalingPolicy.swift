@@ -83,7 +83,9 @@ struct ReactivePolicy {
         guard let waitingSince, now >= waitingSince + Self.threshold, !free.isEmpty else { return found.sorted() }
         var simulator = QueueSimulator(demand.queue, now: now)
         for (machines, isNew) in [(booting, false), (free, true)] {
-            for machine in machines { simulator.queue.open(machine, to: demand.pools[fleet.machines[machine].classIndex]) }
+            for machine in machines {
+                simulator.queue.open(machine, to: demand.pools[fleet.machines[machine].classIndex])
+            }
             simulator.schedulePass(at: now)
             let nodes = (simulator.step() ?? []).map(\.node)
             if isNew { found.formUnion(Set(nodes).intersection(free)) }

@@ -69,7 +69,9 @@ package struct GangSimulation {
                 arrive()
                 if profile == .faults { injectFault() }
             } else {
-                guard let open = state.jobs(in: .live).first(where: { $0.role.isGang || $0.deadline != nil }) else { break }
+                guard let open = state.jobs(in: .live).first(where: { $0.role.isGang || $0.deadline != nil }) else {
+                    break
+                }
                 check(second < timeLimit, "starved: \(open.id) is \(open.state.rawValue). \(open.message)")
             }
             if second.isMultiple(of: 20) { repairNodes() }

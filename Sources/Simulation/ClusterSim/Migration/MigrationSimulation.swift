@@ -402,7 +402,8 @@ package struct MigrationSimulation {
     }
 
     private var isSettled: Bool {
-        guard let record, record.state == .running, record.migration == nil, lateProposals.isEmpty, proposals.isEmpty else {
+        guard let record, record.state == .running, record.migration == nil, lateProposals.isEmpty, proposals.isEmpty
+        else {
             return false
         }
         let all = machines.flatMap { machine in machine.containers.map { (machine.node, $0) } }

@@ -60,8 +60,8 @@ struct SimulatedMachine: Sendable {
     mutating func leaveNetwork(_ incarnation: Incarnation) -> [Int] {
         guard let index = container(incarnation) else { return [] }
         defer {
-        containers[index].hold = nil
-        containers[index].isOpen = false
+            containers[index].hold = nil
+            containers[index].isOpen = false
         }
         return containers[index].hold ?? []
     }
