@@ -162,7 +162,7 @@ extension Scheduler {
         var before = view ?? nodeCache.views[number]
         for booking in booked where nodeCache.queueNodes[booking.node].view == number && booking.job != job.id {
             guard let other = record(booking.job), other.hasAdmittedDeadline, other.role.hasOwnAdmission,
-                other.role.runsOnNode
+                !other.role.isGang
             else { continue }
             let waiting = PlacementCandidate(other, now: now)
             before.add(
