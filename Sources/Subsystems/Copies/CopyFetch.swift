@@ -22,7 +22,7 @@ actor CopyFetch {
     private let images: any CheckpointStore
     private let metrics: CopyMetrics?
     private let link: any PeerLink
-    private let onBlame: @Sendable (NodeID, String) async -> Void
+    private let onCorruptSource: @Sendable (NodeID, String) async -> Void
     private let wakes = OperationEvents<Bool>()
     /// The transfer that began while the checkpoint was being written; nil once it is taken over.
     private var earlyTransfer: Task<EarlyCopy?, Never>?
@@ -38,7 +38,7 @@ actor CopyFetch {
     private var shares = true
     private var outcome: CopyTransferOutcome?
 
-    /// `raw` is the uncompressed size in the catalog, and `onBlame` is called for a holder that sends wrong data.
+    /// `raw` is the uncompressed size in the catalog, and `onCorruptSource` is called for a holder that sends wrong data.
     init(
         job: JobID,
         generation: CheckpointGeneration,
@@ -51,7 +51,7 @@ actor CopyFetch {
         images: any CheckpointStore,
         link: any PeerLink,
         metrics: CopyMetrics? = nil,
-        onBlame: @escaping @Sendable (NodeID, String) async -> Void
+        onCorruptSource: @escaping @Sendable (NodeID, String) async -> Void
     ) {
         // The index file may also contain the outline, with which a node without the key verifies it.
         indexLimit = 2 * ImageIndex.encodedByteLimit(raw: raw)
@@ -66,7 +66,7 @@ actor CopyFetch {
         self.images = images
         self.link = link
         self.metrics = metrics
-        self.onBlame = onBlame
+        self.onCorruptSource = onCorruptSource
     }
 
     /// Cancels the transfer, unless it has ended.
@@ -123,7 +123,7 @@ actor CopyFetch {
             offset = 0
             early = 0
         case .store: store()
-        case .reportCorrupt(let node, let reason): await onBlame(node, reason)
+        case .reportCorrupt(let node, let reason): await onCorruptSource(node, reason)
         case .finished(let end): outcome = end
         }
     }

@@ -255,14 +255,14 @@ package actor CopyKeeper: CopySource, Service {
             images: images,
             link: link,
             metrics: metrics,
-            onBlame: { [self] holder, reason in await blame(holder, key, reason) }
+            onCorruptSource: { [self] holder, reason in await handleCorruptSource(holder, key, reason) }
         )
     }
 
     /// Asks a holder that has sent wrong data to verify its copy.
     ///
     /// This node does not report the copy as damaged, because the network may be at fault.
-    private func blame(_ holder: NodeID, _ key: Key, _ reason: String) {
+    private func handleCorruptSource(_ holder: NodeID, _ key: Key, _ reason: String) {
         logger.warning(
             "checkpoint.copy.wrong",
             metadata: [

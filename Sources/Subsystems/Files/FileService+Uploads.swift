@@ -49,12 +49,10 @@ extension FileService {
             }
         }
         try await replicate(request.sha256, of: owner)
-        try await replies.send(
-            .with {
-                $0.offsetBytes = request.sizeBytes
-                $0.isComplete = true
-            }
-        )
+        var reply = WireFileUploadReply()
+        reply.offsetBytes = request.sizeBytes
+        reply.isComplete = true
+        try await replies.send(reply)
     }
 
     /// Stores a user's upload as another user's too, and returns its size; nil if this node lacks it.
@@ -77,12 +75,10 @@ extension FileService {
         let (path, size) = try await content(for: request, replies.call)
         let reader = try PartReader(path, min(Int64(clamping: request.offsetBytes), size)..<size)
         while case let bytes = try reader.read(upTo: Self.pieceBytes), !bytes.isEmpty {
-            try await replies.send(
-                .with {
-                    $0.sizeBytes = UInt64(size)
-                    $0.data = Data(bytes)
-                }
-            )
+            var reply = WireFileFetchReply()
+            reply.sizeBytes = UInt64(size)
+            reply.data = Data(bytes)
+            try await replies.send(reply)
         }
     }
 

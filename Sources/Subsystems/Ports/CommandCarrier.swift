@@ -42,12 +42,10 @@ extension ContainerCommand {
                     try await pass(program.output, to: replies, as: \.data)
                     try await errors
                     let status = await status()
-                    try await replies.send(
-                        .with {
-                            $0.exitCode = status
-                            $0.isLast = true
-                        }
-                    )
+                    var reply = WirePortConnectReply()
+                    reply.exitCode = status
+                    reply.isLast = true
+                    try await replies.send(reply)
                     return true
                 } onCancel: {
                     end()

@@ -228,12 +228,10 @@ final class PortService: Sendable {
         // If the caller is gone, forwarding fails too, and closes the socket.
         try? await replies.send(WirePortConnectReply())
         try await socket.carry { bytes in
-            try await replies.send(
-                .with {
-                    $0.data = bytes ?? Data()
-                    $0.isLast = bytes == nil
-                }
-            )
+            var reply = WirePortConnectReply()
+            reply.data = bytes ?? Data()
+            reply.isLast = bytes == nil
+            try await replies.send(reply)
         } receive: {
             for try await piece in further { try await socket.write(piece.data) }
             await socket.finish()

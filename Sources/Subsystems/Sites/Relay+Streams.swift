@@ -69,15 +69,11 @@ extension Relay {
     private func extend(_ route: [String], to next: NodeID, over link: Link?, isBulk: Bool) throws -> Segment {
         guard let link else { throw RPCFailure(.unavailable, "\(own.node) has no link to \(next)") }
         let segment = try begin(SecureRandom.bytes(Greeting.ticketByteCount), on: link, isBulk: isBulk)
-        link.send(
-            .open(
-                .with {
-                    $0.ticket = Data(segment.ticket)
-                    $0.way = route
-                    $0.isBulk = isBulk
-                }
-            )
-        )
+        var request = WireLinkStream()
+        request.ticket = Data(segment.ticket)
+        request.way = route
+        request.isBulk = isBulk
+        link.send(.open(request))
         return segment
     }
 
@@ -113,14 +109,10 @@ extension Relay {
                 }
                 link.send(.opened(.with { $0.ticket = request.ticket }))
             } catch {
-                link.send(
-                    .opened(
-                        .with {
-                            $0.ticket = request.ticket
-                            $0.refusal = "\(error)"
-                        }
-                    )
-                )
+                var reply = WireLinkStream()
+                reply.ticket = request.ticket
+                reply.refusal = "\(error)"
+                link.send(.opened(reply))
                 // Closing the first segment here could overtake the refusal, so the peer or the timeout closes it.
                 made.first?.isOpen = false
                 for segment in made.dropFirst() { end(segment, "\(error)") }
