@@ -121,17 +121,17 @@ package actor StartEstimator: Service {
         guard let broken = await Self.inBackground({ [scheduler] in scheduler.admittedJob(brokenBy: commands) }) else {
             return
         }
-        guard await replica.visibility.includes(broken.promise) else {
+        guard await replica.visibility.includes(broken.admittedJob) else {
             throw Refusal(
                 .conflict,
                 "\(outcome): the admitted deadline of another user's job counts on what this would take or keep. "
                     + "\(remedy), or try again later."
             )
         }
-        let admitted = broken.promise.specification.name
+        let admitted = broken.admittedJob.specification.name
         let cause = broken.cause.specification.name
         let alternative =
-            broken.promise.state == .queued
+            broken.admittedJob.state == .queued
             ? "first run `godwit job hold \(admitted)`" : "wait for the end of '\(admitted)'"
         throw Refusal(
             .conflict,

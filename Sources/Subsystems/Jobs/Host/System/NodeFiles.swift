@@ -1,5 +1,6 @@
 package import ClusterState
 package import Containers
+import ControlMessages
 package import JobModel
 import LinuxSystem
 package import Logging

@@ -1,4 +1,4 @@
-package import JobModel
+import JobModel
 package import ClusterState
 import Containers
 import ControlMessages

@@ -1,7 +1,7 @@
 package import AgentConfiguration
 package import Checkpointing
 package import JobModel
-package import ClusterState
+import ClusterState
 package import Containers
 package import ControlMessages
 import Copies
