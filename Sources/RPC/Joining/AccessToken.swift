@@ -18,7 +18,7 @@ package struct AccessToken: Sendable {
     /// Its name in lists; it is no secret.
     package var id: String { InvitationID(keyHash: key.hash).rawValue }
 
-    /// What its holder keeps secret; it needs no escaping in URLs, headers and cookies.
+    /// The secret text; it needs no escaping in URLs, headers and cookies.
     package var text: String {
         let wire = WireTokenSecret.with { ($0.secret, $0.user) = (Data(key.secret), user?.rawValue ?? "") }
         return Self.prefix + TokenText.encode((try? wire.serializedBytes()) ?? [])

@@ -2,7 +2,7 @@ package import ControlMessages
 import TLS
 
 extension Method<WireEchoRequest, WireEchoReply> {
-    /// Sends bytes and gets them back; the cheapest way to know that an agent is well.
+    /// Echoes its payload; the cheapest health check.
     package static let echo = Self(.echo, place: .here, right: .user(.read))
 }
 
@@ -17,7 +17,7 @@ extension Method<WireClusterMembersRequest, WireClusterMembersReply> {
 }
 
 extension Method<WireClusterVotersRequest, WireClusterVotersReply> {
-    /// Who votes, who leads, and how far each is.
+    /// The voters, the leader, and each member's replication progress.
     package static let clusterVoters = Self(
         .clusterVoters,
         place: .leaderElseHere,
@@ -27,7 +27,7 @@ extension Method<WireClusterVotersRequest, WireClusterVotersReply> {
 }
 
 extension Method<WireClusterEventsRequest, WireClusterEventsReply> {
-    /// What happened to the cluster, oldest first.
+    /// The cluster's events, oldest first.
     package static let clusterEvents = Self(
         .clusterEvents,
         place: .here,

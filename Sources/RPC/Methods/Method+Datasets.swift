@@ -12,7 +12,7 @@ extension Method<WireDatasetShowRequest, WireDatasetReply> {
 }
 
 extension Method<WireLineageRequest, WireLineageReply> {
-    /// One page of what versions come from, and of what was made from them.
+    /// One page of the lineage of versions: their sources and their derivatives.
     package static let datasetLineage = Self(.lineage, place: .leaderElseHere, right: .user(.read), repeated: { $0 })
 }
 

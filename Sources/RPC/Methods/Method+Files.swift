@@ -7,7 +7,7 @@ extension Method<WireSecretSetRequest, WireSecretListReply> {
 }
 
 extension Method<WireSecretRemoveRequest, WireSecretListReply> {
-    /// Forgets a secret.
+    /// Deletes a secret.
     package static let secretRemove = Self(.secretRemove, place: .leader, right: .user(.submit), on: .own, since: 9)
 }
 

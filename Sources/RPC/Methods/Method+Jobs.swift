@@ -13,7 +13,7 @@ extension Method<WireJobSubmitRequest, WireJobSubmitReply> {
 }
 
 extension Method<WireJobPlanRequest, WireJobPlanReply> {
-    /// Says what would become of a job, without submitting it.
+    /// A dry run of a submission.
     package static let jobPlan = Self(.jobPlan, place: .leader, right: .user(.read), effect: .view, repeated: { $0 })
 }
 
@@ -29,7 +29,7 @@ extension Method<WireJobListRequest, WireJobListReply> {
 }
 
 extension Method<WireJobShowRequest, WireJobShowReply> {
-    /// Everything about one job; what it uses is known only where it runs.
+    /// The details of one job; only its node knows its current usage.
     package static let jobShow = Self(
         .jobShow,
         place: .jobsNode(elseHere: true),
@@ -66,7 +66,7 @@ extension Method<WireJobExplainRequest, WireJobExplainReply> {
 }
 
 extension Method<WireJobLogsRequest, WireJobLogsReply> {
-    /// A job's output; what it wrote on other nodes can be had while its own is away.
+    /// A job's output; output from earlier nodes is available even while its current node is down.
     package static let jobLogs = Self(
         .jobLogs,
         place: .jobsNode(elseHere: true),
@@ -101,7 +101,7 @@ extension Method<WireJobRestoreRequest, WireJobRestoreReply> {
 }
 
 extension Method<WireJobResizeRequest, WireJobResizeReply> {
-    /// Changes what a job may use; only its node can do that at once.
+    /// Changes a job's resources; only its node can apply that at once.
     package static let jobResize = Self(
         .jobResize,
         place: .jobsNode(elseHere: false),
@@ -113,7 +113,7 @@ extension Method<WireJobResizeRequest, WireJobResizeReply> {
 }
 
 extension Method<WireJobMigrateRequest, WireJobMigrateReply> {
-    /// Moves a running job to another node.
+    /// Live-migrates a running job to another node.
     package static let jobMigrate = Self(
         .jobMigrate,
         place: .leader,

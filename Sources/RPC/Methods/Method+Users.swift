@@ -25,7 +25,7 @@ extension Method<WireTokenListRequest, WireTokenListReply> {
 }
 
 extension Method<WireTokenRevokeRequest, WireTokenReply> {
-    /// Ends one of them, and those that were made with it.
+    /// Revokes a token, link, session or login, and those that were created with it.
     package static let tokenRevoke = Self(.tokenRevoke, place: .leader, right: .user(.read), on: .own, since: 10)
 }
 

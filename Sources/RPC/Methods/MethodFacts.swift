@@ -109,7 +109,7 @@ package enum MethodLane: Sendable, Hashable, CaseIterable {
     case migrations
 }
 
-/// What a request is about.
+/// The job or node that a request concerns.
 package struct MethodSubject: Sendable, Equatable {
     /// A node's name, or a job's name or id; empty when the request names none.
     package var name: String

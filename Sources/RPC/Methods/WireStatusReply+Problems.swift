@@ -3,7 +3,7 @@ package import ControlMessages
 import SwiftProtobuf
 import Transport
 
-// Agents and clients both judge a status here, so they agree, and a reply of a 0.4.0 agent is judged too.
+// Agents and clients evaluate a status with the same code, so they agree, also on replies of 0.4.0 agents.
 extension WireStatusReply {
     /// Every problem: first those that follow from `health`, then those that agents report.
     ///

@@ -33,7 +33,7 @@ package final class AuthenticatedCipher {
     }
 
     deinit {
-        // Both cleanse the key that they hold.
+        // Freeing a context also wipes its key.
         unsafe EVP_CIPHER_CTX_free(sealing)
         unsafe EVP_CIPHER_CTX_free(opening)
     }

@@ -8,7 +8,7 @@ import Synchronization
 package final class ReloadableTLSContext: Sendable {
     /// The identity file.
     package let path: String
-    /// Consulted by every handshake of both ends.
+    /// Consulted by every client and server handshake.
     package let revocations: RevocationList
     /// For connections that others make to us.
     package let server: TLSContext

@@ -38,7 +38,7 @@ package enum Revocation: Sendable, Hashable {
         return text.utf8.reduce(0xCBF2_9CE4_8422_2325) { ($0 ^ UInt64($1)) &* 0x100_0000_01B3 }
     }
 
-    /// Without zeros in front, which some programs write and others do not.
+    /// Strips leading zeros, which only some programs write.
     static func canonical(_ serial: String) -> String {
         let digits = serial.drop { $0 == "0" }
         return digits.isEmpty ? "0" : String(digits)
@@ -142,7 +142,7 @@ package final class RevocationList: Sendable {
         }
     }
 
-    /// Who has shown a verified certificate; the role of a registered key is the cluster's, whatever is claimed.
+    /// Summarises a verified certificate; a registered key gets its role from the cluster, not from the certificate.
     func summary(of certificate: Certificate, issuer: Certificate?, anchor: Certificate?) throws -> CertificateSummary {
         let claimed = try certificate.summary(issuer: issuer, anchor: anchor)
         guard certificate.isSelfIssued else { return claimed }
@@ -178,7 +178,7 @@ package final class RevocationList: Sendable {
 
     /// Whether the CAs in a peer's chain may issue its certificate.
     func allows(_ certificate: Certificate, issuer: Certificate, anchor: Certificate) -> Bool {
-        // Who it is for is checked when the handshake is over; nobody is let in without an identity.
+        // The identity is checked after the handshake, which rejects a certificate without one.
         guard let identity = try? certificate.identity else { return true }
         let isBound = contents.withLock { !$0.sites.isEmpty || !$0.removed.isEmpty }
         let authority = isBound ? anchor.fingerprintDigits : ""
@@ -214,7 +214,7 @@ package final class RevocationList: Sendable {
         let isEmpty = contents.withLock { $0.serials.isEmpty && $0.identities.isEmpty && $0.users.disabled.isEmpty }
         // Most clusters revoke nothing, most of the time.
         guard !isEmpty else { return false }
-        // A registered key ends by being deleted, and is good after a revocation that came before it.
+        // A registered key is revoked by deleting it, and an earlier revocation of its user does not affect it.
         if certificate.isSelfIssued, !certificate.isAuthority { return false }
         if let summary = try? certificate.summary { return revokes(summary) }
         let serial = Revocation.canonical(certificate.serial)

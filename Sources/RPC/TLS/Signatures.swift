@@ -100,7 +100,7 @@ extension TLSContext: Signer {
 final class KnownSigners: Sendable {
     private struct Trusted {
         var chain: [Certificate]
-        /// Certificates end at whole seconds, so the verdict holds throughout this one.
+        /// The second for which the result is valid, since certificates expire at whole seconds.
         var second: Int
         var revocations: RevocationList.Contents
     }

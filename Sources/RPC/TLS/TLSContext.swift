@@ -2,7 +2,7 @@ import COpenSSL
 import CShims
 import Synchronization
 
-/// Which end of a connection.
+/// Client or server.
 package enum TLSRole: Sendable {
     case client
     case server

@@ -10,7 +10,7 @@ package struct TLSHandshakeCompletion: Sendable {
     package let peer: Result<PeerIdentity, TLSError>
     /// SHA-256 of the peer's certificate.
     package let fingerprint: String
-    /// What else the peer's certificate says; nil when it is nobody's.
+    /// A summary of the peer's certificate; nil if it names no identity.
     package let certificate: CertificateSummary?
 }
 

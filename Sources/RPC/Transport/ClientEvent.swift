@@ -15,7 +15,7 @@ enum ClientReceiver: Sendable {
     var outbox: Outbox? { if case .stream(let storage) = self { storage.outbox } else { nil } }
 }
 
-/// What tasks tell a client connection.
+/// An event that a task sends to a client connection.
 enum ClientEvent: Sendable {
     case call(stream: UInt32, method: UInt16, ByteBuffer, timeoutMilliseconds: UInt32, ClientReceiver)
     case cancel(stream: UInt32)

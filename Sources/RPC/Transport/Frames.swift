@@ -87,7 +87,7 @@ extension OutputRawSpan {
 }
 
 extension RPCFailure {
-    /// The failure cut to what fits any frame: a document with a thousand mistakes is told its first hundred.
+    /// The failure, truncated to fit any frame: at most a hundred problems of a document are reported.
     var bounded: RPCFailure {
         var bounded = self
         if bounded.message.utf8.count > 8192 { bounded.message = String(bounded.message.prefix(2000)) + "..." }

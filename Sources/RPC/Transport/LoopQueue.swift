@@ -1,10 +1,10 @@
 import NIO
 import Synchronization
 
-/// Carries requests from tasks to a connection's event loop, many in one hop.
+/// Passes events from tasks to a connection's event loop in batches.
 ///
-/// All state of a connection lives on its loop, so that it needs no locks; only this queue has one. The first element
-/// pushed wakes the loop, those that follow ride along.
+/// A connection's state is confined to its loop, so only this queue needs a lock. The first element wakes the loop, and
+/// later ones join its batch.
 final class LoopQueue<Element: Sendable>: Sendable {
     private struct State {
         var elements: [Element] = []

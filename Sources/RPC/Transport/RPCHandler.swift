@@ -181,7 +181,7 @@ struct ConnectionSink: RPCSink {
     }
 }
 
-/// What tasks tell a server connection.
+/// An event that a task sends to a server connection.
 enum ServerEvent: Sendable {
     case reply(stream: UInt32, ByteBuffer)
     case send(stream: UInt32, ByteBuffer, CheckedContinuation<Void, any Error>)

@@ -46,7 +46,7 @@ package struct RPCServerConfiguration: Sendable {
     }
 }
 
-/// Figures of a server at one moment.
+/// A snapshot of a server's counters.
 package struct RPCServerStatistics: Sendable, Equatable {
     /// Open connections, authenticated or not.
     package var connectionCount = 0
@@ -250,7 +250,7 @@ package final class RPCServer: Sendable {
         "the certificate of this connection was revoked or has expired: an administrator can issue a new one with `godwit ca issue`"
     )
 
-    /// The same for the holder of a token or login.
+    /// The failure for a peer whose token or login has ended.
     package static let keyEnded = RPCFailure(
         .forbidden,
         "this login or token has ended, or its role has changed: try again, run `godwit login`, or create a new token",

@@ -7,7 +7,7 @@ package import TLS
 
 /// A request message with proof of who sent it; `proto/wire.md`, "Signed requests", has the layout.
 package struct SignedRequest: Sendable {
-    /// By the signer's clock.
+    /// The signing time, by the signer's clock.
     package let time: Timestamp
     /// Drawn at random for this request.
     package let nonce: UInt64

@@ -4,7 +4,7 @@ import ClusterModel
 ///
 /// There is no fixed limit per address, because behind a reverse proxy all clients have the same one.
 struct ConnectionTable<ID: Hashable> {
-    /// Whom a connection counts against.
+    /// The client address or user that a connection counts against.
     enum Holder: Hashable {
         case network(IPPrefix?)
         case user(String)

@@ -14,7 +14,7 @@ final class HTTPConnection: ChannelDuplexHandler {
         var unread = ByteBuffer()
         var isBodyComplete = false
         var reader: EventLoopPromise<ByteBuffer?>?
-        /// How much longer the client may keep the reader waiting; each byte that arrives adds to it.
+        /// The remaining time budget for reading the body; each received byte adds to it.
         var allowance: TimeAmount
         var owesContinue: Bool
         var hasResponseBegun = false

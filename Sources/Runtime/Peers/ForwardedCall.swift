@@ -9,11 +9,11 @@ import Transport
 
 /// A call that an agent forwards on behalf of its caller.
 struct ForwardedCall: Sendable {
-    /// What the receiver must be to answer it.
+    /// The role that the receiver must have.
     enum Target: Sendable, Equatable {
         /// The leader; another one refuses without having begun.
         case leader
-        /// The node that has what the call is about; it answers itself.
+        /// The node that has the call's subject; it does not forward the call again.
         case holder
     }
 

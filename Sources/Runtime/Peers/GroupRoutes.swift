@@ -23,7 +23,7 @@ package protocol PeerDelegate: Sendable {
     /// Confirms leadership and renews a node's lease; returns the last log index, or nil if the lease is refused.
     func renewLease(of node: NodeID, keeping revision: UInt64, pause: Duration) async -> LogIndex?
 
-    /// Makes an agent a member; only called while this agent leads, as far as it knows.
+    /// Adds a member; called only while this agent believes that it leads.
     ///
     /// `identity` is a node's, by its certificate.
     func join(_ request: JoinRequest, from identity: PeerIdentity) async throws -> JoinAnswer
@@ -35,7 +35,7 @@ package protocol PeerDelegate: Sendable {
     func runtimeStatus() -> PeerRuntimeStatus
 }
 
-/// Answers what the members of the Raft group ask each other.
+/// The RPC routes between members of the Raft group.
 package struct GroupRoutes: Sendable {
     private let delegate: any PeerDelegate
     private let directory: PeerDirectory

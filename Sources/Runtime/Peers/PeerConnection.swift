@@ -39,7 +39,7 @@ package struct PeerSettings: Sendable {
     init() {}
 }
 
-/// What all connections of an agent share.
+/// The dependencies that all connections of an agent share.
 struct PeerContext: Sendable {
     /// This agent's node.
     let own: NodeID

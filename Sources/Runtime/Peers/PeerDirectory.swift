@@ -22,7 +22,7 @@ package final class PeerDirectory: Sendable {
         package static func < (left: Self, right: Self) -> Bool { left.rawValue < right.rawValue }
     }
 
-    /// What one source says of a node.
+    /// One source's entry for a node.
     private struct Claim {
         var member: RaftMemberID?
         var address: PeerAddress?

@@ -7,7 +7,7 @@ package import Raft
 import SwiftProtobuf
 import Transport
 
-// What agents ask each other, as values; `proto/peer.proto` says what each field promises.
+// The messages between agents, as Swift values; `proto/peer.proto` documents each field.
 
 /// The reply to a forwarded proposal.
 package enum ProposeAnswer: Sendable, Equatable {
@@ -112,7 +112,7 @@ package struct PeerRuntimeStatus: Sendable, Equatable {
     package var time: Timestamp
     /// Whether it knows that the caller was permanently removed from the cluster.
     package var callerLeft = false
-    /// Who votes, as far as it knows; empty when it is too old to tell.
+    /// The voters that it knows; empty if its release does not report them.
     package var voters: [RaftMemberID] = []
 
     package init(

@@ -3,7 +3,7 @@ package import ClusterState
 package import Replication
 package import Transport
 
-// What an agent checks before it carries out an order of the leader.
+// Checks before an agent executes a request of the leader.
 extension Replica {
     /// Refuses a node that cannot be the leader.
     package nonisolated func requireVoter(_ call: RPCCall) async throws {
@@ -16,7 +16,7 @@ extension Replica {
         )
     }
 
-    /// The state, as soon as it holds what the leader refers to; a follower learns of that a moment later.
+    /// Waits until the state has what the leader refers to, since a follower applies it a moment later.
     package nonisolated func state(on node: NodeID, with isThere: (ClusterState) -> Bool) async throws -> ClusterState {
         if let state = try await wait(within: .seconds(3), until: { isThere($0) }) { return state }
         throw RPCFailure(.unavailable, "node \(node) has not learned of this from the leader yet", wasNotBegun: true)

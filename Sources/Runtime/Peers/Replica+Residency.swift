@@ -19,7 +19,7 @@ extension Replica {
         try await requireResidency(in: sites, of: job.specification.name, keptBy: job.node, on: node, for: call)
     }
 
-    /// The same for what may outlast the record of the job with this name.
+    /// Checks residency for data that may outlive its job's record.
     ///
     /// If the caller's own agent is inside the sites, the refusal names the agent that it should ask instead.
     package nonisolated func requireResidency(

@@ -14,7 +14,7 @@ final class RequestLimiter: Sendable {
     static let openLimit = 1024
 
     private struct Use {
-        /// When the user's requests so far would have been made at exactly the rate.
+        /// The theoretical arrival time: when the user's requests so far would have ended at exactly the allowed rate.
         var paidUntil: ContinuousClock.Instant
         var openCount = 0
     }

@@ -6,7 +6,7 @@ package import NIO
 import TLS
 package import Transport
 
-/// Who leads, as far as this agent knows.
+/// The leader, as far as this agent knows.
 package enum KnownLeader: Sendable, Equatable {
     case here
     case at(NodeID)
@@ -24,7 +24,7 @@ package enum JobHolder: Sendable, Equatable {
     case unknown
 }
 
-/// What the routing of calls must know of the cluster.
+/// The cluster information that the router needs.
 package protocol CallRouting: Sendable {
     /// Who leads now.
     func leader() async -> KnownLeader
@@ -128,7 +128,7 @@ package struct RoutingHandler: RPCHandler {
         try await route(DeclaredCall(rpc: call, method: method, evidence: .connection), .fromCaller)
     }
 
-    /// How a call came here.
+    /// How a call reached this agent.
     private enum Arrival: Equatable {
         case fromCaller
         case passedOn(ForwardedCall.Target)
@@ -427,7 +427,7 @@ private struct DeclaredCall {
         return DeclaredCall(rpc: replaced, method: method, evidence: evidence)
     }
 
-    /// The call as it is passed on.
+    /// The call in its forwarded form.
     func forwarded(to target: ForwardedCall.Target) -> ForwardedCall {
         ForwardedCall(
             request: rpc.request,

@@ -106,7 +106,7 @@ struct ForwardQueue {
     private var waiting: [Forwarded] = []
     private var callsInFlight = 0
 
-    /// Two: while the leader answers one, the next is on its way.
+    /// Two calls, so that the next is in flight while the leader answers one.
     private static let callLimit = 2
     /// Bytes and waiters of one call; a larger proposal goes alone.
     private static let batchLimits = (byteCount: 256 << 10, count: 256)

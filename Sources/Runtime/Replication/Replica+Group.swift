@@ -16,7 +16,7 @@ extension Replica {
 
     var membership: Raft.Membership { followed?.membership ?? node.membership }
 
-    /// Whom to ask for the lease.
+    /// The member to ask for the lease.
     ///
     /// A sole voter grants leases even while it cannot lead. A member that cannot write its log forgets the leader with
     /// each failed write, and so asks the last one.

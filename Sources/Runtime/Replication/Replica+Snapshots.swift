@@ -5,7 +5,7 @@ import Logging
 import Raft
 import Storage
 
-// What is stored beside the log: the history of decisions, and snapshots.
+// The history of decisions and the snapshots, which are stored beside the log.
 extension Replica {
     /// Flushes pending history after a short delay, unless a log write includes it first.
     func scheduleHistory() {
@@ -34,7 +34,7 @@ extension Replica {
         await snapshotting?.value
     }
 
-    /// Says so when the newest snapshot is larger than other members accept.
+    /// A problem message if the newest snapshot is larger than other members accept.
     package var snapshotProblem: String? {
         guard pace.byteCount.last > raft.snapshotByteLimit else { return nil }
         let size = ByteCount.bytes(Int64(pace.byteCount.last))

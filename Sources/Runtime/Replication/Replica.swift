@@ -38,7 +38,7 @@ package actor Replica {
     package nonisolated let clock: @Sendable () -> ContinuousClock.Instant
     private var listener: (@Sendable ([JobID]) -> Void)?
 
-    /// What is to be written, then sent and applied, oldest first.
+    /// `Ready` values that wait to be persisted, sent and applied, oldest first.
     private var work: [Ready] = []
     var isWorking = false
     let history: ReplicaHistory
@@ -171,7 +171,7 @@ package actor Replica {
         Task(name: "replica.work") { await processWork() }
     }
 
-    /// Leaves proposals that come during a write to the end of it, so that they are sent and written together.
+    /// Defers proposals that arrive during a write, so that they are sent and written in one batch.
     func pumpUnlessWriting() {
         if !isWorking { pump() }
     }

@@ -3,7 +3,7 @@ import ClusterState
 import Raft
 import Storage
 
-/// What a replica's log and snapshots look like in the store.
+/// The stored form of a replica's log and snapshots.
 enum ReplicaDisk {
     /// Entries and bytes of log that compaction leaves, so that a member that was away for a moment needs no snapshot.
     static let keptEntries = 1000

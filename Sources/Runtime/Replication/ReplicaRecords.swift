@@ -4,7 +4,7 @@ import Logging
 import Raft
 package import Storage
 
-/// The audit entries, usage records and provenance records of applied entries on their way to the disk.
+/// Buffers the audit, usage and provenance records of applied entries until they are written.
 ///
 /// After a crash they are produced again from the log. What a snapshot replaced before it was written is a gap, which
 /// is fetched from the voters.

@@ -2,7 +2,7 @@ import Raft
 import Storage
 
 extension StoredState {
-    /// Whether this is the log of an agent that was the whole cluster; false for an empty store.
+    /// Whether this is the log of a single-node cluster; false for an empty store.
     package func isOfAgentAlone() throws -> Bool {
         // The first versions knew no other agents, and so no terms.
         guard let member, hardState != nil else { return nextIndex > 1 }

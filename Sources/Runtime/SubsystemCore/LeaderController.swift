@@ -45,7 +45,7 @@ extension LeaderController {
     }
 }
 
-/// What a leader knows at one moment; it includes all that earlier leaders acknowledged.
+/// A snapshot of the leader's knowledge; it includes every write that earlier leaders acknowledged.
 package struct LeaderView: Sendable {
     /// The node that leads.
     package var node: NodeID

@@ -1,6 +1,6 @@
 package import ClusterModel
 
-/// What does not change about a node while its agent runs.
+/// The properties of this node that are constant while its agent runs.
 package struct OwnNode: Sendable {
     package var cluster: ClusterID
     package var site: SiteID

@@ -52,8 +52,7 @@ package final class RecentLines: Sendable {
         for reader in readers.values { reader.yield() }
     }
 
-    /// Hands out the `last` lines, or all that are kept; when it `follows`, also those that come, until the task is
-    /// cancelled.
+    /// Emits the `last` lines, or all kept lines; with `follows` also new ones, until the task is cancelled.
     package func read(last: Int?, follows: Bool, _ emit: (Batch) async throws -> Void) async throws {
         let (changes, changed) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
         let (reader, first) = state.withLock { state in

@@ -10,7 +10,7 @@ import Synchronization
 /// so lines of several threads do not mix. Notices, warnings and errors that repeat are bounded by ``RepeatedLines``.
 /// Control characters are escaped: peers and jobs choose much of what is logged.
 package struct StructuredLogHandler: LogHandler {
-    /// How a line looks.
+    /// The output format.
     package enum Format: String, Sendable, CaseIterable {
         case text
         case json

@@ -4,7 +4,7 @@ import FoundationEssentials
 import LinuxSystem
 import TLS
 
-/// What `godwitd init` and `godwitd join` are told about the new node.
+/// The options of `godwitd init` and `godwitd join`.
 package struct SetupOptions: Sendable {
     /// Nil takes the host name.
     package var name: String?

@@ -24,6 +24,6 @@ final class PilotWatchdog: Sendable {
         }
     }
 
-    /// Says how to tell whether the cluster is reached.
+    /// Sets the check for whether the cluster is reachable.
     func observe(_ check: @escaping @Sendable () -> Bool) { hasLease.withLock { $0 = check } }
 }

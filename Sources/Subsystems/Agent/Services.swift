@@ -45,7 +45,7 @@ struct MaintenanceService: Service {
     let now: @Sendable () -> Timestamp
     /// Jobs that the archive holds at most.
     var archivedJobs = Int.max
-    /// The jobs that the state has never had, whose logs stay; nil while that cannot be told.
+    /// The jobs that the state has never had, whose logs are kept; nil while that is unknown.
     var unknownJobs: @Sendable () async -> Set<JobID>? = { [] }
 
     func run() async throws {

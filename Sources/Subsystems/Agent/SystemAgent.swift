@@ -31,7 +31,7 @@ import Transport
 import Tunnels
 import UnixSignals
 
-/// An agent on a real machine: the assembly behind a port, with signals and the service manager.
+/// An agent on a real machine: the assembly with its listening port, signal handling and systemd notifications.
 struct SystemAgent: Sendable {
     let host: SystemContainerHost
     private let configuration: AgentConfiguration

@@ -12,7 +12,7 @@ package struct CallerCredentials: Sendable {
         package let expires: Timestamp
         /// See `UserKey.grantLimit`.
         package let limit: Timestamp?
-        /// What ends those keys when it is revoked.
+        /// The credentials whose revocation also revokes the derived keys.
         package let origins: [UserKey.Origin]
         /// See `UserKey.authenticated`.
         package let authenticated: Timestamp?

@@ -11,9 +11,9 @@ import SwiftProtobuf
 import TLS
 import Transport
 
-// The part of an agent that has an issuer. It signs only what its own copy of the state has granted.
+// Signing, on an agent that has an issuer. It signs only what its own copy of the state has granted.
 extension Certifier {
-    /// What the state allows a request.
+    /// The certificate that the state grants to a request.
     private struct Grant {
         var identity: PeerIdentity
         var lifetime: Duration

@@ -6,7 +6,7 @@ import TLS
 /// Renewal is due halfway through the lifetime, plus jitter, so that nodes that were set up together do not renew
 /// together. Failures are retried with exponential backoff, each time at the next issuer.
 struct RenewalPlan: Sendable, Equatable {
-    /// What to do now.
+    /// The next action.
     enum Step: Sendable, Equatable {
         case wait(until: Timestamp)
         case ask(NodeID)

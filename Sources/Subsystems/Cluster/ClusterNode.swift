@@ -158,7 +158,7 @@ package final class ClusterNode: CallRouting, Service {
         )
     }
 
-    /// What keeps this agent from entering its cluster, for people; nil when nothing does.
+    /// Why this agent cannot join its cluster; nil if nothing prevents it.
     package var obstacle: String? { follower?.problem ?? view.withLock(\.obstacle) }
 
     private static let notCaughtUp =
@@ -415,9 +415,10 @@ package final class ClusterNode: CallRouting, Service {
         }
     }
 
-    /// What the cluster's oldest member could not read is left out until that is upgraded.
+    /// This node's registration, without the fields that the oldest member could not read.
     func registration(in state: ClusterState) -> NodeRegistration {
-        // Jobs have no other node to go to from a standalone one, which tells them itself what its disk lacks.
+        // A standalone node never reports itself full: its jobs have no other node, and it tells them what its disk
+        // lacks.
         let isFull = !state.isStandalone && !offer.hasRoom()
         var registration = NodeRegistration(
             node: facts.node,

@@ -2,12 +2,12 @@ package import ClusterModel
 import ClusterState
 import Placement
 
-/// What a node offers to jobs.
+/// The resources and properties that a node offers to jobs.
 package struct NodeOffer: Sendable {
     package var vcpus: VCPUCount
     package var memory: ByteCount
     var deviceCount: Int
-    /// What each device is.
+    /// The kind of each GPU.
     package var gpus: [GPUKind]?
     /// The devices as they are now, which take the place of `gpus`; nil where nothing watches them.
     package var gpuDevices: @Sendable () -> [GPUDevice]? = { nil }
@@ -16,7 +16,7 @@ package struct NodeOffer: Sendable {
     package var network: NodeNetwork?
     /// The platform properties that checkpoints from this node depend on.
     package var platform: NodePlatform?
-    /// Whether there is room on the disk for another container now.
+    /// Whether the disk has space for another container.
     package var hasRoom: @Sendable () -> Bool = { true }
     /// Whether the leader may give the node a vote.
     package var mayVote: Bool

@@ -12,7 +12,7 @@ import Synchronization
 import TLS
 import Transport
 
-/// The leader's part for owned nodes: sends each its view of the state, and takes its commands.
+/// Runs on the leader: sends each owned node its view of the state, and accepts its commands.
 package final class ViewServer: Sendable {
     /// The stream to one node.
     private struct Feed {

@@ -8,7 +8,7 @@ import Replication
 import Secrets
 import TLS
 
-/// Chooses who votes, by `VoterPlan`, and how long voters wait for a leader, by `TimingPlan`.
+/// Chooses the voters with `VoterPlan`, and the election timeout with `TimingPlan`.
 struct VoterController: LeaderController {
     let name = "voters"
     private let cluster: ClusterID

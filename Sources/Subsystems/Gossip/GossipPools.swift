@@ -244,7 +244,7 @@ actor GossipPools {
         }
     }
 
-    /// Carries what each pool learned into the others; all shells are on this loop, so nothing waits.
+    /// Copies each pool's changes to the others; all shells share this event loop, so it does not suspend.
     private func carry() {
         let shells = pools.sorted { $0.key < $1.key }.map(\.value.shell)
         for shell in shells {
@@ -267,7 +267,7 @@ actor GossipPools {
     /// The shell of a pool, while this node is in it.
     func shell(of pool: PoolName) -> MembershipShell? { pools[pool]?.shell }
 
-    /// Tells all members of its pools these facts about this node.
+    /// Publishes this node's facts in all its pools.
     func setFacts(_ facts: NodeFactsSummary) async {
         self.facts = facts
         for pool in pools.values { await pool.shell.setFacts(facts) }

@@ -29,7 +29,7 @@ package final class GossipService: Service, GossipStreams {
     private let registry: MetricsRegistry
     private let logger: Logger
     private let now: @Sendable () -> Timestamp
-    /// What the node tells the others about itself now.
+    /// Returns this node's current facts.
     private let summary: @Sendable () async -> NodeFactsSummary
 
     private struct State {

@@ -2,10 +2,10 @@ import Metrics
 import SWIM
 import Synchronization
 
-/// Hands the membership's events to any number of readers, each with a queue of its own.
+/// Broadcasts membership events to subscribers, each with its own queue.
 ///
-/// A queue that is full loses its oldest event, which is counted: a reader that must not miss anything looks at the
-/// members, and takes an event as the sign to do so.
+/// A full queue drops and counts its oldest event. A subscriber that must miss nothing treats an event as a signal to
+/// read the member list.
 final class MembershipEvents: Sendable {
     private struct State {
         var readers: [UInt64: AsyncStream<MembershipEvent>.Continuation] = [:]

@@ -2,7 +2,7 @@ import Metrics
 import SWIM
 import Telemetry
 
-/// What Prometheus sees of the membership; each metric declared once.
+/// The Prometheus metrics of a gossip pool.
 struct MembershipMetrics: Sendable {
     private let registry: MetricsRegistry
     private let members: [(status: MemberStatus, meter: Meter)]

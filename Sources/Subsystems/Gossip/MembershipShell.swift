@@ -27,8 +27,7 @@ enum MembershipShellError: Error, Equatable, CustomStringConvertible {
     }
 }
 
-/// Drives one `SWIM.Membership`: seals and carries its datagrams, runs its streams and timers, and tells the agent what
-/// it reports.
+/// Drives one `SWIM.Membership`: encrypts and sends its datagrams, runs its streams and timers, and reports its events.
 ///
 /// Runs on an event loop, where the datagrams arrive and the timers fire: nothing waits for a thread of the pool that
 /// all tasks share, so a tick is late only when the loop itself is. Give it a loop that does nothing slow.
@@ -232,7 +231,7 @@ actor MembershipShell {
         return try membership.answerExchange(request.span, now: now)
     }
 
-    /// Tells all members these facts about this node, when `NodeFactsPace` says so.
+    /// Publishes this node's facts, at the rate that `NodeFactsPace` allows.
     func setFacts(_ facts: NodeFactsSummary) {
         let now = now
         guard pace.mustPublish(facts, memberCount: membership.liveCount, now: now) else { return }

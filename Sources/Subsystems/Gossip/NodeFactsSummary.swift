@@ -2,10 +2,9 @@ package import ClusterModel
 package import ResourceSamples
 package import WireFormat
 
-/// What a node tells all others about itself, in at most 512 bytes: the layout "facts" in `proto/gossip.md`.
+/// The facts that a node gossips about itself, in at most 512 bytes ("facts" in `proto/gossip.md`).
 ///
-/// A view for people and for choosing where to look first; what decides (placement, fencing) is in the replicated
-/// state.
+/// They are informational. Placement and fencing use the replicated state.
 package struct NodeFactsSummary: Sendable, Equatable {
     /// The frequently changing values.
     package struct Load: Sendable, Equatable {

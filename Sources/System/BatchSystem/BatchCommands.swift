@@ -38,7 +38,7 @@ package struct BatchRequest: Sendable, Equatable {
 
 /// A job as the batch system lists it; the tasks of an array share their ID and token.
 package struct BatchJob: Sendable, Equatable {
-    /// How far a job is, or how it has ended.
+    /// A batch job's lifecycle state.
     package enum State: String, Sendable, CaseIterable {
         case pending, running
         /// Its script has ended or was told to, and it still holds its nodes.

@@ -4,9 +4,9 @@ package import HTTPClient
 
 /// Gets an ID token for a person, as a public client.
 package struct OpenIDClient: Sendable {
-    /// What a provider hands out.
+    /// The tokens that a provider issues.
     package struct Tokens: Sendable {
-        /// Says who the person is.
+        /// The ID token.
         package let id: String
         /// For the userinfo endpoint; may be empty.
         package let access: String

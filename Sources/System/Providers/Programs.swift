@@ -11,7 +11,7 @@ enum Programs {
         return own.filter { variable in !withheld.contains(where: variable.hasPrefix) }
     }
 
-    /// The last line of a program's output that says something, fit for a log and a terminal.
+    /// The last non-blank line of a program's output, sanitised for logs and terminals.
     static func lastLine(of output: [UInt8]) -> String {
         let line = output.split { $0 == 10 || $0 == 13 }.last { $0.contains { $0 > 32 } }
         return printable(String(decoding: line ?? [], as: UTF8.self))

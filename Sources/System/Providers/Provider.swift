@@ -124,7 +124,7 @@ package struct FoundMachine: Sendable, Equatable {
         /// It is on its way to being suspended or gone, and may still cost money.
         case stopping
         case suspended
-        /// It will never run, in the provider's words; it is there until it is destroyed.
+        /// It will never run, for the provider's given reason; it exists until it is destroyed.
         case failed(String)
     }
 
@@ -137,7 +137,7 @@ package struct FoundMachine: Sendable, Equatable {
     }
 }
 
-/// Why a provider has not done what it was asked.
+/// A failed provider call.
 package struct ProviderError: Error, Sendable, Equatable, CustomStringConvertible {
     /// Whether the call may have had an effect.
     package enum Kind: Sendable, Equatable {

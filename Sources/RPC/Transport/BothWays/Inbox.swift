@@ -54,7 +54,7 @@ struct Inbox: Sendable {
         }
     }
 
-    /// Drops what was not read, and tells whoever still reads that the call is over.
+    /// Drops unread messages, and fails pending reads.
     func breakOff() {
         state.change { state in
             state.phase = .brokenOff

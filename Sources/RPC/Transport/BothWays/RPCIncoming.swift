@@ -18,7 +18,7 @@ package struct RPCIncoming: AsyncSequence, Sendable {
     /// Whether the call streams both ways; whoever passes it on must then open such a call too.
     package var isExpected: Bool { take != nil }
 
-    /// Takes the messages out.
+    /// Iterates over the messages.
     package struct AsyncIterator: AsyncIteratorProtocol {
         fileprivate let incoming: RPCIncoming
 

@@ -71,7 +71,7 @@ package final class GossipSeal {
     private let scope: [UInt8]
     /// Empty for the pool of all agents.
     private let tag: [UInt8]
-    /// Where the number of the key lies, and where the ciphertext begins.
+    /// The offset of the key number in the header.
     private let keyOffset: Int
     private let headerByteCount: Int
     private let own: UInt64

@@ -1,4 +1,4 @@
-/// Which counters of one sender have been seen: each is accepted once, in any order within the window.
+/// A sliding anti-replay window, which accepts each counter of a sender once, in any order.
 ///
 /// A ring of bits as in RFC 6479, so that a step forward clears whole words.
 struct ReplayWindow {

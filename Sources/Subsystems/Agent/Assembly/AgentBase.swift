@@ -11,7 +11,7 @@ import Storage
 import TLS
 import Telemetry
 
-/// What all subsystems of an agent share; opened first, since links and stores of checkpoints need the replica.
+/// The state that all subsystems share; it is opened first, since links and checkpoint stores need the replica.
 struct AgentBase: Sendable {
     let settings: AssemblySettings
     let store: any StateStoring

@@ -21,7 +21,7 @@ struct AgentDependencies: Sendable {
     var fileServices: FileServices
     var images: any CheckpointStore
     var link: any PeerLink
-    /// Where others are going to reach this agent, as far as that is known before it listens.
+    /// The expected advertised address, as far as it is known before the agent listens.
     var address: PeerAddress
     var signer: any Signer
     var lease: LeaseFile

@@ -6,7 +6,7 @@ import Jobs
 import ResourceSamples
 
 extension NodeFactsSummary {
-    /// What this node tells the others about itself.
+    /// The current facts that this node gossips.
     static func present(
         _ facts: OwnNode,
         _ controller: NodeController,

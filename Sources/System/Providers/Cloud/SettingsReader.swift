@@ -1,7 +1,7 @@
 internal import HTTPClient
 internal import ClusterModel
 
-/// The kinds of values that the settings of clouds share.
+/// Readers for the settings that cloud providers share.
 extension DocumentReader {
     mutating func text(_ key: String, in settings: DocumentMapping) -> String? {
         settings[key].flatMap { text($0, path: settings.path(key)) }
