@@ -305,7 +305,7 @@ struct CommandTests {
             .with { ($0.timeUnixSeconds, $0.text) = (time, Data(text.utf8)) }
         }
         let lines = [line(1, "a"), line(2, "b"), line(2, "b"), line(2, "c"), line(3, "d")]
-        var place = LogPlace()
+        var place = LogCursor()
         #expect(!place.isKnown && place.new(Array(lines.prefix(3))).count == 3)
         place.begin()
         #expect(place.new(Array(lines.prefix(2))).isEmpty)
@@ -315,7 +315,7 @@ struct CommandTests {
         place.begin()
         #expect(place.new([line(4, "e"), line(3.5, "from the other stream")]).count == 2 && place.hasGap)
         // After a tail, others of the first line's time are not wanted.
-        var tail = LogPlace()
+        var tail = LogCursor()
         #expect(tail.new([line(2, "c")]).count == 1)
         tail.begin(isTail: true)
         #expect(tail.new(lines).map(\.text) == [Data("d".utf8)])

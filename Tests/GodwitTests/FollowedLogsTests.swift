@@ -26,7 +26,7 @@ struct FollowedLogsTests {
     }
 
     @Test func `Lines that are out of order are not repeated`() {
-        var place = LogPlace()
+        var place = LogCursor()
         #expect(place.new(lines(1, 4, 3)).count == 3)
         place.begin()
         // Agents up to 0.4.0 begin a rotated log with a notice that has the current time.

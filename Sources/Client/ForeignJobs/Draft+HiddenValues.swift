@@ -45,9 +45,9 @@ extension Draft {
     /// Takes the values out of the command and the arguments, and remarks on those that other keys show.
     func hideValues() {
         let values = Set(variables.map(\.value))
-        var told: Set<[String]> = []
+        var listed: Set<[String]> = []
         for (piece, line, path) in shownValues where values.contains(piece.content) {
-            guard let name = piece.variable, told.insert([name, path]).inserted else { continue }
+            guard let name = piece.variable, listed.insert([name, path]).inserted else { continue }
             let reason = "other users would see the value of \(name.prefix(60)) in it; write it out if it is no secret"
             // Nomad's `meta` is for names and versions.
             remark(line, path, name.hasPrefix("NOMAD_META_") ? nil : .secrets, reason)

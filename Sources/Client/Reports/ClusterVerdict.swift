@@ -53,7 +53,7 @@ package struct ClusterVerdict {
             (health.cordonedNodes.count, "cordoned"), (health.drainingNodes.count, "draining"),
             (health.suspectNodes.count, "suspect"), (health.lostNodes.count, "lost"),
         ]
-        let told = parts.filter { $0.0 > 0 }.map { "\($0.0) \($0.1)" }
-        return told.isEmpty ? String(count) : "\(count): \(told.joined(separator: ", "))"
+        let listed = parts.filter { $0.0 > 0 }.map { "\($0.0) \($0.1)" }
+        return listed.isEmpty ? String(count) : "\(count): \(listed.joined(separator: ", "))"
     }
 }

@@ -149,9 +149,9 @@ struct HistoryLegend {
         self.top = top
         let times = steps.map { style.elapsed($0.time - origin) }
         timeWidth = times.reduce(0) { max($0, Double($1.count)) } * 12 * 0.62 + 14
-        let room = Int((960 - 52 - timeWidth - 28) / (12 * 0.58))
+        let textWidth = Int((960 - 52 - timeWidth - 28) / (12 * 0.58))
         rows = zip(steps, times).enumerated().map { index, step in
-            (index + 1, step.1, wrapped(style.message(step.0.sentence), to: room), HistoryStep.tone(step.0.kind))
+            (index + 1, step.1, wrapped(style.message(step.0.sentence), to: textWidth), HistoryStep.tone(step.0.kind))
         }
     }
 

@@ -18,9 +18,9 @@ package struct JobHistory {
         steps =
             includesAll
             ? reply.decisions.map { HistoryStep(decisions: [$0], sentence: $0.sentence) }
-            : HistoryStep.steps(reply.decisions.filter { $0.matters(to: reply.job) }, style: style)
+            : HistoryStep.steps(reply.decisions.filter { $0.isRelevant(to: reply.job) }, style: style)
         // The record of a service or function has no container that could consume anything.
-        closing = job.isServiceOrFunction && job.hasCounts ? [] : [style.balance(reply)]
+        closing = job.isServiceOrFunction && job.hasCounts ? [] : [style.usageSummary(reply)]
         if includesAll, !reply.checkpointRule.isEmpty { closing.append(oneLine(reply.checkpointRule)) }
         // The last step usually says why the job ended.
         if steps.last.map({ oneLine($0.sentence) }) == oneLine(job.message) { job.message = "" }
@@ -109,7 +109,7 @@ extension WireDecision {
     ///
     /// It leaves out the frequent CPU reallocations, which the closing summary covers; the entries without a generation
     /// that describe paging after a restore; and the admission of a job without a deadline.
-    package func matters(to job: WireJobSummary) -> Bool {
+    package func isRelevant(to job: WireJobSummary) -> Bool {
         switch Decision.Kind(rawValue: kind) {
         case .resized: !isPolicyResize
         case .restored: numbers["generation"] != nil
@@ -161,7 +161,7 @@ extension Presentation {
     }
 
     /// A summary of the job's CPU use.
-    fileprivate func balance(_ reply: WireJobExplainReply) -> String {
+    fileprivate func usageSummary(_ reply: WireJobExplainReply) -> String {
         let job = reply.job
         if !job.usesClusterResources { return "Its CPU time is not measured; `godwit usage` has its core hours." }
         var sentences = ["It has consumed \(length(job.consumedCpuSeconds)) of CPU time"]

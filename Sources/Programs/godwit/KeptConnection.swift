@@ -45,7 +45,7 @@ private final class ConnectionCache: Sendable {
 private final class KeptConnection: AgentConnection {
     private let connection: any AgentConnection
     private let cache: ConnectionCache
-    private let isSound = Atomic(true)
+    private let isReusable = Atomic(true)
 
     init(_ connection: any AgentConnection, _ cache: ConnectionCache) {
         self.connection = connection
@@ -56,7 +56,7 @@ private final class KeptConnection: AgentConnection {
 
     func call<Request, Reply>(_ method: Method<Request, Reply>, _ request: Request) async throws -> Reply {
         do { return try await connection.call(method, request) } catch {
-            isSound.store(false, ordering: .relaxed)
+            isReusable.store(false, ordering: .relaxed)
             throw error
         }
     }
@@ -66,7 +66,7 @@ private final class KeptConnection: AgentConnection {
         _ request: Request,
         while receive: (Reply) throws -> Bool
     ) async throws {
-        isSound.store(false, ordering: .relaxed)
+        isReusable.store(false, ordering: .relaxed)
         try await connection.follow(method, request, while: receive)
     }
 
@@ -74,9 +74,9 @@ private final class KeptConnection: AgentConnection {
         _ method: Method<Request, Reply>,
         _ request: Request
     ) throws -> RPCExchange<Request, Reply> {
-        isSound.store(false, ordering: .relaxed)
+        isReusable.store(false, ordering: .relaxed)
         return try connection.exchange(method, request)
     }
 
-    func close() async { await (isSound.load(ordering: .relaxed) ? cache.put(connection) : connection)?.close() }
+    func close() async { await (isReusable.load(ordering: .relaxed) ? cache.put(connection) : connection)?.close() }
 }

@@ -49,11 +49,11 @@ struct Session: Sendable {
 
     /// Tells the program when the window changes.
     private func follow(_ first: TerminalSize, for command: RemoteCommand) async throws -> ExitStatus? {
-        var told = first
+        var reported = first
         while true {
             try await Task.sleep(for: .milliseconds(250))
-            guard case let size = RawTerminal.size, size != told else { continue }
-            told = size
+            guard case let size = RawTerminal.size, size != reported else { continue }
+            reported = size
             try? await command.resize(to: size)
         }
     }

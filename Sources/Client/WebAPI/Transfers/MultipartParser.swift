@@ -84,8 +84,8 @@ struct MultipartParser {
         unsafe buffer.withUnsafeBytes { bytes in
             guard let base = bytes.baseAddress else { return nil }
             var start = 0
-            while case let room = bytes.count - start - pattern.count + 1, room > 0,
-                let hit = unsafe memchr(base + start, Int32(pattern[0]), room)
+            while case let available = bytes.count - start - pattern.count + 1, available > 0,
+                let hit = unsafe memchr(base + start, Int32(pattern[0]), available)
             {
                 start = unsafe base.distance(to: hit)
                 if unsafe memcmp(hit, pattern, pattern.count) == 0 { return start }

@@ -49,12 +49,12 @@ struct CheckpointExport: GodwitCommand {
         var request = WireCheckpointExportRequest()
         request.job = job.reference
         request.generation = which.generation ?? 0
-        let question = request
+        let finalRequest = request
         var result = WireCheckpointExportReply()
         var target: ArchiveFile?
         var received: UInt64 = 0
         try await options.withConnection(in: context) { connection in
-            try await connection.stream(.checkpointExport, question) { reply in
+            try await connection.stream(.checkpointExport, finalRequest) { reply in
                 if received == 0 {
                     result.generation = reply.generation
                     result.totalBytes = reply.totalBytes

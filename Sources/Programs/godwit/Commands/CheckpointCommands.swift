@@ -54,8 +54,8 @@ struct CheckpointList: GodwitCommand {
         var request = WireCheckpointListRequest()
         if let job { request.job.nameOrID = job }
         request.node = node ?? ""
-        let question = request
-        let reply = try await options.withConnection(in: context) { try await $0.call(.checkpointList, question) }
+        let finalRequest = request
+        let reply = try await options.withConnection(in: context) { try await $0.call(.checkpointList, finalRequest) }
         try options.print(reply, in: context) { $0.checkpointList(reply.checkpoints) }
         return .success
     }
@@ -77,8 +77,8 @@ struct CheckpointShow: GodwitCommand {
         var request = WireCheckpointShowRequest()
         request.job = job.reference
         request.generation = which.generation ?? 0
-        let question = request
-        let reply = try await options.withConnection(in: context) { try await $0.call(.checkpointShow, question) }
+        let finalRequest = request
+        let reply = try await options.withConnection(in: context) { try await $0.call(.checkpointShow, finalRequest) }
         try options.print(reply, in: context) { $0.checkpointDetails(reply) }
         return .success
     }
@@ -103,14 +103,14 @@ struct CheckpointVerify: GodwitCommand {
         var request = WireCheckpointVerifyRequest()
         request.job = job.reference
         request.generation = which.generation ?? 0
-        let question = request
+        let finalRequest = request
         let isLive = context.output.isTerminal && options.outputOptions.output == .table
         let style = options.outputOptions.presentation(on: context.output, in: context)
         var last = WireCheckpointVerifyReply()
         try await options.withConnection(in: context) { connection in
             if isLive { context.onInterrupt(LiveScreen.restoration) }
             var screen = LiveScreen(height: context.output.height ?? 24)
-            try await connection.stream(.checkpointVerify, question) { reply in
+            try await connection.stream(.checkpointVerify, finalRequest) { reply in
                 last = reply
                 if isLive { try context.output.send(screen.redraw(style.checkTable(reply))) }
             }
@@ -163,9 +163,9 @@ struct CheckpointRemove: GodwitCommand {
         request.job = job.reference
         request.generation = generation
         request.force = force
-        let question = request
+        let finalRequest = request
         let reply = try await options.withConnection(in: context) {
-            try await $0.call(.checkpointRemove, question)
+            try await $0.call(.checkpointRemove, finalRequest)
         }
         try options.print(reply, in: context) { _ in
             let nodes = reply.nodes.joined(separator: ", ")

@@ -170,12 +170,12 @@ struct ClusterEvents: GodwitCommand {
         var attempts = 0
         while true {
             do {
-                let question = request
+                let finalRequest = request
                 try await options.withConnection(in: context) { connection in
-                    try await connection.stream(.clusterEvents, question) { reply in
+                    try await connection.stream(.clusterEvents, finalRequest) { reply in
                         attempts = 0
                         wasAnswered = true
-                        for event in reply.events where question.matches(event) && event.index > last {
+                        for event in reply.events where finalRequest.matches(event) && event.index > last {
                             last = event.index
                             if options.outputOptions.output == .json {
                                 try context.output.send(jsonText(event, isIndented: false))

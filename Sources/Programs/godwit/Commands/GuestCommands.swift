@@ -10,16 +10,16 @@ import SwiftProtobuf
 import TLS
 
 /// `godwit site vpn`.
-struct GuestGroup: ParsableCommand {
+struct VPNGroup: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "vpn",
         abstract: "Manage WireGuard VPN clients: laptops and other machines without an agent.",
-        subcommands: [GuestAdd.self, GuestList.self, GuestRemove.self]
+        subcommands: [VPNAdd.self, VPNList.self, VPNRemove.self]
     )
 }
 
 /// `godwit site vpn add`.
-struct GuestAdd: GodwitCommand {
+struct VPNAdd: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "add",
         abstract: "Add a VPN client and print its WireGuard configuration.",
@@ -167,7 +167,7 @@ struct GuestAdd: GodwitCommand {
 }
 
 /// `godwit site vpn list`.
-struct GuestList: GodwitCommand {
+struct VPNList: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "list",
         abstract: "List VPN clients with their addresses and expiry times.",
@@ -197,7 +197,7 @@ struct GuestList: GodwitCommand {
 }
 
 /// `godwit site vpn remove`.
-struct GuestRemove: GodwitCommand {
+struct VPNRemove: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "remove",
         abstract: "Remove a VPN client and the firewall rules that name it.",

@@ -204,7 +204,7 @@ struct InviteList: GodwitCommand {
                 let whom = invitation.user.isEmpty ? "site \(invitation.site)" : "user \(invitation.user)"
                 let cells = [
                     whom, invitation.role, invitation.state, "\(invitation.usedBy.count)/\(invitation.useLimit)",
-                    style.moment(invitation.expiresUnixSeconds), invitation.createdBy, someOf(invitation.usedBy),
+                    style.moment(invitation.expiresUnixSeconds), invitation.createdBy, abbreviatedList(invitation.usedBy),
                 ]
                 return [.init(invitation.id, .strong)] + cells.map { .init($0) }
             }
@@ -240,7 +240,7 @@ struct InviteRevoke: GodwitCommand {
         let reply = try await options.withConnection(in: context) { try await $0.call(.invitationRevoke, request) }
         try options.print(reply, in: context) { _ in
             let names = reply.invitations.flatMap(\.usedBy)
-            let note = "the certificates of \(someOf(names)) stay valid; 'godwit ca revoke' revokes them"
+            let note = "the certificates of \(abbreviatedList(names)) stay valid; 'godwit ca revoke' revokes them"
             return ["invitation \(request.id) is revoked"] + (names.isEmpty ? [] : [note])
         }
         return .success

@@ -25,10 +25,10 @@ struct JobCheckpoint: GodwitCommand {
         var request = WireJobCheckpointRequest()
         request.job = job.reference
         request.stop = stop
-        let question = request
+        let finalRequest = request
         try await options.withConnection(in: context) { connection in
             let reply = try await options.withProgress("taking a checkpoint of", job, on: connection, in: context) {
-                try await connection.call(.jobCheckpoint, question)
+                try await connection.call(.jobCheckpoint, finalRequest)
             }
             try options.print(reply, in: context) { style in
                 let checkpoint = reply.checkpoint
@@ -79,10 +79,10 @@ struct JobRestore: GodwitCommand {
         // An older agent without `fromBeginning` refuses this number; with 0 it would restore a checkpoint.
         request.generation = fromBeginning ? .max : generation ?? 0
         request.fromBeginning = fromBeginning
-        let question = request
+        let finalRequest = request
         try await options.withConnection(in: context) { connection in
             let reply = try await options.withProgress("restoring", job, on: connection, in: context) {
-                try await connection.call(.jobRestore, question)
+                try await connection.call(.jobRestore, finalRequest)
             }
             try options.print(reply, in: context) { style in
                 // The message names the checkpoint.
@@ -202,19 +202,19 @@ struct JobMigrate: GodwitCommand {
         request.job = job.reference
         request.to = to
         request.noWait = noWait
-        let question = request
+        let finalRequest = request
         try await options.withConnection(in: context) { connection in
             let reply = try await options.withProgress("moving", job, on: connection, in: context) {
-                try await connection.call(.jobMigrate, question)
+                try await connection.call(.jobMigrate, finalRequest)
             }
             try options.print(reply, in: context) { style in
-                let way = "from \(printable(reply.from)) to \(printable(reply.to))"
+                let direction = "from \(printable(reply.from)) to \(printable(reply.to))"
                 guard !noWait else {
-                    return ["\(job.job) is migrating \(way); follow with 'godwit job show \(job.job) --watch'"]
+                    return ["\(job.job) is migrating \(direction); follow with 'godwit job show \(job.job) --watch'"]
                 }
                 let sizes = "\(style.bytes(reply.rawBytes)) sent as \(style.bytes(reply.sentBytes))"
                 return [
-                    "\(job.job) migrated \(way): downtime \(style.length(reply.downtimeSeconds)), "
+                    "\(job.job) migrated \(direction): downtime \(style.length(reply.downtimeSeconds)), "
                         + "\(style.length(reply.totalSeconds)) in all, \(sizes)"
                 ]
             }

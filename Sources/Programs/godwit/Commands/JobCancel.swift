@@ -98,9 +98,9 @@ struct JobCancel: GodwitCommand {
         let chosen = found.filter { !ids.contains($0.parentID) && !$0.isServiceOrFunction }
         let kept = found.filter { $0.isServiceOrFunction && $0.parentID.isEmpty }.map(\.name)
         if !kept.isEmpty {
-            context.diagnostics.write("godwit: services and functions are not cancelled: \(someOf(kept))\n")
+            context.diagnostics.write("godwit: services and functions are not cancelled: \(abbreviatedList(kept))\n")
         }
-        let what = "\(chosen.count) \(chosen.count == 1 ? "job" : "jobs") of \(user) (\(someOf(chosen.map(\.name))))"
+        let what = "\(chosen.count) \(chosen.count == 1 ? "job" : "jobs") of \(user) (\(abbreviatedList(chosen.map(\.name))))"
         if chosen.isEmpty {
             context.diagnostics.write("godwit: \(user) has no such jobs; nothing was cancelled\n")
         } else if !yes {

@@ -62,11 +62,11 @@ struct JobCopy: GodwitCommand {
         let words = ["tar", "-c", "-f", "-", "--no-recursion", (path.hasPrefix("/") ? "" : "./") + path + "/."]
         let probe = try await RemoteCommand(words, in: job, through: agent)
         probe.feed(from: nil)
-        var said: [UInt8] = []
-        let status = try await probe.status(output: { _ in }, errors: { said = (said + $0).suffix(2000) })
+        var errorOutput: [UInt8] = []
+        let status = try await probe.status(output: { _ in }, errors: { errorOutput = (errorOutput + $0).suffix(2000) })
         // After any other failure the copy itself tells what is wrong.
         return status == 0
-            || !["No such file", "Not a directory"].contains { String(decoding: said, as: UTF8.self).contains($0) }
+            || !["No such file", "Not a directory"].contains { String(decoding: errorOutput, as: UTF8.self).contains($0) }
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
@@ -82,13 +82,13 @@ struct JobCopy: GodwitCommand {
             defer { here.kill() }
             async let complaint = here.errors?.errorTail() ?? ""
             there.feed(from: isInward ? here.output : nil)
-            var said: [UInt8] = []
+            var errorOutput: [UInt8] = []
             let status: Int32
             do {
                 status = try await there.status {
                     if !isInward { _ = await here.write($0) }
                 } errors: {
-                    said = (said + $0).suffix(2000)
+                    errorOutput = (errorOutput + $0).suffix(2000)
                 }
             } catch {
                 here.kill()
@@ -99,7 +99,7 @@ struct JobCopy: GodwitCommand {
             let ownStatus = await here.status()
             let ownWords = await complaint
             guard status != 0 || ownStatus != 0 else { return .success }
-            let words = status == 0 ? "here: \(ownWords)" : "in the container: \(String(decoding: said, as: UTF8.self))"
+            let words = status == 0 ? "here: \(ownWords)" : "in the container: \(String(decoding: errorOutput, as: UTF8.self))"
             throw CommandFailure(
                 .failure,
                 "\(TarCopy.split(source.path).name) was not copied, or only in part; \(words)"

@@ -125,18 +125,18 @@ struct JobEdit: GodwitCommand {
     ) async throws {
         if new.scheduling != old.scheduling || new.array != old.array {
             let was = old.scheduling
-            let terms = new.scheduling
+            let scheduling = new.scheduling
             var request = WireJobSteerRequest.with {
                 $0.verb = "update"
                 $0.jobs = [id]
             }
-            if terms.priority != was.priority { request.priority = Int32(terms.priority) }
+            if scheduling.priority != was.priority { request.priority = Int32(scheduling.priority) }
             if new.array != old.array { request.atOnce = UInt32(new.array?.atOnce ?? 0) }
-            if terms.account != was.account { request.account = terms.account?.rawValue ?? "" }
-            if terms.queue != was.queue { request.queue = terms.queue?.rawValue ?? "" }
-            if terms.reservation != was.reservation { request.reservation = terms.reservation?.rawValue ?? "" }
-            if terms.timeLimit != was.timeLimit {
-                request.longestRunSeconds = try terms.timeLimit?.inSeconds ?? Limit.seconds("none")
+            if scheduling.account != was.account { request.account = scheduling.account?.rawValue ?? "" }
+            if scheduling.queue != was.queue { request.queue = scheduling.queue?.rawValue ?? "" }
+            if scheduling.reservation != was.reservation { request.reservation = scheduling.reservation?.rawValue ?? "" }
+            if scheduling.timeLimit != was.timeLimit {
+                request.longestRunSeconds = try scheduling.timeLimit?.inSeconds ?? Limit.seconds("none")
             }
             guard try await options.steer(request, "updated", in: context) != .failure else {
                 throw CommandFailure(.failure, "\(old.name) stays as it was")
@@ -229,7 +229,7 @@ struct JobEdit: GodwitCommand {
         guard others.isEmpty else {
             throw CommandFailure(
                 .failure,
-                "this change requires a new job, and \(someOf(others)) wait for the old one; cancel them first"
+                "this change requires a new job, and \(abbreviatedList(others)) wait for the old one; cancel them first"
             )
         }
         let loss =

@@ -119,7 +119,7 @@ struct LogReader {
         let style = options.outputOptions.presentation(on: context.output, in: context)
         // Whether the last bytes of each stream ended a line.
         var isOpen = (output: false, error: false)
-        var places = LogPlaces()
+        var places = LogCursors()
         var attempts = 0
         var wasConnected = isJobKnown
         var hadEnded = false
@@ -127,10 +127,10 @@ struct LogReader {
         defer { try? show(begun.keys.sorted().compactMap { begun[$0] }, of: job, &isOpen, style, context) }
         while true {
             do {
-                let question = request
+                let finalRequest = request
                 try await options.withConnection(in: context) { connection in
                     wasConnected = true
-                    try await connection.stream(.jobLogs, question) { reply in
+                    try await connection.stream(.jobLogs, finalRequest) { reply in
                         let lines = places.new(reply.lines)
                         // Only new lines count as progress.
                         if !lines.isEmpty { attempts = 0 }
@@ -186,8 +186,8 @@ struct LogReader {
     private func hasEnded(_ job: String, in context: CommandContext) async -> Bool {
         var request = WireJobShowRequest()
         request.job.nameOrID = job
-        let question = request
-        let reply = try? await options.withConnection(in: context) { try await $0.call(.jobShow, question) }
+        let finalRequest = request
+        let reply = try? await options.withConnection(in: context) { try await $0.call(.jobShow, finalRequest) }
         return reply?.job.hasEnded ?? false
     }
 

@@ -39,9 +39,9 @@ struct JobShow: GodwitCommand {
     func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireJobShowRequest()
         request.job = job.reference
-        let question = request
+        let finalRequest = request
         try await options.printRepeatedly(every: watching.period, in: context) {
-            try await $0.call(.jobShow, question)
+            try await $0.call(.jobShow, finalRequest)
         } table: {
             $1.jobDetail($0)
         }
@@ -103,9 +103,9 @@ struct JobFollower {
         var attempts = 0
         while true {
             do {
-                let question = request
+                let finalRequest = request
                 try await options.withConnection(in: context) { connection in
-                    try await connection.follow(.jobWatch, question) { reply in
+                    try await connection.follow(.jobWatch, finalRequest) { reply in
                         attempts = 0
                         try picture.show(reply)
                         return job == nil || !picture.isOver
@@ -142,10 +142,10 @@ struct JobFollower {
         let shown = try await watch(id, in: context).first
         var request = WireJobShowRequest()
         request.job.nameOrID = id
-        let question = request
+        let finalRequest = request
         var reply = WireJobShowReply()
         do {
-            reply = try await options.withConnection(in: context) { try await $0.call(.jobShow, question) }
+            reply = try await options.withConnection(in: context) { try await $0.call(.jobShow, finalRequest) }
         } catch let
             failure as CommandFailure where failure.status == .unreachable
         {

@@ -155,8 +155,8 @@ struct JobPlan: GodwitCommand {
         ) { document in
             var request = WireJobPlanRequest()
             request.document = document
-            let question = request
-            return try await options.withConnection(in: context) { try await $0.call(.jobPlan, question) }
+            let finalRequest = request
+            return try await options.withConnection(in: context) { try await $0.call(.jobPlan, finalRequest) }
         }
         context.warn(reply.sizeWarning)
         try options.print(reply, in: context) {

@@ -1,8 +1,8 @@
 import ControlMessages
 
 /// How far the output of each member has been read; a job on one node counts as member 0.
-struct LogPlaces {
-    private var places: [UInt32: LogPlace] = [:]
+struct LogCursors {
+    private var places: [UInt32: LogCursor] = [:]
     /// When the first line was written; a tail may have left out all earlier lines of some members.
     private var firstTime: Double?
     private var skipsEarlier = false
@@ -18,7 +18,7 @@ struct LogPlaces {
         firstTime = firstTime ?? lines.first?.timeUnixSeconds
         return lines.filter { line in
             if skipsEarlier, places[line.member] == nil, line.timeUnixSeconds < firstTime ?? 0 { return false }
-            return !places[line.member, default: LogPlace()].new([line]).isEmpty
+            return !places[line.member, default: LogCursor()].new([line]).isEmpty
         }
     }
 
@@ -33,7 +33,7 @@ struct LogPlaces {
 /// How far output has been read, so that a new connection repeats nothing.
 ///
 /// Lines have a time but no number.
-struct LogPlace {
+struct LogCursor {
     /// The time of the last line that was read.
     private var time = -Double.infinity
     /// The latest time of any line; it differs from `time` if the clock stepped back.

@@ -91,8 +91,8 @@ struct NodeCordon: GodwitCommand {
     func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireNodeCordonRequest()
         request.node = node.node
-        let question = request
-        let reply = try await options.withConnection(in: context) { try await $0.call(.nodeCordon, question) }
+        let finalRequest = request
+        let reply = try await options.withConnection(in: context) { try await $0.call(.nodeCordon, finalRequest) }
         try options.print(reply, in: context) { style in
             let count = reply.node.runningJobs
             let rest = count == 0 ? "" : "; \(style.count(count, "job")) on it \(count == 1 ? "runs" : "run") on"
@@ -130,17 +130,17 @@ struct NodeDrain: GodwitCommand {
         var request = WireNodeDrainRequest()
         request.node = node.node
         request.now = now
-        let question = request
-        let reply = try await options.withConnection(in: context) { try await $0.call(.nodeDrain, question) }
+        let finalRequest = request
+        let reply = try await options.withConnection(in: context) { try await $0.call(.nodeDrain, finalRequest) }
         try options.print(reply, in: context) { style in
             guard reply.jobsLeaving > 0 else { return ["\(node.node) takes no new jobs and has none"] }
             let blocked = reply.departures.count(where: \.isBlocked)
             let leaving = Int(reply.jobsLeaving) - blocked
-            let fate =
+            let outcomeText =
                 leaving > 0
                 ? "and \(style.count(leaving, "job")) will leave it\(blocked > 0 ? ", but \(blocked) cannot" : "")"
                 : "but its \(style.count(blocked, "job")) cannot leave it now"
-            return ["\(node.node) takes no new jobs, \(fate); follow with 'godwit node show \(node.node) --watch'"]
+            return ["\(node.node) takes no new jobs, \(outcomeText); follow with 'godwit node show \(node.node) --watch'"]
                 + style.departureTable(reply.departures)
         }
         return .success
@@ -161,8 +161,8 @@ struct NodeUndrain: GodwitCommand {
     func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireNodeUndrainRequest()
         request.node = node.node
-        let question = request
-        let reply = try await options.withConnection(in: context) { try await $0.call(.nodeUndrain, question) }
+        let finalRequest = request
+        let reply = try await options.withConnection(in: context) { try await $0.call(.nodeUndrain, finalRequest) }
         try options.print(reply, in: context) { _ in ["\(node.node) takes jobs again"] }
         return .success
     }
@@ -191,8 +191,8 @@ struct NodeLeave: GodwitCommand {
         var request = WireNodeLeaveRequest()
         request.node = node.node
         request.abandonCheckpoints = force
-        let question = request
-        let reply = try await options.withConnection(in: context) { try await $0.call(.nodeLeave, question) }
+        let finalRequest = request
+        let reply = try await options.withConnection(in: context) { try await $0.call(.nodeLeave, finalRequest) }
         try options.print(reply, in: context) { _ in ["\(node.node) has left the cluster, and its agent ends"] }
         return .success
     }
@@ -225,8 +225,8 @@ struct NodeRemove: GodwitCommand {
         request.node = node.node
         request.abandonCheckpoints = force
         request.revoke = revoke
-        let question = request
-        let reply = try await options.withConnection(in: context) { try await $0.call(.nodeRemove, question) }
+        let finalRequest = request
+        let reply = try await options.withConnection(in: context) { try await $0.call(.nodeRemove, finalRequest) }
         try options.print(reply, in: context) { _ in
             [
                 reply.revoked

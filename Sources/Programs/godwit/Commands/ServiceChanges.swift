@@ -49,7 +49,7 @@ struct ServiceWait: ParsableArguments {
         context.onInterrupt("godwit: the change continues; see 'godwit service show \(first.name)'\n")
         var service = first
         var attempts = 0
-        var told = Set<String>()
+        var reported = Set<String>()
         func isOver() -> Bool {
             first.state != "removing"
                 && (service.isSettled && service.targetVersion == first.targetVersion
@@ -63,7 +63,7 @@ struct ServiceWait: ParsableArguments {
                     throw CommandFailure(.timedOut, "service \(first.name) is still \(service.state)\(why)")
                 }
                 // Show what delays a start only after a few seconds.
-                if waited > 5, !service.message.isEmpty, told.count < 100, told.insert(service.message).inserted {
+                if waited > 5, !service.message.isEmpty, reported.count < 100, reported.insert(service.message).inserted {
                     context.diagnostics.write("godwit: \(oneLine(service.message))\n")
                 }
                 try await context.sleep(attempts > 0 ? .seconds(1) : .milliseconds(waited < 10 ? 100 : 500))
@@ -94,8 +94,8 @@ struct ServiceWait: ParsableArguments {
         if service.targetVersion != version {
             // During an election an agent answers from its own state, which may not have the version yet.
             guard service.versions.contains(where: { $0.number >= version }) else { return nil }
-            let fate = cause.isEmpty ? "was replaced by" : "has failed (\(cause)), and is rolled back to"
-            return CommandFailure(.failure, "\(subject) \(fate) version \(service.targetVersion)")
+            let outcomeText = cause.isEmpty ? "was replaced by" : "has failed (\(cause)), and is rolled back to"
+            return CommandFailure(.failure, "\(subject) \(outcomeText) version \(service.targetVersion)")
         }
         guard service.state == "paused" else { return nil }
         return CommandFailure(

@@ -101,8 +101,8 @@ extension SubmitOptions {
                 let doubt = [.unreachable, .timedOut].contains(failure.status) ? ", which may have arrived" : ""
                 throw CommandFailure(
                     failure.status,
-                    "stopped at \(source.name)\(doubt); submitted: \(jobs.isEmpty ? "none" : someOf(jobs.map(\.name)))"
-                        + (rest.isEmpty ? "" : "; not tried: \(someOf(rest))")
+                    "stopped at \(source.name)\(doubt); submitted: \(jobs.isEmpty ? "none" : abbreviatedList(jobs.map(\.name)))"
+                        + (rest.isEmpty ? "" : "; not tried: \(abbreviatedList(rest))")
                 )
             }
         }

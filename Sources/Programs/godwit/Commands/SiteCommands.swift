@@ -12,7 +12,7 @@ struct SiteGroup: ParsableCommand {
         abstract: "Inspect and configure sites, routes, firewall rules and VPN clients.",
         subcommands: [
             SiteList.self, SiteShow.self, SiteRoutes.self, SiteLinks.self, SiteTrace.self, SiteSet.self,
-            SiteRuleGroup.self, GuestGroup.self,
+            FirewallGroup.self, VPNGroup.self,
         ]
     )
 }

@@ -6,7 +6,7 @@ import Methods
 import SwiftProtobuf
 
 /// `godwit site firewall`.
-struct SiteRuleGroup: ParsableCommand {
+struct FirewallGroup: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "firewall",
         abstract: "Manage the firewall rules (network policy) of the overlay network.",
@@ -15,12 +15,12 @@ struct SiteRuleGroup: ParsableCommand {
             machines or VPN clients is blocked. The newest matching rule applies. See operating/network.md in the \
             manual.
             """,
-        subcommands: [SiteRuleAdd.self, SiteRuleList.self, SiteRuleRemove.self]
+        subcommands: [FirewallAdd.self, FirewallList.self, FirewallRemove.self]
     )
 }
 
 /// `godwit site firewall add`.
-struct SiteRuleAdd: GodwitCommand {
+struct FirewallAdd: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "add",
         abstract: "Add a rule that allows or denies new connections; replies always pass.",
@@ -60,7 +60,7 @@ struct SiteRuleAdd: GodwitCommand {
 }
 
 /// `godwit site firewall list`.
-struct SiteRuleList: GodwitCommand {
+struct FirewallList: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "list",
         abstract: "List the rules; the first match applies.",
@@ -81,7 +81,7 @@ struct SiteRuleList: GodwitCommand {
 }
 
 /// `godwit site firewall remove`.
-struct SiteRuleRemove: GodwitCommand {
+struct FirewallRemove: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "remove",
         abstract: "Remove a rule; connections that relied on it stop passing traffic.",

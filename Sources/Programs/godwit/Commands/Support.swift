@@ -39,7 +39,7 @@ func validateJobNames(_ names: [String], limit: Int = 1000) throws {
 }
 
 /// The first few of many names, for a message.
-func someOf(_ names: [String]) -> String {
+func abbreviatedList(_ names: [String]) -> String {
     let rest = names.count - 10
     return names.prefix(10).map { printable($0) }.joined(separator: ", ") + (rest > 0 ? " and \(rest) more" : "")
 }
@@ -109,12 +109,12 @@ extension ClusterOptions {
         let text = "\(verb) \(job.job)"
         let question = WireJobShowRequest.with { $0.job = job.reference }
         let teller = Task {
-            var told = ""
+            var reported = ""
             while true {
                 try await context.sleep(.seconds(3))
                 let reason = withoutStop(oneLine(try await connection.call(.jobShow, question).job.waitsFor))
-                guard !reason.isEmpty, reason != told else { continue }
-                told = reason
+                guard !reason.isEmpty, reason != reported else { continue }
+                reported = reason
                 if context.diagnostics.isTerminal { context.diagnostics.write(.line("")) }
                 context.diagnostics.write("godwit: \(text) is held up: \(reason)\n")
             }

@@ -46,8 +46,8 @@ struct TrustAdd: GodwitCommand {
         var request = WireAuthorityAddRequest()
         request.pem = pem
         request.site = site ?? ""
-        let question = request
-        let reply = try await options.withConnection(in: context) { try await $0.call(.authorityAdd, question) }
+        let finalRequest = request
+        let reply = try await options.withConnection(in: context) { try await $0.call(.authorityAdd, finalRequest) }
         try options.print(reply, in: context) { _ in
             let scope = reply.authority.site.isEmpty ? "every site, and users" : "nodes of site \(reply.authority.site)"
             return ["\(printable(reply.authority.subject)) is trusted from now on for \(scope)"]
@@ -103,8 +103,8 @@ struct TrustRemove: GodwitCommand {
         var request = WireAuthorityRemoveRequest()
         request.fingerprint = fingerprint
         request.force = force
-        let question = request
-        let reply = try await options.withConnection(in: context) { try await $0.call(.authorityRemove, question) }
+        let finalRequest = request
+        let reply = try await options.withConnection(in: context) { try await $0.call(.authorityRemove, finalRequest) }
         try options.print(reply, in: context) { _ in
             let nodes = reply.authority.nodes.joined(separator: ", ")
             return [

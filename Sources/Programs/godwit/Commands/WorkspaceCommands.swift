@@ -181,7 +181,7 @@ extension WireWorkspace {
         in context: CommandContext
     ) async throws -> WireWorkspace {
         var current = self
-        var told = ""
+        var reported = ""
         let end = ContinuousClock.now + (options.timeout ?? .seconds(3600))
         while current.state != wanted {
             let problem = "work space '\(name)' is \(current.state). \(current.message)"
@@ -199,9 +199,9 @@ extension WireWorkspace {
                     $0.waitSeconds = 2
                 }
             )
-            guard current.message != told, !current.message.isEmpty, current.state != "running" else { continue }
-            told = current.message
-            context.diagnostics.write("\(current.state): \(oneLine(told))\n")
+            guard current.message != reported, !current.message.isEmpty, current.state != "running" else { continue }
+            reported = current.message
+            context.diagnostics.write("\(current.state): \(oneLine(reported))\n")
         }
         return current
     }

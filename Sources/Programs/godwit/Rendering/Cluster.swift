@@ -153,8 +153,8 @@ extension Presentation {
         var facts = [processor.architecture]
         if processor.stateBytes > 0 { facts.append("\(processor.stateBytes) bytes of state") }
         facts.append(processor.criu.isEmpty ? "no working CRIU" : "CRIU \(processor.criu)")
-        let room = width.map { max(20, $0 - 2) }
-        let features = wrapped(printable(processor.features.joined(separator: " ")), to: room)
+        let textWidth = width.map { max(20, $0 - 2) }
+        let features = wrapped(printable(processor.features.joined(separator: " ")), to: textWidth)
         return ([printable(facts.joined(separator: ", "))] + features).map { "  " + $0 }
     }
 
@@ -208,12 +208,12 @@ extension Presentation {
                 ? paint(usesUnicode ? "✓" : "yes", .good) : paint(usesUnicode ? "✗" : "no ", .bad)
             let padding = String(repeating: " ", count: nameWidth - columns(of: capability.name) + 2)
             let indent = String(repeating: " ", count: nameWidth + 5 + (usesUnicode ? 1 : 3))
-            let room = width.map { max(20, $0 - indent.count) }
+            let textWidth = width.map { max(20, $0 - indent.count) }
             let parts =
                 capability.isPresent
                 ? [capability.detail]
                 : [capability.detail, capability.cost, capability.remedy.isEmpty ? "" : "Remedy: \(capability.remedy)"]
-            let text = parts.filter { !$0.isEmpty }.flatMap { wrapped(printable($0), to: room) }
+            let text = parts.filter { !$0.isEmpty }.flatMap { wrapped(printable($0), to: textWidth) }
             let first = "  \(mark) \(printable(capability.name))" + (text.isEmpty ? "" : padding + text[0])
             return [first] + text.dropFirst().map { indent + $0 }
         }

@@ -28,7 +28,7 @@ func documentExcerpt(
         let number = String(problem.line)
         let margin = max(5, number.count + 1)
         let offset = min(Int(max(1, problem.column)) - 1, line.count)
-        let (shown, mark) = window(of: line, around: offset, room: style.width.map { max(20, $0 - margin - 4) } ?? 120)
+        let (shown, mark) = window(of: line, around: offset, textWidth: style.width.map { max(20, $0 - margin - 4) } ?? 120)
         let padding = String(repeating: " ", count: margin - number.count)
         text += "\(padding)\(style.paint(number, .faint)) | \(shown)\n"
         text += String(repeating: " ", count: margin + 1) + "| " + String(repeating: " ", count: mark)
@@ -38,10 +38,10 @@ func documentExcerpt(
 }
 
 /// The part of a long line that holds the place, and where in it the place is.
-private func window(of line: String, around offset: Int, room: Int) -> (String, Int) {
-    guard line.count > room else { return (line.trimmedEnd, columns(of: String(line.prefix(offset)))) }
-    let start = max(0, min(offset - room / 2, line.count - room))
-    let shown = String(line.dropFirst(start).prefix(room))
+private func window(of line: String, around offset: Int, textWidth: Int) -> (String, Int) {
+    guard line.count > textWidth else { return (line.trimmedEnd, columns(of: String(line.prefix(offset)))) }
+    let start = max(0, min(offset - textWidth / 2, line.count - textWidth))
+    let shown = String(line.dropFirst(start).prefix(textWidth))
     return (shown.trimmedEnd, columns(of: String(shown.prefix(offset - start))))
 }
 

@@ -19,8 +19,8 @@ extension Presentation {
             for (index, step) in steps.enumerated() {
                 let padding = String(repeating: " ", count: relativeWidth - relative[index].count)
                 let time = clocks[index] + String(repeating: " ", count: clockWidth - clocks[index].count)
-                let room = width.map { max(24, $0 - margin) }
-                for (row, part) in wrapped(message(step.sentence), to: room).enumerated() {
+                let textWidth = width.map { max(24, $0 - margin) }
+                for (row, part) in wrapped(message(step.sentence), to: textWidth).enumerated() {
                     let start =
                         row == 0
                         ? "  \(paint(time, .faint))  \(padding)\(paint(relative[index], .faint))  "

@@ -237,8 +237,8 @@ extension Presentation {
         decisions.flatMap { decision in
             let time = clock(decision.timeUnixSeconds)
             let job = showsJob ? "\(printable(decision.jobName)): " : ""
-            let room = width.map { max(20, $0 - time.count - 4) }
-            return wrapped(job + message(decision.sentence), to: room).enumerated().map { index, part in
+            let textWidth = width.map { max(20, $0 - time.count - 4) }
+            return wrapped(job + message(decision.sentence), to: textWidth).enumerated().map { index, part in
                 let start = index == 0 ? paint(time, .faint) : String(repeating: " ", count: time.count)
                 return "  \(start)  \(part)"
             }

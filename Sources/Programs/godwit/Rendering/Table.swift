@@ -128,8 +128,8 @@ struct FieldList {
     func lines(_ style: Presentation) -> [String] {
         let nameWidth = fields.reduce(0) { max($0, $1.name.count) }
         return fields.flatMap { field in
-            let room = style.width.map { max(20, $0 - nameWidth - 4) }
-            return wrapped(field.value, to: room).enumerated().map { index, part in
+            let textWidth = style.width.map { max(20, $0 - nameWidth - 4) }
+            return wrapped(field.value, to: textWidth).enumerated().map { index, part in
                 let name = index == 0 ? field.name : ""
                 let padding = String(repeating: " ", count: nameWidth - name.count + 2)
                 return "  \(style.paint(name, .faint))\(padding)\(style.paint(part, field.tone))"

@@ -52,11 +52,11 @@ struct WatchView {
             let table = style.jobTable(jobs)
             let title = "\(style.count(jobs.count, "job")), \(running) running"
             return [style.paint(title, .strong) + style.dot + clock, ""] + table
-                + latestDecisions(style, room: height - table.count - 5, showsJob: true)
+                + latestDecisions(style, available: height - table.count - 5, showsJob: true)
         }
         let picture = jobLines(job, style)
         return [style.jobTitle(job) + style.dot + clock, ""] + picture
-            + latestDecisions(style, room: height - picture.count - 5, showsJob: false)
+            + latestDecisions(style, available: height - picture.count - 5, showsJob: false)
     }
 
     private func jobLines(_ job: WireJobSummary, _ style: Presentation) -> [String] {
@@ -83,11 +83,11 @@ struct WatchView {
         if !job.hasEnded {
             let trace = traces[job.id] ?? Trace()
             let highest = max(trace.allocation.max() ?? 0, trace.usage.max() ?? 0)
-            let room = max(8, min(Self.traceLimit, (style.width ?? 80) - 34))
+            let available = max(8, min(Self.traceLimit, (style.width ?? 80) - 34))
             for (name, value, past) in [
                 ("allocation", job.allocationVcpus, trace.allocation), ("usage", job.usageVcpus, trace.usage),
             ] {
-                let line = style.sparkline(past.suffix(room), highest: highest)
+                let line = style.sparkline(past.suffix(available), highest: highest)
                 fields.add(name, "\(style.vcpus(value)) vCPUs\(line.isEmpty ? "" : "  \(line)")")
             }
             fields.add("memory", job.memoryBytes > 0 ? style.bytes(job.memoryBytes) : "")
@@ -106,12 +106,12 @@ struct WatchView {
     }
 
     /// As many of the newest decisions as there is room for, newest last.
-    private func latestDecisions(_ style: Presentation, room: Int, showsJob: Bool) -> [String] {
-        guard !decisions.isEmpty, room > 2 else { return [] }
+    private func latestDecisions(_ style: Presentation, available: Int, showsJob: Bool) -> [String] {
+        guard !decisions.isEmpty, available > 2 else { return [] }
         var lines: [String] = []
         for decision in decisions.reversed() {
             let more = style.decisionLines([decision], showsJob: showsJob)
-            guard lines.count + more.count <= min(room - 2, 12) else { break }
+            guard lines.count + more.count <= min(available - 2, 12) else { break }
             lines = more + lines
         }
         return lines.isEmpty ? [] : ["", style.paint("latest decisions", .strong)] + lines
@@ -119,11 +119,11 @@ struct WatchView {
 
     /// What is new since the last call, for an output that is not a terminal: decisions, and jobs that changed.
     mutating func newLines(_ style: Presentation) -> [String] {
-        let told = newDecisions.map {
+        let reported = newDecisions.map {
             "\(style.clock($0.timeUnixSeconds)) \(printable($0.jobName)): \(style.message($0.sentence))"
         }
         newDecisions = []
-        var lines = told
+        var lines = reported
         for job in jobs {
             if let last = traces[job.id]?.printed, last.state == job.stateText, last.condition == job.condition,
                 abs(last.allocation - job.allocationVcpus) < 0.05, style.now - last.time < Self.quietSeconds
