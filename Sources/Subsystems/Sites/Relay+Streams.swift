@@ -44,7 +44,7 @@ final class Segment {
 
 extension Relay {
     private static let segmentLimits = (link: 4096, all: 16_384)
-    private static let keepaliveSeconds: CInt = 20
+    private static let keepaliveSeconds = 20
     private static let datagramByteLimit = 16 << 10
 
     /// Opens a raw connection to the RPC server of a route's last node; throws `RPCFailure`.
