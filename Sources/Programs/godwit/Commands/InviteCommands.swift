@@ -204,7 +204,8 @@ struct InviteList: GodwitCommand {
                 let whom = invitation.user.isEmpty ? "site \(invitation.site)" : "user \(invitation.user)"
                 let cells = [
                     whom, invitation.role, invitation.state, "\(invitation.usedBy.count)/\(invitation.useLimit)",
-                    style.moment(invitation.expiresUnixSeconds), invitation.createdBy, abbreviatedList(invitation.usedBy),
+                    style.moment(invitation.expiresUnixSeconds), invitation.createdBy,
+                    abbreviatedList(invitation.usedBy),
                 ]
                 return [.init(invitation.id, .strong)] + cells.map { .init($0) }
             }

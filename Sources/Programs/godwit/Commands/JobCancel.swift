@@ -100,7 +100,8 @@ struct JobCancel: GodwitCommand {
         if !kept.isEmpty {
             context.diagnostics.write("godwit: services and functions are not cancelled: \(abbreviatedList(kept))\n")
         }
-        let what = "\(chosen.count) \(chosen.count == 1 ? "job" : "jobs") of \(user) (\(abbreviatedList(chosen.map(\.name))))"
+        let what =
+            "\(chosen.count) \(chosen.count == 1 ? "job" : "jobs") of \(user) (\(abbreviatedList(chosen.map(\.name))))"
         if chosen.isEmpty {
             context.diagnostics.write("godwit: \(user) has no such jobs; nothing was cancelled\n")
         } else if !yes {

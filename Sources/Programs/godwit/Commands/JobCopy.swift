@@ -66,7 +66,9 @@ struct JobCopy: GodwitCommand {
         let status = try await probe.status(output: { _ in }, errors: { errorOutput = (errorOutput + $0).suffix(2000) })
         // After any other failure the copy itself tells what is wrong.
         return status == 0
-            || !["No such file", "Not a directory"].contains { String(decoding: errorOutput, as: UTF8.self).contains($0) }
+            || !["No such file", "Not a directory"].contains {
+                String(decoding: errorOutput, as: UTF8.self).contains($0)
+            }
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
@@ -99,7 +101,8 @@ struct JobCopy: GodwitCommand {
             let ownStatus = await here.status()
             let ownWords = await complaint
             guard status != 0 || ownStatus != 0 else { return .success }
-            let words = status == 0 ? "here: \(ownWords)" : "in the container: \(String(decoding: errorOutput, as: UTF8.self))"
+            let words =
+                status == 0 ? "here: \(ownWords)" : "in the container: \(String(decoding: errorOutput, as: UTF8.self))"
             throw CommandFailure(
                 .failure,
                 "\(TarCopy.split(source.path).name) was not copied, or only in part; \(words)"

@@ -134,7 +134,9 @@ struct JobEdit: GodwitCommand {
             if new.array != old.array { request.atOnce = UInt32(new.array?.atOnce ?? 0) }
             if scheduling.account != was.account { request.account = scheduling.account?.rawValue ?? "" }
             if scheduling.queue != was.queue { request.queue = scheduling.queue?.rawValue ?? "" }
-            if scheduling.reservation != was.reservation { request.reservation = scheduling.reservation?.rawValue ?? "" }
+            if scheduling.reservation != was.reservation {
+                request.reservation = scheduling.reservation?.rawValue ?? ""
+            }
             if scheduling.timeLimit != was.timeLimit {
                 request.longestRunSeconds = try scheduling.timeLimit?.inSeconds ?? Limit.seconds("none")
             }

@@ -140,7 +140,9 @@ struct NodeDrain: GodwitCommand {
                 leaving > 0
                 ? "and \(style.count(leaving, "job")) will leave it\(blocked > 0 ? ", but \(blocked) cannot" : "")"
                 : "but its \(style.count(blocked, "job")) cannot leave it now"
-            return ["\(node.node) takes no new jobs, \(outcomeText); follow with 'godwit node show \(node.node) --watch'"]
+            return [
+                "\(node.node) takes no new jobs, \(outcomeText); follow with 'godwit node show \(node.node) --watch'"
+            ]
                 + style.departureTable(reply.departures)
         }
         return .success

@@ -63,7 +63,8 @@ struct ServiceWait: ParsableArguments {
                     throw CommandFailure(.timedOut, "service \(first.name) is still \(service.state)\(why)")
                 }
                 // Show what delays a start only after a few seconds.
-                if waited > 5, !service.message.isEmpty, reported.count < 100, reported.insert(service.message).inserted {
+                if waited > 5, !service.message.isEmpty, reported.count < 100, reported.insert(service.message).inserted
+                {
                     context.diagnostics.write("godwit: \(oneLine(service.message))\n")
                 }
                 try await context.sleep(attempts > 0 ? .seconds(1) : .milliseconds(waited < 10 ? 100 : 500))

@@ -28,7 +28,11 @@ func documentExcerpt(
         let number = String(problem.line)
         let margin = max(5, number.count + 1)
         let offset = min(Int(max(1, problem.column)) - 1, line.count)
-        let (shown, mark) = window(of: line, around: offset, textWidth: style.width.map { max(20, $0 - margin - 4) } ?? 120)
+        let (shown, mark) = window(
+            of: line,
+            around: offset,
+            textWidth: style.width.map { max(20, $0 - margin - 4) } ?? 120
+        )
         let padding = String(repeating: " ", count: margin - number.count)
         text += "\(padding)\(style.paint(number, .faint)) | \(shown)\n"
         text += String(repeating: " ", count: margin + 1) + "| " + String(repeating: " ", count: mark)

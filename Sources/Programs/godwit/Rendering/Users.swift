@@ -23,7 +23,8 @@ extension Presentation {
             users.map { user in
                 let login = user.issuer.isEmpty ? "" : moment(user.confirmedUnixSeconds)
                 return [
-                    user.name, user.state, user.role, abbreviatedList(user.accounts), user.email, "\(user.tokenCount)", login,
+                    user.name, user.state, user.role, abbreviatedList(user.accounts), user.email, "\(user.tokenCount)",
+                    login,
                 ]
             }
         )
