@@ -175,7 +175,7 @@ struct BundleBuilder {
     }
 
     /// Runs `body` on the image's root with the job's permissions, because error messages reveal what it finds.
-    func withImageRoot<Value>(into image: PreparedImage, _ body: (_ root: String) throws -> Value) throws -> Value {
+    func withImageRoot<Value>(of image: PreparedImage, _ body: (_ root: String) throws -> Value) throws -> Value {
         guard let unixUser else { return try body(image.rootFolder) }
         // Initialize this static now, because the Unix user may not be able to read the agent's executable.
         _ = ContainerFiles.own
