@@ -25,7 +25,7 @@ struct NotifierServiceTests {
         let manager = Manager()
         manager.status.withLock { $0 = "waits for node1" }
         let service = manager.service()
-        let waiting = Task { await service.tellWaiting() }
+        let waiting = Task { await service.reportWaiting() }
         var heard = manager.messages.makeAsyncIterator()
         #expect(await heard.next() == .status("waits for node1"))
         #expect(await heard.next() == .ready(status: "waits for node1"))

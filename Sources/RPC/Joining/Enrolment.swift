@@ -65,7 +65,7 @@ package struct Enrolment: Sendable {
         let tls = try TLSContext(.client, credential)
         let began = ContinuousClock.now
         var backoff = Backoff(first: .milliseconds(100), maximum: .seconds(authority == nil ? 5 : 1))
-        var told = Set<String>()
+        var reportedReasons = Set<String>()
         while WallClock.now() < deadline {
             var refusalCount = 0
             for address in addresses {
@@ -85,7 +85,7 @@ package struct Enrolment: Sendable {
                         refusalCount += 1
                         reason = "\(address) does not accept this invitation"
                     }
-                    if told.count < 100, told.insert(reason).inserted { tell(reason) }
+                    if reportedReasons.count < 100, reportedReasons.insert(reason).inserted { tell(reason) }
                     continue
                 }
                 mayBeGranted = true

@@ -192,9 +192,9 @@ package final class TLSHandler: ChannelDuplexHandler {
         var plaintext = forPlaintext.take(capacity: ciphertextLeft)
         var result: Int32 = 1
         repeat {
-            let room = max(1, Int(unsafe SSL_pending(ssl)), min(ciphertextLeft, Self.recordPlaintextLimit))
+            let writableBytes = max(1, Int(unsafe SSL_pending(ssl)), min(ciphertextLeft, Self.recordPlaintextLimit))
             LibSSL.forgetErrors()
-            unsafe plaintext.writeWithUnsafeMutableBytes(minimumWritableBytes: room) { bytes in
+            unsafe plaintext.writeWithUnsafeMutableBytes(minimumWritableBytes: writableBytes) { bytes in
                 var count = 0
                 unsafe result = SSL_read_ex(ssl, bytes.baseAddress, bytes.count, &count)
                 return result == 1 ? count : 0
@@ -347,9 +347,9 @@ package final class TLSHandler: ChannelDuplexHandler {
         flushCount += 1
         if flushCount == Self.flushesUntilBusy { unsafe godwit_keep_buffers(ssl) }
         LibSSL.forgetErrors()
-        unsafe sealed.writeWithUnsafeMutableBytes(minimumWritableBytes: capacity) { room in
-            unsafe window.pointee.out = room.baseAddress?.assumingMemoryBound(to: UInt8.self)
-            unsafe window.pointee.out_capacity = room.count
+        unsafe sealed.writeWithUnsafeMutableBytes(minimumWritableBytes: capacity) { writableBytes in
+            unsafe window.pointee.out = writableBytes.baseAddress?.assumingMemoryBound(to: UInt8.self)
+            unsafe window.pointee.out_capacity = writableBytes.count
             unsafe window.pointee.out_count = 0
             unsafe plaintext.withUnsafeReadableBytes { bytes in
                 var written = 0

@@ -137,13 +137,13 @@ package final class OtherNodes: Sendable {
             return seen.mapValues(\.report)
         }
         let asked = Array(nodes.filter { fresh[$0] == nil }.prefix(Self.limit))
-        let told = await gather(asked) { [self] node in
+        let fetched = await gather(asked) { [self] node in
             try await ask(.nodeShow, .with { $0.node = node.rawValue }, of: node)
         }
         seen.withLock { seen in
-            for node in asked { seen[node] = (.now, told[node]) }
+            for node in asked { seen[node] = (.now, fetched[node]) }
         }
-        return told.merging(fresh.compactMapValues(\.self)) { new, _ in new }
+        return fetched.merging(fresh.compactMapValues(\.self)) { new, _ in new }
     }
 }
 

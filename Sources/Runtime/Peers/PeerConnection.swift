@@ -131,13 +131,13 @@ final class PeerConnection: Sendable {
             state.inFlight.byteCount < settings.bytesInFlight
         {
             let batch = state.queue.takeBatch(byteLimit: settings.deliveryByteLimit)
-            let tellsAddress =
+            let includesAddress =
                 state.takenCount == 0
                 || (state.takenCount + state.inFlight.count).isMultiple(of: PeerSettings.deliveriesPerAddress)
             let delivery = WireRaftDelivery.with { delivery in
                 delivery.messages = batch.map { Data($0) }
                 delivery.fromMember = context.member.rawValue
-                if tellsAddress { delivery.fromAddress = context.directory.ownAddress?.text() ?? "" }
+                if includesAddress { delivery.fromAddress = context.directory.ownAddress?.text() ?? "" }
                 delivery.lineage = context.directory.lineage ?? 0
             }
             guard let bytes: [UInt8] = try? delivery.serializedBytes() else {

@@ -203,7 +203,7 @@ package struct ClusterRecovery: Sendable {
             (jobs.count { $0.state == .queued }, "queued"),
             (jobs.count { $0.state == .suspended }, "suspended"), (jobs.count { $0.state.isFinal }, "ended"),
         ]
-        let told = counts.filter { $0.0 > 0 }.map { "\($0.0) \($0.1)" }.joined(separator: ", ")
+        let countsText = counts.filter { $0.0 > 0 }.map { "\($0.0) \($0.1)" }.joined(separator: ", ")
         var lines = isRestore ? [] : ["voters: \(names(of: membership.voters))"]
         if membership.isJoint { lines.append("voters before: \(names(of: membership.outgoingVoters))") }
         let made = lastTime.map { ", made \($0) (\(max(.zero, now - $0).text) ago)" } ?? ""

@@ -57,7 +57,7 @@ extension Replica {
         let encoded = try zip(numbers, commands).map { number, command in
             try entry(of: AuditedOperation.current?.attributed(command) ?? command, number: number)
         }
-        return try await hand(over: encoded, numbers: numbers, began: began, in: term)
+        return try await replicate(encoded, numbers: numbers, began: began, in: term)
     }
 
     /// Throws the `Refusal` that a proposal would get for its length, also with a user's signature added.
@@ -80,8 +80,8 @@ extension Replica {
     /// Gets proposals into the leader's log and waits until they are applied here.
     ///
     /// A proposal is retried only when it is certainly not in the log, so no command is applied twice.
-    private func hand(
-        over encoded: [[UInt8]],
+    private func replicate(
+        _ encoded: [[UInt8]],
         numbers: Range<UInt64>,
         began: ContinuousClock.Instant,
         in term: Term?

@@ -27,8 +27,8 @@ extension Replica {
         role: NodeRole
     ) throws(Refusal) -> LogPlace? {
         guard node.isLeader else { return nil }
-        let isBelieved = !state.mayUse(.attributedCommands) || votes(other)
-        let admitted = isBelieved ? proposals : try attributed(proposals, to: other, site, role)
+        let isTrusted = !state.mayUse(.attributedCommands) || votes(other)
+        let admitted = isTrusted ? proposals : try attributed(proposals, to: other, site, role)
         return try? take(admitted)
     }
 
@@ -54,8 +54,9 @@ extension Replica {
                 )
             }
             var isOwn = logged.command.mayCome(from: other)
-            if case .node(.registerNode(let told)) = logged.command {
-                isOwn = isOwn && (told.member, told.site, told.role) == (record.member, site, role)
+            if case .node(.registerNode(let registration)) = logged.command {
+                isOwn =
+                    isOwn && (registration.member, registration.site, registration.role) == (record.member, site, role)
             }
             guard isOwn else {
                 throw Refusal(
@@ -77,12 +78,12 @@ extension Replica {
     ///
     /// - Returns: whether all were accepted.
     package func receive(_ messages: [Raft.Message], isVouchedFor: Bool) -> Bool {
-        let taken = isVouchedFor ? messages : messages.filter(isBelieved)
+        let taken = isVouchedFor ? messages : messages.filter(isTrusted)
         receive(taken)
         return taken.count == messages.count
     }
 
-    private func isBelieved(_ message: Raft.Message) -> Bool {
+    private func isTrusted(_ message: Raft.Message) -> Bool {
         if node.membership.isVoter(message.from) { return true }
         switch message.body {
         case .appendResponse, .heartbeatResponse, .snapshotResponse, .voteResponse:

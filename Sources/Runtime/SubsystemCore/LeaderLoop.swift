@@ -147,7 +147,8 @@ package actor LeaderLoop: Service {
             switch step {
             case .propose(let command, let notice, let metadata): proposals.append((command, notice, metadata))
             case .declareLost(let node): try await leadership.declareLost(node, in: term)
-            case .handOver(let heir): if await replica.leadingTerm == term { await replica.handOver(to: heir) }
+            case .handOver(let successor):
+                if await replica.leadingTerm == term { await replica.handOver(to: successor) }
             case .changeMembers(let change, let reason):
                 do {
                     _ = try await replica.changeMembership(change, in: term)

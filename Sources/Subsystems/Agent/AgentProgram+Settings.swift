@@ -133,7 +133,7 @@ extension AgentProgram {
 
     /// Where other agents reach this one.
     static func advertisedAddress(_ configuration: AgentConfiguration, port: Int) throws -> PeerAddress {
-        if let told = configuration.cluster.advertise { return told.with(port: told.port ?? port) }
+        if let configured = configuration.cluster.advertise { return configured.with(port: configured.port ?? port) }
         if let own = try? PeerAddress(configuration.listen.address) { return own.with(port: port) }
         let addresses = Machine.addresses()
         guard let first = addresses.first, let address = try? PeerAddress(first) else {

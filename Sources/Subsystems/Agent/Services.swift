@@ -178,7 +178,7 @@ struct NotifierService: Service {
             try? await gracefulShutdown()
             return
         }
-        await cancelWhenGracefulShutdown { await tell() }
+        await cancelWhenGracefulShutdown { await reportStatus() }
         send(.stopping)
     }
 
@@ -186,23 +186,23 @@ struct NotifierService: Service {
     ///
     /// It reports readiness after one `period` at the latest, because whoever starts the service must not wait for
     /// other machines. That one `period` lets a node rejoin during a rolling restart before the next one stops.
-    func tellWaiting() async {
+    func reportWaiting() async {
         send?(.status(await status()))
         try? await Task.sleep(for: period)
-        if !Task.isCancelled { await tell() }
+        if !Task.isCancelled { await reportStatus() }
     }
 
-    private func tell() async {
+    private func reportStatus() async {
         guard let send else { return }
-        var told = await status()
-        send(.ready(status: told))
+        var lastStatus = await status()
+        send(.ready(status: lastStatus))
         while !Task.isCancelled {
             try? await Task.sleep(for: min(period, watchdogInterval ?? period))
             if watchdogInterval != nil { send(.watchdog) }
             let now = await status()
-            guard now != told, !Task.isCancelled else { continue }
+            guard now != lastStatus, !Task.isCancelled else { continue }
             send(.status(now))
-            told = now
+            lastStatus = now
         }
     }
 }

@@ -272,7 +272,7 @@ struct SystemAgent: Sendable {
     /// meanwhile.
     private func enter(telling notifier: NotifierService) async throws -> Bool {
         if base.isAlone { return true }
-        let waiting = Task(name: "service.notify") { await notifier.tellWaiting() }
+        let waiting = Task(name: "service.notify") { await notifier.reportWaiting() }
         // An agent with an expired certificate is admitted as soon as it has a new one.
         let trusting = Task(name: "cluster.trust") { await assembly.trust?.watch() }
         defer {

@@ -93,7 +93,7 @@ package struct CertificateIssuer: Sendable {
                 error.message
             )
         }
-        try await tell(asking, signed.certificate)
+        try await auditRenewal(asking, signed.certificate)
         return signed.pem
     }
 
@@ -130,7 +130,7 @@ package struct CertificateIssuer: Sendable {
     }
 
     /// Writes the renewal to the audit log before the certificate is returned.
-    private func tell(_ asking: NodeID, _ certificate: Certificate) async throws {
+    private func auditRenewal(_ asking: NodeID, _ certificate: Certificate) async throws {
         let sentence =
             "Renewed the certificate of node \(asking) until \(certificate.notAfter) (serial \(certificate.serial))."
         logger.notice(

@@ -38,7 +38,7 @@ package actor TrustService: Service {
     /// The last entry that was applied at the last pass.
     private var applied: LogIndex = 0
     /// The trust settings from another agent, which apply until the local log reaches their index.
-    private var told: (trust: Trust, index: LogIndex, isOfSeed: Bool)?
+    private var fetchedTrust: (trust: Trust, index: LogIndex, isOfSeed: Bool)?
     /// All fingerprints that were trusted at the last pass, those of the file too.
     private let trusted = Mutex<Set<String>>([])
 
@@ -134,21 +134,21 @@ package actor TrustService: Service {
 
     /// Applies changes, and closes the connections that would now be refused.
     package func reconcile() async {
-        let (state, applied) = await replica.stateForTrust(settled: told?.index ?? 0)
+        let (state, applied) = await replica.stateForTrust(settled: fetchedTrust?.index ?? 0)
         // Of two concurrent passes, the older must not overwrite the newer.
         guard applied >= self.applied else { return }
         self.applied = applied
         takeOverIdentity()
-        if let word = told {
+        if let fetched = fetchedTrust {
             // A seed may not be a voter, so its answer is dropped once the log knows this node, whatever index it
             // named.
             let isKnown = tls.identity.node.flatMap(state.node)?.member == replica.member.rawValue
-            if word.index <= applied || word.isOfSeed && isKnown { told = nil }
+            if fetched.index <= applied || fetched.isOfSeed && isKnown { fetchedTrust = nil }
         }
         var wanted = Trust(state)
-        if let told {
-            wanted.authorities = told.trust.authorities
-            wanted.revocations += told.trust.revocations
+        if let fetchedTrust {
+            wanted.authorities = fetchedTrust.trust.authorities
+            wanted.revocations += fetchedTrust.trust.revocations
         }
         invitations = state.invitations
         tls.revocations.bind(invitations: Set(invitations.all.map(\.keyHash)))
@@ -176,9 +176,9 @@ package actor TrustService: Service {
     func ask(turn: Int) async {
         let status = await replica.status
         guard !status.hearsLeader(at: replica.clock()),
-            let reply = await sources?.ask(turn: turn, after: max(status.applied, told?.index ?? 0), status)
+            let reply = await sources?.ask(turn: turn, after: max(status.applied, fetchedTrust?.index ?? 0), status)
         else { return }
-        told = (Trust(reply), reply.index, isOfSeed: !status.membership.contains(status.member))
+        fetchedTrust = (Trust(reply), reply.index, isOfSeed: !status.membership.contains(status.member))
         await reconcile()
     }
 

@@ -150,7 +150,7 @@ extension ClusterNode: PeerDelegate {
     package func hasLeft(_ node: NodeID, member: RaftMemberID) -> Bool { view.withLock { $0.departed[node] == member } }
 
     package func runtimeStatus() -> PeerRuntimeStatus {
-        view.withLock(\.standing)
+        view.withLock(\.cachedStatus)
             ?? PeerRuntimeStatus(
                 member: nil,
                 term: 0,

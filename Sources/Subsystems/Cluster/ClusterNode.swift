@@ -38,7 +38,7 @@ package final class ClusterNode: CallRouting, Service {
 
     /// Cached status, so that other agents can be answered without waiting for the replica.
     struct View {
-        var standing: PeerRuntimeStatus?
+        var cachedStatus: PeerRuntimeStatus?
         var isAlone = true
         var obstacle: String?
         /// Whether a second member is being admitted; this node's lease must become finite before that happens.
@@ -143,7 +143,7 @@ package final class ClusterNode: CallRouting, Service {
                 }
             }
             await learn()
-            await tell(replica.status)
+            await cacheStatus(replica.status)
             if isNewcomer, replica.clock() >= deadline {
                 logger.warning("cluster.catchup.waiting", metadata: ["reason": "\(obstacle ?? Self.notCaughtUp)"])
                 deadline += .seconds(60)
@@ -256,7 +256,7 @@ package final class ClusterNode: CallRouting, Service {
     func reconcile() async -> Bool {
         let status = await replica.status
         await learn()
-        await tell(status)
+        await cacheStatus(status)
         guard await !replica.state.isSettling else {
             // A node from before a recovery may still run our jobs, so no lease is valid until its lease has expired.
             fence.note(isAlone: false, applied: status.applied)
@@ -347,8 +347,8 @@ package final class ClusterNode: CallRouting, Service {
         )
     }
 
-    private func tell(_ status: ReplicaStatus) async {
-        var standing = PeerRuntimeStatus(
+    private func cacheStatus(_ status: ReplicaStatus) async {
+        var cachedStatus = PeerRuntimeStatus(
             member: status.membership.contains(status.member) ? status.member : nil,
             term: status.term.rawValue,
             leads: status.isLeader,
@@ -357,14 +357,14 @@ package final class ClusterNode: CallRouting, Service {
             version: productVersion,
             time: now()
         )
-        standing.voters = status.membership.voters + status.membership.outgoingVoters
+        cachedStatus.voters = status.membership.voters + status.membership.outgoingVoters
         let records = await replica.state.nodes
         view.withLock { view in
             let left = view.left.value(of: records) { records in
                 records.filter { $0.state == .left }.map { ($0.node, RaftMemberID(rawValue: $0.member)) }
             }
             let departed = Dictionary(left.filter { !status.membership.contains($0.1) }) { first, _ in first }
-            view.standing = standing
+            view.cachedStatus = cachedStatus
             view.isAlone = status.isAlone
             view.departed = departed
         }

@@ -7,9 +7,9 @@ extension Command {
     /// Every member adds up and converts what a command says, and an overflow would stop them all at the same entry.
     /// This goes by the types, so that it covers new commands too.
     var hasPlausibleNumbers: Bool {
-        if case .node(.registerNode(let told)) = self {
+        if case .node(.registerNode(let registration)) = self {
             // These numbers are encoded in labels.
-            let record = NodeRecord(told)
+            let record = NodeRecord(registration)
             guard (0...1_000_000).contains(record.containerLimit), (0...1 << 55).contains(record.disk?.rawValue ?? 0)
             else { return false }
         }

@@ -94,8 +94,8 @@ package final class DepartureService: Service {
                 "node \(node) is the cluster's only node: stop its agent instead"
             )
         }
-        let heirs = others.filter { known.access.mayVote($0.node) }
-        guard !heirs.isEmpty else {
+        let successors = others.filter { known.access.mayVote($0.node) }
+        guard !successors.isEmpty else {
             throw RPCFailure(.conflict, "no node but \(node) may vote: name another with `godwit access voters` first")
         }
         let jobs = known.jobsLeft(on: node)
@@ -110,7 +110,7 @@ package final class DepartureService: Service {
         let cordons = await replica.status.isLeader && !record.isCordoned
         if cordons { try await accepted(.node(.cordon(node: node, by: user, time: now()))) }
         do {
-            try await handOver(to: heirs)
+            try await handOver(to: successors)
             try await accepted(
                 .node(.nodeLeft(NodeDeparture(node: node, abandonsCheckpoints: abandonsCheckpoints, time: now())))
             )
@@ -149,11 +149,13 @@ package final class DepartureService: Service {
         while await replica.status.isLeader {
             let membership = await replica.status.membership
             if membership.voters.count < 2, !membership.isJoint {
-                let heir = others.map { RaftMemberID(rawValue: $0.member) }.first { membership.contains($0) }
-                guard let heir else { throw RPCFailure(.unavailable, "no other node has caught up yet; try again") }
-                if await shareKeys(to: [heir]) {
+                let successor = others.map { RaftMemberID(rawValue: $0.member) }.first { membership.contains($0) }
+                guard let successor else {
+                    throw RPCFailure(.unavailable, "no other node has caught up yet; try again")
+                }
+                if await shareKeys(to: [successor]) {
                     // Fails while an earlier change is in progress. The loop retries, and throws at the deadline.
-                    _ = try? await replica.changeMembership(MembershipChange([.voter(heir)]))
+                    _ = try? await replica.changeMembership(MembershipChange([.voter(successor)]))
                 }
             }
             if await shareKeys(to: replica.status.membership.voters) { await replica.handOver() }
@@ -168,8 +170,12 @@ package final class DepartureService: Service {
     private func shareKeys(to members: [RaftMemberID]) async -> Bool {
         let state = await replica.state
         guard let keys, state.sealingKey(of: replica.member.rawValue) != nil else { return true }
-        let heirs = members.filter { $0 != replica.member }.map(\.rawValue).filter { state.sealingKey(of: $0) != nil }
-        guard !heirs.isEmpty, let shares = try? keys.commands(beforeVoteOf: heirs, in: state) else { return false }
+        let successors = members.filter { $0 != replica.member }.map(\.rawValue).filter {
+            state.sealingKey(of: $0) != nil
+        }
+        guard !successors.isEmpty, let shares = try? keys.commands(beforeVoteOf: successors, in: state) else {
+            return false
+        }
         if shares.isEmpty { return true }
         await bestEffort("share the keys with the next leader") {
             try await replica.propose(shares, in: replica.status.term)

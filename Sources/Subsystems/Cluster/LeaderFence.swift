@@ -14,7 +14,7 @@ package final class LeaderFence: Fence {
         /// Whether this was the only member at the last pass.
         var isAlone: Bool
         /// The expiry that the shims know, written by this process or the previous one.
-        var promised: ContinuousClock.Instant
+        var writtenExpiry: ContinuousClock.Instant
         var problem: String?
     }
 
@@ -38,12 +38,12 @@ package final class LeaderFence: Fence {
         self.clock = clock
         // The previous process's lease stays valid, so containers keep running while this one rejoins.
         let found = try? lease.read()
-        var promised = clock()
+        var writtenExpiry = clock()
         if case .until(let nanoseconds)? = found {
-            promised += .nanoseconds(max(0, nanoseconds - BootClock.nanoseconds()))
+            writtenExpiry += .nanoseconds(max(0, nanoseconds - BootClock.nanoseconds()))
         }
         state = Mutex(
-            State(authority: NodeLease(configuration: configuration), isAlone: isAlone, promised: promised)
+            State(authority: NodeLease(configuration: configuration), isAlone: isAlone, writtenExpiry: writtenExpiry)
         )
         if isAlone || found == .unlimited { write(newlyJoined: !isAlone) }
     }
@@ -51,7 +51,7 @@ package final class LeaderFence: Fence {
     package var mayRun: Bool { state.withLock { $0.isAlone || $0.authority.mayRun(at: clock()) } }
 
     package var hasExpired: Bool {
-        state.withLock { !$0.isAlone && !$0.authority.mayRun(at: clock()) && $0.promised <= clock() }
+        state.withLock { !$0.isAlone && !$0.authority.mayRun(at: clock()) && $0.writtenExpiry <= clock() }
     }
 
     package var isUnlimited: Bool { state.withLock { $0.isAlone } }
@@ -61,7 +61,7 @@ package final class LeaderFence: Fence {
     func keep(to timeout: Duration) -> Bool {
         state.withLock { state in
             state.authority.keep(to: timeout, at: clock())
-            return !state.isAlone && state.problem == nil && state.authority.allows(state.promised, at: clock())
+            return !state.isAlone && state.problem == nil && state.authority.allows(state.writtenExpiry, at: clock())
         }
     }
 
@@ -83,15 +83,16 @@ package final class LeaderFence: Fence {
                 if state.isAlone {
                     try lease.setUnlimited()
                 } else if newlyJoined {
-                    state.promised = clock() + configuration.partitionTimeout
-                    try lease.extend(until: state.promised, by: clock)
-                } else if let deadline = state.authority.deadline, deadline > state.promised {
-                    state.promised = deadline
+                    state.writtenExpiry = clock() + configuration.partitionTimeout
+                    try lease.extend(until: state.writtenExpiry, by: clock)
+                } else if let deadline = state.authority.deadline, deadline > state.writtenExpiry {
+                    state.writtenExpiry = deadline
                     try lease.extend(until: deadline, by: clock)
-                } else if let deadline = state.authority.deadline, !state.authority.allows(state.promised, at: clock())
+                } else if let deadline = state.authority.deadline,
+                    !state.authority.allows(state.writtenExpiry, at: clock())
                 {
                     try lease.shorten(to: deadline, by: clock)
-                    state.promised = deadline
+                    state.writtenExpiry = deadline
                 }
                 state.problem = nil
                 return nil

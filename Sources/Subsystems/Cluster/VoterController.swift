@@ -66,17 +66,19 @@ struct VoterController: LeaderController {
             )
         }
         // Secrets cannot be encrypted for a node until it has registered its key.
-        let told = state.membersWithSealingKey
-        for index in members.indices where state.sealsSecrets && !told.contains(members[index].member) {
+        let membersWithKey = state.membersWithSealingKey
+        for index in members.indices where state.sealsSecrets && !membersWithKey.contains(members[index].member) {
             members[index].isCaughtUp = false
         }
         seen = seen.filter { number, _ in status.membership.contains(number) }
         var advice = plan.next(members, leader: status.member.rawValue)
         // A leader does not demote itself, so one that may not vote transfers leadership, and its successor demotes it.
-        if !state.access.mayVote(view.node), let heir = plan.successor(among: members, leader: status.member.rawValue) {
-            if heir.isVoter { return handOver(to: heir, at: moment) }
-            advice.step = .promote([heir.member])
-            advice.reason = "Node \(heir.node) becomes a voter: node \(view.node), which leads, may not vote."
+        if !state.access.mayVote(view.node),
+            let successor = plan.successor(among: members, leader: status.member.rawValue)
+        {
+            if successor.isVoter { return handOver(to: successor, at: moment) }
+            advice.step = .promote([successor.member])
+            advice.reason = "Node \(successor.node) becomes a voter: node \(view.node), which leads, may not vote."
         }
         let far = TimingPlan.distant(members, from: status.member.rawValue, after: advice.step)
         let roundTrips = far.map { peers[RaftMemberID(rawValue: $0)]?.roundTrip }
@@ -98,10 +100,10 @@ struct VoterController: LeaderController {
         return [.changeMembers(change, reason: advice.reason)]
     }
 
-    private mutating func handOver(to heir: VoterMember, at moment: ContinuousClock.Instant) -> [LeaderStep] {
+    private mutating func handOver(to successor: VoterMember, at moment: ContinuousClock.Instant) -> [LeaderStep] {
         if let lastHandOver, lastHandOver.duration(to: moment) < handOverPause { return [] }
         lastHandOver = moment
-        return [.handOver(to: RaftMemberID(rawValue: heir.member))]
+        return [.handOver(to: RaftMemberID(rawValue: successor.member))]
     }
 
     private func identity(of record: NodeRecord) -> PeerIdentity {

@@ -83,8 +83,8 @@ final class VoterWitnesses: Sendable {
             }
             defer { group.cancelAll() }
             var isDenied = false
-            for await case let standing? in group where standing.member != nil {
-                if standing.voters.isEmpty || standing.voters.contains(member) { return true }
+            for await case let reply? in group where reply.member != nil {
+                if reply.voters.isEmpty || reply.voters.contains(member) { return true }
                 isDenied = true
             }
             // No voter has confirmed it. If any node may vote, a surviving quorum must still be able to elect a leader.

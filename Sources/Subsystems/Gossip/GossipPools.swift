@@ -50,7 +50,7 @@ actor GossipPools {
         var leavingSince: ContinuousClock.Instant?
         var joining: Task<Void, Never>?
         /// When the pool last searched for missing members.
-        var soughtAt = ContinuousClock.now
+        var lastSearch = ContinuousClock.now
     }
 
     private let base: Base
@@ -212,8 +212,8 @@ actor GossipPools {
 
     /// Contacts cluster members that the pool lacks, as after a partition that outlasted the records of dead members.
     private func seek(_ name: PoolName, _ nodes: [GossipNode], _ plan: PoolPlan, _ now: ContinuousClock.Instant) async {
-        guard let pool = pools[name], now - pool.soughtAt >= Self.seekPeriod else { return }
-        pools[name]?.soughtAt = now
+        guard let pool = pools[name], now - pool.lastSearch >= Self.seekPeriod else { return }
+        pools[name]?.lastSearch = now
         guard await pool.shell.state == .running else { return }
         let known = Set(await pool.shell.members.map(\.node))
         let seeds = seeds(of: name, nodes, plan, besides: known)

@@ -108,20 +108,20 @@ struct MembershipLog {
 /// Rate-limits a log line, and counts its occurrences.
 private struct RateLimitedLine {
     let period: Duration
-    private var unsaid = 0
-    private var saidAt: ContinuousClock.Instant?
+    private var unreportedCount = 0
+    private var lastReport: ContinuousClock.Instant?
 
     init(period: Duration) { self.period = period }
 
     /// How often it happened since the line was written last; nil while it must not be written.
     mutating func count(at now: ContinuousClock.Instant) -> Int? {
-        unsaid += 1
-        if let saidAt, now - saidAt < period { return nil }
+        unreportedCount += 1
+        if let lastReport, now - lastReport < period { return nil }
         defer {
-            unsaid = 0
-            saidAt = now
+            unreportedCount = 0
+            lastReport = now
         }
-        return unsaid
+        return unreportedCount
     }
 }
 

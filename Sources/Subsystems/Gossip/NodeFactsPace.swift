@@ -15,30 +15,30 @@ struct NodeFactsPace: Sendable {
     /// Smaller load changes are never sent.
     static let leastMove = 0.05
 
-    private var told: NodeFactsSummary?
-    private var toldAt: ContinuousClock.Instant?
+    private var published: NodeFactsSummary?
+    private var publishedAt: ContinuousClock.Instant?
     private var movedAt: ContinuousClock.Instant?
 
     /// Whether these facts must be sent now; if so, they are recorded as sent.
     mutating func mustPublish(_ facts: NodeFactsSummary, memberCount: Int, now: ContinuousClock.Instant) -> Bool {
-        guard let told, let toldAt else { return tell(facts, now) }
-        guard !facts.differsBesideLoad(from: told) else { return tell(facts, now) }
-        let move = facts.largestMove(from: told)
+        guard let published, let publishedAt else { return markPublished(facts, now) }
+        guard !facts.differsBesideLoad(from: published) else { return markPublished(facts, now) }
+        let move = facts.largestMove(from: published)
         let share = max(1, Double(memberCount) / 100)
         guard move >= 0.2 else {
             movedAt = nil
-            guard move >= Self.leastMove, now - toldAt >= Self.smallMovePeriod * share else { return false }
-            return tell(facts, now)
+            guard move >= Self.leastMove, now - publishedAt >= Self.smallMovePeriod * share else { return false }
+            return markPublished(facts, now)
         }
         let since = movedAt ?? now
         movedAt = since
-        guard now - since >= Self.holding, now - toldAt >= Self.loadPeriod * share else { return false }
-        return tell(facts, now)
+        guard now - since >= Self.holding, now - publishedAt >= Self.loadPeriod * share else { return false }
+        return markPublished(facts, now)
     }
 
-    private mutating func tell(_ facts: NodeFactsSummary, _ now: ContinuousClock.Instant) -> Bool {
-        told = facts
-        toldAt = now
+    private mutating func markPublished(_ facts: NodeFactsSummary, _ now: ContinuousClock.Instant) -> Bool {
+        published = facts
+        publishedAt = now
         movedAt = nil
         return true
     }
@@ -46,29 +46,29 @@ struct NodeFactsPace: Sendable {
 
 extension NodeFactsSummary {
     /// Whether anything other than the load differs.
-    func differsBesideLoad(from told: NodeFactsSummary) -> Bool { short != told.short }
+    func differsBesideLoad(from published: NodeFactsSummary) -> Bool { short != published.short }
 
     /// The largest change of any load, as a fraction of the capacity.
     ///
     /// A change between idle and busy (the first or last container) counts as 1.
-    func largestMove(from told: NodeFactsSummary) -> Double {
+    func largestMove(from published: NodeFactsSummary) -> Double {
         func part(_ new: Double, _ old: Double, of whole: Double) -> Double { whole > 0 ? abs(new - old) / whole : 0 }
         let vcpus = load.capacity.rawValue
         var moves = [
-            part(load.allocated.rawValue, told.load.allocated.rawValue, of: vcpus),
-            part(load.used.rawValue, told.load.used.rawValue, of: vcpus),
+            part(load.allocated.rawValue, published.load.allocated.rawValue, of: vcpus),
+            part(load.used.rawValue, published.load.used.rawValue, of: vcpus),
             part(
                 Double(load.memoryUsed.rawValue),
-                Double(told.load.memoryUsed.rawValue),
+                Double(published.load.memoryUsed.rawValue),
                 of: Double(load.memoryTotal.rawValue)
             ),
             part(
                 Double(load.containerCount),
-                Double(told.load.containerCount),
-                of: Double(max(load.containerCount, told.load.containerCount))
+                Double(published.load.containerCount),
+                of: Double(max(load.containerCount, published.load.containerCount))
             ),
         ]
-        for (new, old) in zip(devices, told.devices) {
+        for (new, old) in zip(devices, published.devices) {
             moves.append(part(new.utilization ?? -1, old.utilization ?? -1, of: 1))
             moves.append(
                 part(

@@ -114,8 +114,8 @@ package struct GossipSocketError: Error, Sendable, CustomStringConvertible {
 final class DatagramCounters: Sendable {
     private struct State {
         var statistics = GossipSocket.Statistics()
-        var unsaid = 0
-        var saidAt: NIODeadline?
+        var unreportedCount = 0
+        var lastReport: NIODeadline?
     }
 
     private let state = Mutex(State())
@@ -132,10 +132,10 @@ final class DatagramCounters: Sendable {
         let now = NIODeadline.now()
         let count: Int? = state.withLock { state in
             state.statistics.failures[number, default: 0] += 1
-            state.unsaid += 1
-            if let saidAt = state.saidAt, now - saidAt < .seconds(1) { return nil }
-            defer { (state.unsaid, state.saidAt) = (0, now) }
-            return state.unsaid
+            state.unreportedCount += 1
+            if let lastReport = state.lastReport, now - lastReport < .seconds(1) { return nil }
+            defer { (state.unreportedCount, state.lastReport) = (0, now) }
+            return state.unreportedCount
         }
         guard let count else { return }
         complain("cannot \(doing()): \(GossipSocketError.reason(number))", count)

@@ -199,7 +199,7 @@ struct Parts: Sendable {
     }
 
     func scaling(_ files: FileService) -> Subsystem {
-        var means = ScalingDependencies(
+        var scalingDependencies = ScalingDependencies(
             facts: settings.facts,
             replica: base.replica,
             link: dependencies.link,
@@ -207,12 +207,14 @@ struct Parts: Sendable {
             logger: base.logger,
             now: base.now
         )
-        means.providers = dependencies.providers
-        means.output = dependencies.outputFolders
-        means.addresses = dependencies.addresses
-        means.spaceCheck = { await files.spaceCheck(for: $0) }
-        means.chargeLogs = { [host = dependencies.systemHost] in try await host?.chargeLogs(of: $0, to: $1) }
-        return .scaling(means, notice: dependencies.reclaimNotice)
+        scalingDependencies.providers = dependencies.providers
+        scalingDependencies.output = dependencies.outputFolders
+        scalingDependencies.addresses = dependencies.addresses
+        scalingDependencies.spaceCheck = { await files.spaceCheck(for: $0) }
+        scalingDependencies.chargeLogs = { [host = dependencies.systemHost] in
+            try await host?.chargeLogs(of: $0, to: $1)
+        }
+        return .scaling(scalingDependencies, notice: dependencies.reclaimNotice)
     }
 
     func ingress() -> IngressService? {

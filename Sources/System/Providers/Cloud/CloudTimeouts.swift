@@ -24,5 +24,5 @@ package struct CloudTimeouts: Sendable {
 
 extension ProviderError {
     /// This error as `uncertain`, for when a machine may exist.
-    var doubted: ProviderError { ProviderError(.uncertain, description) }
+    var asUncertain: ProviderError { ProviderError(.uncertain, description) }
 }

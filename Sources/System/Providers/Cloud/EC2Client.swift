@@ -33,9 +33,9 @@ struct EC2Client: Sendable {
                 let isPassing = Self.passing.contains(code) || answer.status == 429
                 guard isPassing, try await configuration.timeouts.pause(after: attempt) else {
                     let message = root?.descendant("Message")?.text ?? ""
-                    let words = code.isEmpty ? "status \(answer.status), no answer of EC2" : "\(code): \(message)"
+                    let detail = code.isEmpty ? "status \(answer.status), no answer of EC2" : "\(code): \(message)"
                     let (kind, remedy) = Self.meaning(of: code, status: answer.status)
-                    let shown = printable(words, hiding: secrets + [key.id, key.secret, key.sessionToken ?? ""])
+                    let shown = printable(detail, hiding: secrets + [key.id, key.secret, key.sessionToken ?? ""])
                     failure = Failure(code: code, error: ProviderError(kind, "EC2 \(action): \(shown); \(remedy)"))
                     break
                 }

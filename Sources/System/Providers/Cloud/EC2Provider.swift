@@ -22,7 +22,7 @@ package struct EC2Provider: Provider {
         // Before the options are validated: they may have changed since an earlier call created the instance.
         let found = try await findExisting(machine)
         if let instance = found.first(where: { !$0.isEnding }) {
-            do { return try await wake(instance) } catch { throw launch.isWaking ? error : error.doubted }
+            do { return try await wake(instance) } catch { throw launch.isWaking ? error : error.asUncertain }
         }
         if let instance = found.first { throw ended(machine, instance) }
         guard !launch.isWaking else {
@@ -124,7 +124,7 @@ package struct EC2Provider: Provider {
 
     /// Looks the machine up; a failure is `uncertain`, because the machine may exist.
     private func findExisting(_ machine: MachineMark) async throws(ProviderError) -> [EC2Instance] {
-        do { return try await instances(of: machine) } catch { throw error.doubted }
+        do { return try await instances(of: machine) } catch { throw error.asUncertain }
     }
 
     private func instances(of machine: MachineMark) async throws(ProviderError) -> [EC2Instance] {

@@ -38,8 +38,8 @@ final class NovaClient: Sendable {
                 case 400..<500: (.refused, "check the options of the class")
                 default: (.uncertain, "the request will be retried")
                 }
-            let words = message.isEmpty ? "" : ": \(printable(message, hiding: secrets))"
-            return ProviderError(kind, "\(subject): status \(answer.status)\(words); \(remedy)")
+            let detail = message.isEmpty ? "" : ": \(printable(message, hiding: secrets))"
+            return ProviderError(kind, "\(subject): status \(answer.status)\(detail); \(remedy)")
         }
     }
 
@@ -136,8 +136,8 @@ final class NovaClient: Sendable {
         let fitting = all.filter { $0.interface == interface && (region == nil || $0.region == region) }
         guard Set(fitting.map(\.region)).count == 1, let url = fitting.first.flatMap({ baseURL($0.url) }) else {
             let offers = all.map { "\($0.region ?? "") \($0.interface)" }.sorted().joined(separator: ", ")
-            let words = all.isEmpty ? "has no compute service" : "offers compute as \(printable(offers))"
-            throw ProviderError(.refused, "Keystone's catalog \(words); set region and interface, or endpoint")
+            let detail = all.isEmpty ? "has no compute service" : "offers compute as \(printable(offers))"
+            throw ProviderError(.refused, "Keystone's catalog \(detail); set region and interface, or endpoint")
         }
         // Tokens and the keys of nodes would travel in the clear without anybody having chosen that.
         guard !isSecure || url.hasPrefix("https:") else {

@@ -50,7 +50,7 @@ package struct OpenStackProvider: Provider {
         // Before the options are validated: they may have changed since an earlier call created the server.
         if let server = try await findExisting(machine) {
             guard !server.isEnding else { throw ProviderError(.refused, "machine \(machine.name) is being deleted") }
-            do { return try await wake(server, machine) } catch { throw launch.isWaking ? error : error.doubted }
+            do { return try await wake(server, machine) } catch { throw launch.isWaking ? error : error.asUncertain }
         }
         guard !launch.isWaking else {
             try recent.requireSettled(machine)
@@ -98,7 +98,7 @@ package struct OpenStackProvider: Provider {
         struct Summary: Decodable { let status: String? }
         let servers: [Summary]
         do { servers = try await nova.call("GET", "/servers").value(Page<Summary>.self).items } catch {
-            throw error.doubted
+            throw error.asUncertain
         }
         guard servers.contains(where: { $0.status == "UNKNOWN" }) else { return }
         throw ProviderError(
@@ -182,15 +182,15 @@ package struct OpenStackProvider: Provider {
     /// Chooses one of the servers with the same mark; the others are deleted, now or by a later call.
     private func sole(of servers: [NovaServer]) async -> NovaServer? {
         let staying = servers.filter { !$0.isEnding }.sorted { ($0.created ?? "", $0.id) < ($1.created ?? "", $1.id) }
-        for twin in staying.dropFirst() where twin.id != staying[0].id {
-            await bestEffort("delete a duplicate server") { try await delete(twin.id) }
+        for duplicate in staying.dropFirst() where duplicate.id != staying[0].id {
+            await bestEffort("delete a duplicate server") { try await delete(duplicate.id) }
         }
         return staying.first ?? servers.first
     }
 
     /// Looks the machine up; a failure is `uncertain`, because the machine may exist.
     private func findExisting(_ machine: MachineMark) async throws(ProviderError) -> NovaServer? {
-        do { return await sole(of: try await servers(of: machine)) } catch { throw error.doubted }
+        do { return await sole(of: try await servers(of: machine)) } catch { throw error.asUncertain }
     }
 
     private func servers(of machine: MachineMark) async throws(ProviderError) -> [NovaServer] {

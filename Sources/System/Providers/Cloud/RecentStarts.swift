@@ -32,7 +32,7 @@ final class RecentStarts: Sendable {
 
     /// The error of a start, which is no refusal while the machine may still appear.
     func qualify(_ error: ProviderError, of machine: MachineMark) -> ProviderError {
-        self[machine] == nil ? error : error.doubted
+        self[machine] == nil ? error : error.asUncertain
     }
 
     /// Throws when a machine that was not found may still appear.
