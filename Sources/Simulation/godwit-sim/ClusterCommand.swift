@@ -130,7 +130,7 @@ extension ClusterStatistics {
         left.fenced += right.fenced
         left.thawed += right.thawed
         left.lost += right.lost
-        left.scheduling += right.scheduling
+        left.terms += right.terms
         left.voterChanges += right.voterChanges
         left.crashes += right.crashes
         left.snapshots += right.snapshots

@@ -144,7 +144,7 @@ package final class ClusterSimulation {
                     stopTime: .milliseconds(200),
                     clockDriftPPM: Int64(ClusterSimulation.clockDriftPPM)
                 ),
-                voterPlan: VoterPlan(settle: .seconds(2), replaceAfter: .seconds(4)),
+                voterPlan: VoterPlan(stabilizationTime: .seconds(2), replaceAfter: .seconds(4)),
                 beatInterval: 100_000_000,
                 freshness: .milliseconds(1000)
             )

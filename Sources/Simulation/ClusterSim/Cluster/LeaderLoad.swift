@@ -52,7 +52,7 @@ package struct LeaderLoad: Sendable {
                 site: SiteID(rawValue: "site-\(number % 3)"),
                 role: .worker,
                 isVoter: number < 5,
-                standing: .live(.seconds(3600))
+                health: .live(.seconds(3600))
             )
         }
     }

@@ -156,7 +156,7 @@ package struct GangSimulation {
         } else if second % 25 == 1 {
             var job = newJob("gang", cpus: 2...4)
             var gang = GangSettings(count: draw(2...5))
-            var length = draw(20...90)
+            let length = draw(20...90)
             gang.spansSites = gang.count > 3
             gang.launch = draw(0...1) == 0 ? .mpi : .all
             gang.startTimeout = .seconds(10)
@@ -173,7 +173,7 @@ package struct GangSimulation {
             submit(job, length: Double(length))
         } else if profile == .deadlines, second == 2 || draw(0...9) == 0 {
             var job = newJob("urgent", cpus: 2...4)
-            var length = draw(10...40)
+            let length = draw(10...40)
             let work = Double(length) * job.resources.cpus.rawValue
             job.objective = .cpuTime(
                 amount: .seconds(work),
