@@ -101,7 +101,7 @@ struct NodeControllerSamplingTests {
             }
         }
         await bench.advance(3)
-        #expect(await bench.controller.outside == 1.5)
+        #expect(await bench.controller.externalLoad == 1.5)
         await bench.stop()
     }
 
