@@ -24,14 +24,14 @@ struct ClusterSimulationTests {
             total.fenced += report.statistics.fenced
             total.thawed += report.statistics.thawed
             total.lost += report.statistics.lost
-            total.scheduling += report.statistics.terms
+            total.terms += report.statistics.terms
             total.crashes += report.statistics.crashes
             total.snapshots += report.statistics.snapshots
             total.reads += report.statistics.reads
         }
         #expect(total.jobs > 5 * count)
         #expect(total.reads > 10 * count)
-        #expect(total.scheduling > count)
+        #expect(total.terms > count)
         #expect(total.containers > total.jobs)
         #expect(total.fenced > 0)
         #expect(total.thawed > 0)

@@ -22,7 +22,7 @@ package struct SchedulingOptions: Sendable, Codable, Hashable {
     /// The range of the priorities of jobs and queues.
     package static let priorities = -1000...1000
     /// The range of a time limit.
-    package static let runs = Duration.seconds(1) ... .seconds(3650 * 86400)
+    package static let timeLimits = Duration.seconds(1) ... .seconds(3650 * 86400)
 
     /// The account that the job is charged to; nil is the account with the owner's name.
     package var account: AccountID?

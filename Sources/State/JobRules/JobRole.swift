@@ -319,7 +319,7 @@ extension Flow {
         if service != nil { return .service }
         if function != nil { return .function }
         if tasks != nil { return .array }
-        if status != nil { return .schedule }
+        if schedule != nil { return .schedule }
         if steps != nil { return .workflow }
         // Only this variable tells a stored task from a run of a schedule. `task(at:)` appends it last.
         return variables?.last?.name == JobRecord.indexVariable ? .task : .job

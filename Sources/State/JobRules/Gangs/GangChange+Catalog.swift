@@ -82,8 +82,8 @@ extension CatalogEntry {
             taken = max(taken, part.taken)
             frozen = max(frozen, part.frozen)
             total = max(total, part.total)
-            raw += part.raw
-            stored += part.stored
+            raw = raw + part.raw
+            stored = stored + part.stored
             consumed += part.consumed
             if let more = part.shared { shared = (shared ?? .zero) + more }
         }
