@@ -38,7 +38,7 @@ actor CopyFetch {
     private var shares = true
     private var outcome: CopyTransferOutcome?
 
-    /// `raw` is the uncompressed size in the catalog, and `onCorruptSource` is called for a holder that sends wrong data.
+    /// `raw` is the catalog's uncompressed size, and `onCorruptSource` is called for a holder that sends wrong data.
     init(
         job: JobID,
         generation: CheckpointGeneration,
