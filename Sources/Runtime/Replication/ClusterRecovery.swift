@@ -208,7 +208,7 @@ package struct ClusterRecovery: Sendable {
         if membership.isJoint { lines.append("voters before: \(names(of: membership.outgoingVoters))") }
         let made = lastTime.map { ", made \($0) (\(max(.zero, now - $0).text) ago)" } ?? ""
         lines.append("last entry: \(lastIndex)\(made)")
-        lines.append("jobs: \(told.isEmpty ? "none" : told)")
+        lines.append("jobs: \(countsText.isEmpty ? "none" : countsText)")
         let elsewhere = jobsElsewhere
         if !elsewhere.isEmpty {
             let some = elsewhere.prefix(20).map { "\($0.specification.name) (\($0.node?.rawValue ?? "?"))" }

@@ -39,7 +39,7 @@ extension AgentProgram {
         settings.archivedJobs = configuration.limits.archivedJobs
         settings.limits.endedRetention = configuration.limits.endedRetention
         settings.fencing = FencingConfiguration(partitionTimeout: configuration.cluster.partitionTimeout)
-        settings.voters = VoterPlan(settle: configuration.cluster.voterAfter)
+        settings.voters = VoterPlan(stabilizationTime: configuration.cluster.voterAfter)
         settings.mayVote = configuration.cluster.voter == .auto
         settings.policy = policyConfiguration(configuration)
         settings.copies = copySettings(configuration)
