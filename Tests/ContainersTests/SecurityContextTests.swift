@@ -93,7 +93,7 @@ import Testing
             let paths = try HeldPaths(
                 image: image,
                 mounts: request.mounts,
-                by: node.runtime.pathGuard(request.securityContext)
+                by: node.runtime.userFiles.pathGuard(request.securityContext)
             )
             try await node.shell("mv in moved && ln -s ../other in")
             let (folder, stage) = (
