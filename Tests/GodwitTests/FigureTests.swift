@@ -28,7 +28,7 @@ struct FigureTests {
     }
 
     @Test func everyDecisionHasOneMarkAndOneSentence() {
-        let told = Scene.finished.decisions.filter { $0.matters(to: Scene.finished.job) }
+        let told = Scene.finished.decisions.filter { $0.isRelevant(to: Scene.finished.job) }
         let steps = HistoryStep.steps(told, style: .reader())
         let text = drawing(Scene.finished)
         let circles = text.split(separator: "\n").filter { $0.hasPrefix("<circle") }.count

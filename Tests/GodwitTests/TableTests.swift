@@ -97,8 +97,8 @@ struct TableTests {
 
     @Test func `Paging after a restore appears only in the full history`() {
         let restored = Scene.decision(1, 40, .restored, "Restored.", ["generation": 1])
-        #expect(restored.matters(to: Scene.linpack))
-        #expect(!Scene.decision(2, 40, .restored, "It ran again after 0.10 s.").matters(to: Scene.linpack))
+        #expect(restored.isRelevant(to: Scene.linpack))
+        #expect(!Scene.decision(2, 40, .restored, "It ran again after 0.10 s.").isRelevant(to: Scene.linpack))
     }
 
     @Test func aRefusedMemoryLimitIsOneStep() {

@@ -77,7 +77,7 @@ package struct Figure {
 
     /// At most 40 steps: a legend longer than that is not read.
     private func visibleSteps() -> [HistoryStep] {
-        let steps = HistoryStep.steps(reply.decisions.filter { $0.matters(to: reply.job) }, style: style.plain)
+        let steps = HistoryStep.steps(reply.decisions.filter { $0.isRelevant(to: reply.job) }, style: style.plain)
         guard steps.count > 40 else { return steps }
         let quiet: Set = [Decision.Kind.resized.rawValue, Decision.Kind.iterationCompleted.rawValue]
         let telling = steps.filter { !quiet.contains($0.kind) }

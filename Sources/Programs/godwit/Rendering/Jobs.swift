@@ -139,7 +139,7 @@ extension Presentation {
         if !reply.checkpoints.isEmpty {
             lines += ["", paint("checkpoints", .strong)] + checkpointTable(reply.checkpoints)
         }
-        let decisions = reply.recentDecisions.filter { $0.matters(to: job) }
+        let decisions = reply.recentDecisions.filter { $0.isRelevant(to: job) }
         if !decisions.isEmpty {
             lines += ["", paint("latest decisions", .strong)] + decisionLines(decisions, showsJob: false)
         }

@@ -39,7 +39,7 @@ struct WatchView {
         newDecisions = reply.decisions.filter { $0.sequence == 0 || $0.sequence > newest }
         newest = newDecisions.reduce(newest) { max($0, $1.sequence) }
         let byID = Dictionary(jobs.map { ($0.id, $0) }) { first, _ in first }
-        newDecisions.removeAll { decision in byID[decision.jobID].map { !decision.matters(to: $0) } ?? false }
+        newDecisions.removeAll { decision in byID[decision.jobID].map { !decision.isRelevant(to: $0) } ?? false }
         decisions = Array((decisions + newDecisions).suffix(Self.decisionLimit))
     }
 
