@@ -54,7 +54,7 @@ struct AccessTests {
     }
 
     @Test func `Votes go to the named nodes, and come back`() async throws {
-        let bench = ClusterBench(voterPlan: VoterPlan(settle: .milliseconds(500)))
+        let bench = ClusterBench(voterPlan: VoterPlan(stabilizationTime: .milliseconds(500)))
         do {
             let north = try await bench.agent("north")
             let (south, west) = try await (

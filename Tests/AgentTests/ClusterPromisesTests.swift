@@ -198,7 +198,7 @@ struct ClusterPromisesTests {
     }
 
     @Test func revokedVoterIsDemotedFirstUnlessItsVoteIsNeeded() async throws {
-        let bench = ClusterBench(voterPlan: VoterPlan(settle: .milliseconds(300)))
+        let bench = ClusterBench(voterPlan: VoterPlan(stabilizationTime: .milliseconds(300)))
         do {
             var agents = [try await bench.agent("a")]
             for name in ["b", "c", "d"] { agents.append(try await bench.agent(name, seeds: ["a"])) }
@@ -240,7 +240,7 @@ struct ClusterPromisesTests {
     }
 
     @Test func membersAreGivenAVoteByThePlan() async throws {
-        let bench = ClusterBench(voterPlan: VoterPlan(settle: .milliseconds(300)))
+        let bench = ClusterBench(voterPlan: VoterPlan(stabilizationTime: .milliseconds(300)))
         do {
             var agents = [try await bench.agent("a")]
             for name in ["b", "c", "d"] { agents.append(try await bench.agent(name, seeds: ["a"])) }

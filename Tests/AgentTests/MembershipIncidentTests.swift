@@ -47,7 +47,7 @@ struct MembershipIncidentTests {
     @Test func `A reinstalled voter's old member is removed, and health is degraded until the new one votes`()
         async throws
     {
-        let plan = VoterPlan(settle: .seconds(3600), replaceAfter: .seconds(3600))
+        let plan = VoterPlan(stabilizationTime: .seconds(3600), replaceAfter: .seconds(3600))
         try await ClusterBench.with(["a", "b", "c"], fencing: ClusterBench.shortFencing, voterPlan: plan) {
             bench,
             agents in

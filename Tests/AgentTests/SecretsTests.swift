@@ -45,7 +45,7 @@ struct SecretsTests {
         votesAfter settle: Duration = .seconds(3600),
         _ body: (ClusterBench) async throws -> Void
     ) async throws {
-        let bench = ClusterBench(voterPlan: VoterPlan(settle: settle))
+        let bench = ClusterBench(voterPlan: VoterPlan(stabilizationTime: settle))
         do { try await body(bench) } catch {
             await bench.end()
             throw error

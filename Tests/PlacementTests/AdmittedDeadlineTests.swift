@@ -56,7 +56,7 @@ struct AdmittedDeadlineTests {
         tried.apply(command)
         scheduler.sync(to: bench.state, now: Bench.at(4))
         guard let broken = scheduler.admittedJob(brokenBy: [command]) else { return nil }
-        #expect(broken.promise.id == due)
+        #expect(broken.admittedJob.id == due)
         return broken.cause.id
     }
 

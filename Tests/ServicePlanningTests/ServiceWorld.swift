@@ -135,7 +135,7 @@ struct ServiceWorld {
 
     private mutating func lead(_ location: SourceLocation) {
         load.prune(keeping: Set(state.services.map(\.record.id)), now: now)
-        for command in planner.commands(state, load: load, doubted: silent, now: now) {
+        for command in planner.commands(state, load: load, suspects: silent, now: now) {
             let before = instances
             must(.service(command), location: location)
             guard let service else { continue }

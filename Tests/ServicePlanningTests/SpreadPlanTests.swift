@@ -11,9 +11,9 @@ struct SpreadPlanTests {
         world.apply()
         world.run(10)
         var plan = SpreadPlan()
-        let early = plan.command(world.state, doubted: [], now: world.now)
+        let early = plan.command(world.state, suspects: [], now: world.now)
         #expect(early == nil)
-        if let command = plan.command(world.state, doubted: [], now: world.now + .seconds(20)) { world.must(command) }
+        if let command = plan.command(world.state, suspects: [], now: world.now + .seconds(20)) { world.must(command) }
         #expect(world.instances.compactMap(\.migration?.destination) == (isCrowded ? [ServiceWorld.nodes[3]] : []))
     }
 }

@@ -31,8 +31,8 @@ struct ServiceController: LeaderController {
         {
             return [.propose(raise)]
         }
-        let commands = planner.commands(view.state, load: load, doubted: view.doubted, now: view.now)
+        let commands = planner.commands(view.state, load: load, suspects: view.doubted, now: view.now)
         guard commands.isEmpty else { return commands.map { .propose(.service($0)) } }
-        return spread.command(view.state, doubted: view.doubted, now: view.now).map { [.propose($0)] } ?? []
+        return spread.command(view.state, suspects: view.doubted, now: view.now).map { [.propose($0)] } ?? []
     }
 }

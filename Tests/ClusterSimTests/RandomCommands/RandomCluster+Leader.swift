@@ -53,8 +53,8 @@ extension RandomCluster {
         case .services:
             leader.load.prune(keeping: Set(state.services.map(\.record.id)), now: now)
             let load = leader.load
-            let migration = leader.spread.command(state, doubted: silent, now: now)
-            return leader.services.commands(state, load: load, doubted: silent, now: now).map(Command.service)
+            let migration = leader.spread.command(state, suspects: silent, now: now)
+            return leader.services.commands(state, load: load, suspects: silent, now: now).map(Command.service)
                 + [migration].compactMap(\.self)
         case .functions: return state.jobs(in: .functions).flatMap(calls)
         case .placement:
