@@ -74,7 +74,7 @@ package actor FunctionService: Service {
     package nonisolated func survey(_ function: JobRecord) async throws -> (count: Int, objects: HandledObjects) {
         var count = 0
         var objects = HandledObjects()
-        var trigger = function.specification.files.trigger
+        let trigger = function.specification.files.trigger
         _ = try await dependencies.source.list(function) { page in
             count += page.count { trigger?.selects($0.name) == true }
             for object in page { objects.insert(HandledObjects.Key(object), limit: Self.skippedLimit) }
