@@ -222,7 +222,7 @@ extension JobRecord {
         return live.count < (specification.schedule?.overlap == .allow ? ScheduleStatus.atOnceLimit : 1)
     }
 
-    /// Whether missed runs wait in ``ScheduleStatus/backlog``, so that `overlap` still applies to the runs that are on time.
+    /// Whether missed runs wait in ``ScheduleStatus/backlog``, so that `overlap` still applies to punctual runs.
     fileprivate func hasBacklog(in cluster: JobContext) -> Bool {
         guard cluster.has(.extendedSchedules), let schedule = specification.schedule, schedule.missed == .all else {
             return false
