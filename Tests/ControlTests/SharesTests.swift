@@ -138,9 +138,10 @@ struct SharesTests {
             let objective = "objective: {cpuTime: 10s, frame: 100s}"
             try await control.submit("ada", "name: one, \(objective)")
             try await control.submit("bo", "name: many, array: 2, \(objective)")
-            for (name, hasNoPromise) in [("one", false), ("many[1]", true)] {
+            for (name, isUnadmitted) in [("one", false), ("many[1]", true)] {
                 let record = try await control.bench.replica.state.resolve(name)
-                #expect(await control.bench.controller.view(record, in: ClusterState()).isUnadmitted == hasNoPromise)
+                let view = await control.bench.controller.policyView(record, in: ClusterState())
+                #expect(view.isUnadmitted == isUnadmitted)
             }
         }
     }
