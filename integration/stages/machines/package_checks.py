@@ -65,8 +65,10 @@ def upgrade(setting: Setting) -> None:
     node.run("godwit network enable")
     job = setting.submit("upgraded")
     count, process, agent = job.expect_counting(), job.process(), node.agent_process()
+    configuration = node.run("cat /etc/godwit/agent.yaml")
 
     node.install(setting.package)
+    expect_equal("the configuration", node.run("cat /etc/godwit/agent.yaml"), configuration)
     expect(node.agent_process() not in (0, agent), "the upgrade has not restarted the agent")
     node.run(f"test /proc/{node.agent_process()}/exe -ef /usr/bin/godwitd")
     job.expect_counting(count)
