@@ -73,6 +73,8 @@ def gpu(setting: Setting) -> None:
     node = setting.cluster()
     install_driver(setting, node)
     node.map_unix_user()
+    # A Unix user cannot create the files in the root folder.
+    node.run(f"cd {ROOTFS}; touch progress-0 progress-1; chmod 666 progress-*")
     run_job(setting, node, user="ada", image={"rootfs": ROOTFS})
     node.run(f"tar -cf cuda.tar -C {ROOTFS} .")
     run_job(setting, node, image={"rootfsArchive": "./cuda.tar"})

@@ -6,7 +6,7 @@ import shlex
 from check import Setting
 from expectations import each, expect, expect_equal
 from job import Job, Process
-from node import IMAGE, ROOTFS, Node
+from node import IMAGE, ROOTFS, USER, Node
 from pace import retry
 
 ROUTING = "for family in -4 -6; do ip $family rule show table 7420; ip $family route show table 7420; done"
@@ -85,6 +85,7 @@ def ingress(setting: Setting) -> None:
     first = setting.cluster()
     setting.afterwards(first, "sed -i /^GODWIT_INGRESS_HTTP=/d /etc/default/godwitd; systemctl restart godwitd")
     setting.afterwards(first, "godwit service remove shop --wait")
+    first.run(f"godwit access hosts add shop.example.org --user {USER}")
     first.run("echo GODWIT_INGRESS_HTTP=80 >>/etc/default/godwitd; systemctl restart godwitd", seconds=180)
     service = {"service": "shop", "image": IMAGE, "port": 8080, "route": {"host": "shop.example.org"}}
     # Under emulation the only voter may be stopped for longer than a lease lasts.
