@@ -76,7 +76,7 @@ package struct AuditLog: Sendable, Codable, Equatable {
     {
         last += 1
         let entry = AuditEntry(sequence: last, time: time, by: user.rawValue, what: what, subject: job, reason: reason)
-        jobActs = (jobActs.take() ?? Pages()).adding(entry)
+        Pages.append(entry, to: &jobActs)
     }
 
     /// Appends the refused and reading requests that an agent reports; they cannot evict administrators' entries.
@@ -94,7 +94,7 @@ package struct AuditLog: Sendable, Codable, Equatable {
                 origin: RequestOrigin(agent: node, address: note.address, isProved: false),
                 reason: Reason(note.kind.code)
             )
-            jobActs = (jobActs.take() ?? Pages()).adding(entry)
+            Pages.append(entry, to: &jobActs)
         }
     }
 
@@ -126,8 +126,8 @@ package struct AuditLog: Sendable, Codable, Equatable {
         entry.subject = subject
         switch subject {
         // Any user with the submit role can cause these.
-        case .job, .address: jobActs = (jobActs.take() ?? Pages()).adding(entry)
-        case .node, nil: clusterActs = (clusterActs.take() ?? Pages()).adding(entry)
+        case .job, .address: Pages.append(entry, to: &jobActs)
+        case .node, nil: Pages.append(entry, to: &clusterActs)
         }
     }
 
@@ -136,11 +136,16 @@ package struct AuditLog: Sendable, Codable, Equatable {
         private static let length = 100
         var pages: [[AuditEntry]] = [[]]
 
-        consuming func adding(_ entry: AuditEntry) -> Pages {
+        /// Changes the pages in place; with `take()` in a loop, Swift 6.3.1's optimised code frees them twice.
+        static func append(_ entry: AuditEntry, to pages: inout Pages?) {
+            if pages == nil { pages = Pages() }
+            pages?.append(entry)
+        }
+
+        private mutating func append(_ entry: AuditEntry) {
             if pages.last?.count ?? Self.length >= Self.length { pages.append([]) }
             pages[pages.count - 1].append(entry)
             if (pages.count - 1) * Self.length > AuditLog.limit { pages.removeFirst() }
-            return self
         }
     }
 }
