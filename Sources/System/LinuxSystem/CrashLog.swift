@@ -63,6 +63,9 @@ package struct CrashLog: Sendable {
         var job = CurrentJob.id?.rawValue ?? ""
         _ = job.withUTF8 { unsafe write(file, $0.baseAddress, $0.count) }
         _ = unsafe write(file, "\n", 1)
+        // The shipped programs print no backtrace, so their log would end without a word.
+        let notice: StaticString = "Program crashed with a fatal signal.\n"
+        _ = unsafe write(STDERR_FILENO, notice.utf8Start, notice.utf8CodeUnitCount)
         var previous = previousActions[signals.firstIndex(of: number) ?? 0]
         unsafe sigaction(number, &previous, nil)
         alarm(0)
