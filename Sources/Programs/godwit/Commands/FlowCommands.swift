@@ -121,7 +121,7 @@ struct JobGraph: GodwitCommand {
 }
 
 extension ClusterOptions {
-    /// Asks with a document, where one is named.
+    /// Calls `question` with the loaded job file, or with nil if no file was given.
     fileprivate func ask<Reply>(
         about file: String?,
         outcome: String,

@@ -111,7 +111,7 @@ struct ForwardCommand: GodwitCommand {
                 .bind(host: local.name, port: Int(local.port)) { [anyUser] channel -> EventLoopFuture<CarriedSocket?> in
                     let isOpen = anyUser || channel.parent?.localAddress?.isLoopback == false
                     guard isOpen || LoopbackClient(from: channel.remoteAddress, to: channel.localAddress).isOwn else {
-                        // Later, because the listener has yet to register the channel.
+                        // Defer the close, because the listener has not registered the channel yet.
                         channel.eventLoop.execute { channel.close(promise: nil) }
                         return channel.eventLoop.makeSucceededFuture(nil)
                     }
@@ -143,7 +143,10 @@ struct NamedPort: Sendable, CustomStringConvertible {
     var description: String { name.contains(":") ? "[\(name)]:\(port)" : "\(name):\(port)" }
 }
 
-/// Carries each local connection over a connection to an agent of its own, so that it outlives agents and passes.
+/// Forwards local connections, using the temporary credential (pass) that `portOpen` returns.
+///
+/// Each local connection gets its own connection to an agent, so forwarding continues after an agent restarts or a pass
+/// expires.
 private final class Forwarder: Sendable {
     private typealias Call = RPCExchange<WirePortConnectRequest, WirePortConnectReply>
 
@@ -162,7 +165,9 @@ private final class Forwarder: Sendable {
         state = Mutex((pass, 0))
     }
 
-    /// Forwards one connection and returns its failure; a close by the local program is not one.
+    /// Forwards one connection and returns its failure, if any.
+    ///
+    /// A close by the local program is not a failure.
     func carry(_ socket: CarriedSocket) async -> CommandFailure? {
         let standing = loop.makePromise(of: Call?.self)
         do {
@@ -196,7 +201,7 @@ private final class Forwarder: Sendable {
         do { _ = try await replies.next() } catch let failure as RPCFailure
             where [.notFound, .unavailable].contains(failure.code)
         {
-            // The pass has run out, or the job has moved. No byte was sent yet.
+            // The pass has expired, or the job has migrated. Retrying is safe because no data was sent yet.
             let pass = try await agent.call(.portOpen, request)
             state.withLock { $0 = (pass, 0) }
             call = try agent.exchange(.portConnect, nextConnection())

@@ -65,7 +65,7 @@ struct FunctionCallCommand: GodwitCommand {
         let folder = try File.workingDirectory()
         let paths = files.map { $0.hasPrefix("/") ? $0 : "\(folder)/\($0)" }
         return try await context.keepingConnection { context in
-            // A mistyped name is found before a long upload.
+            // Catch a mistyped function name before a long upload.
             if !paths.isEmpty {
                 _ = try await options.withConnection(in: context) {
                     try await $0.call(.functionShow, .with { $0.function = name.function })
@@ -112,9 +112,9 @@ struct FunctionResult: GodwitCommand {
     }
 }
 
-/// Where the results of a call go.
+/// The option that chooses where a call's results are saved.
 struct ResultOptions: ParsableArguments {
-    /// Attempts in a row that reach no agent before a wait gives up.
+    /// Waiting fails after this many consecutive attempts that reach no agent.
     private static let attemptLimit = 60
 
     @Option(help: ArgumentHelp("Save the results in this new folder.", valueName: "folder"), completion: .directory)
@@ -155,7 +155,7 @@ struct ResultOptions: ParsableArguments {
         throw CommandFailure(.failure, "call \(call.name) did not complete: \(withoutStop(call.message))")
     }
 
-    /// It outlasts restarts of agents and elections; --timeout limits the wait.
+    /// Waits until the call ends or `--timeout` expires, retrying across agent restarts and elections.
     private func ended(
         _ first: WireFunctionCallReply,
         later: String,
@@ -212,7 +212,7 @@ struct ResultOptions: ParsableArguments {
         let name = call.name.split { !($0.isASCII && ($0.isLetter || $0.isNumber)) }.joined(separator: "-")
         let folder = absolute(to ?? name, from: try File.workingDirectory())
         try Self.requireFree(folder)
-        // A download that breaks off leaves no folder that looks complete.
+        // Download into a temporary folder, so that an interrupted download never looks complete.
         let arriving = "\(FileSystem.parent(of: folder))/.godwit-\(UInt64.random(in: 0 ... .max))"
         defer { try? FileSystem.removeAll(arriving) }
         try FileSystem.createFolder(arriving)

@@ -26,7 +26,7 @@ struct FunctionArgument: ParsableArguments {
     @Argument(help: ArgumentHelp("The function's name, OWNER/NAME, or ID.", valueName: "function"))
     var function: String
 
-    /// Sends a change, and prints the function or what `text` makes of the answer.
+    /// Sends a change request and prints the reply, formatted by `text`.
     func change(
         _ action: String,
         calls: [String] = [],
@@ -218,7 +218,7 @@ struct FunctionExplain: GodwitCommand {
 }
 
 extension AgentConnection {
-    /// Asks for a function, and fails for a user who may only call it.
+    /// Fetches a function, and throws unless the user may manage it.
     fileprivate func managedFunction(_ reference: String) async throws -> WireFunction {
         let function = try await call(.functionShow, .with { $0.function = reference }).function
         if function.mayManage { return function }

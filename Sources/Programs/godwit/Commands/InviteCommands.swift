@@ -9,7 +9,7 @@ import Methods
 import SwiftProtobuf
 import TLS
 
-/// What both kinds of invitation take, and how they are made.
+/// The options and code shared by `node invite` and `user invite`.
 struct InviteOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(

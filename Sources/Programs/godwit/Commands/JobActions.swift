@@ -76,7 +76,7 @@ struct JobRestore: GodwitCommand {
     func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireJobRestoreRequest()
         request.job = job.reference
-        // An older agent without `fromBeginning` refuses this number; with 0 it would restore a checkpoint.
+        // An older agent ignores `fromBeginning` and would restore a checkpoint if sent 0. `.max` makes it refuse.
         request.generation = fromBeginning ? .max : generation ?? 0
         request.fromBeginning = fromBeginning
         let finalRequest = request
@@ -141,7 +141,7 @@ struct JobResize: GodwitCommand {
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        // Not as a validation, which would hide an option that was mistyped.
+        // Checked here because an error from `validate()` would hide the error about a mistyped option.
         if cpus == nil, !auto, cpuLimit == nil, memory == nil {
             throw CommandFailure(.usage, "nothing to change; give --cpus, --auto, --cpu-limit or --memory")
         }

@@ -82,7 +82,7 @@ struct JobCancel: GodwitCommand {
         }
     }
 
-    /// The jobs that the options choose, once the user has agreed.
+    /// Returns the jobs that the options select, after asking the user to confirm.
     private func choose(in context: CommandContext) async throws -> [(id: String, name: String)] {
         let (user, found) = try await options.withConnection(in: context) { connection in
             guard let user = filter.user ?? connection.user else {
@@ -117,7 +117,7 @@ struct JobCancel: GodwitCommand {
         return (chosen.filter { $0.state == waiting } + chosen.filter { $0.state != waiting }).map { ($0.id, $0.name) }
     }
 
-    /// Tries all, and ends with the status of the last that failed.
+    /// Tries to cancel every job, and returns the exit status of the last failure.
     private func cancel(_ jobs: [(id: String, name: String)], in context: CommandContext) async throws -> ExitStatus {
         let answers = try await options.withConnection(in: context) { connection in
             try await options.withProgress("cancelling", in: context) {
@@ -136,7 +136,7 @@ struct JobCancel: GodwitCommand {
                     $0.name = job.name
                     $0.state = state
                 }
-                // A reader that went away must not hide the failures.
+                // Ignore a closed output pipe, so that failures are still reported.
                 try? options.print(summary, in: context) { _ in [printable("\(job.name) is \(state)")] }
             case .failure(let failure):
                 CommandFailure(failure.status, "\(job.name): \(failure.message)").tell(in: context)

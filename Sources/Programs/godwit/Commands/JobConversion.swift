@@ -64,7 +64,7 @@ struct AcceptedDifferences: ParsableArguments {
     }
 }
 
-/// What `--volume` says.
+/// A parsed `--volume NAME=FOLDER` argument.
 struct NamedVolume {
     let name: String
     /// An absolute path, or one relative to the working directory.

@@ -20,7 +20,7 @@ struct JobCopy: GodwitCommand {
             """
     )
 
-    /// A path here, or in a container.
+    /// A local path, or a path in a job's container.
     struct Place: ExpressibleByArgument {
         var job: String?
         var path: String
@@ -57,14 +57,14 @@ struct JobCopy: GodwitCommand {
         FileSystem.status(path.isEmpty ? "." : path, followingLinks: true)?.kind == .folder
     }
 
-    /// Asks tar, the only program that the image must have.
+    /// Tests for a folder in the container by running tar, the only program that the image must have.
     private func isFolder(_ path: String, in job: String, through agent: any AgentConnection) async throws -> Bool {
         let words = ["tar", "-c", "-f", "-", "--no-recursion", (path.hasPrefix("/") ? "" : "./") + path + "/."]
         let probe = try await RemoteCommand(words, in: job, through: agent)
         probe.feed(from: nil)
         var errorOutput: [UInt8] = []
         let status = try await probe.status(output: { _ in }, errors: { errorOutput = (errorOutput + $0).suffix(2000) })
-        // After any other failure the copy itself tells what is wrong.
+        // On any other failure, assume a folder and let the copy report the error.
         return status == 0
             || !["No such file", "Not a directory"].contains {
                 String(decoding: errorOutput, as: UTF8.self).contains($0)

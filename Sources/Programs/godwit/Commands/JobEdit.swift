@@ -52,7 +52,7 @@ struct JobEdit: GodwitCommand {
                     + "or resubmit its file"
             )
         }
-        // It holds the values of `env`.
+        // The file has mode 0600 because it contains the values of `env`.
         let path =
             "\(context.environment("TMPDIR") ?? "/tmp")/godwit-\(old.name)-\(UInt32.random(in: 0 ... .max)).yaml"
         try File.replace(path, with: Array(old.editableDocument.yamlText.utf8), mode: 0o600)
@@ -78,7 +78,7 @@ struct JobEdit: GodwitCommand {
         return .success
     }
 
-    /// Whether a schedule is that of a workflow, whose file is not known here.
+    /// Whether the job is a scheduled workflow, which cannot be edited because its file is not available.
     private func hasTemplates(
         _ job: WireJobSummary,
         _ old: JobSpecification,
@@ -111,7 +111,7 @@ struct JobEdit: GodwitCommand {
         changed.array?.atOnce = new.array?.atOnce
         if !isParent {
             changed.resources.cpuLimit = new.resources.cpuLimit
-            // `resize` cannot lift the limit of the job's file.
+            // `resize` cannot remove a memory limit that the job file set.
             changed.resources.memory = new.resources.memory ?? old.resources.memory
         }
         return changed == new
@@ -156,7 +156,9 @@ struct JobEdit: GodwitCommand {
         try options.print(reply, in: context) { _ in ["\(old.name) was resized"] }
     }
 
-    /// Nothing is cancelled before the leader has seen the new job and all its files.
+    /// Cancels the job and submits the edited file.
+    ///
+    /// The job is cancelled only after the leader has checked the new job and all its files are uploaded.
     private func replace(
         _ job: WireJobSummary,
         _ old: JobSpecification,

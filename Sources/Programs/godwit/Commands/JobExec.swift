@@ -45,7 +45,7 @@ struct JobExec: GodwitCommand {
     func run(in context: CommandContext) async throws -> ExitStatus {
         try await options.withConnection(in: context) { agent in
             let (interruptions, receiver) = AsyncStream<ExitStatus>.makeStream()
-            // The terminal has to be restored first.
+            // Catch Ctrl-C, because the terminal must be restored before exiting.
             context.divertInterrupt(receiver)
             return try await Session(interactive: interactive, tty: tty, isRaw: options.outputOptions.raw)
                 .run(Array(line.dropFirst()), in: line[0], through: agent, until: interruptions, in: context)
@@ -54,7 +54,7 @@ struct JobExec: GodwitCommand {
 }
 
 extension [String] {
-    /// Words that were captured for another program, without a `--` before or behind the first.
+    /// The pass-through arguments, without a `--` in the first or second position.
     var withoutSeparator: [String] {
         var line = self
         if let place = line.prefix(2).firstIndex(of: "--") { line.remove(at: place) }

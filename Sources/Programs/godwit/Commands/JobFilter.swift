@@ -18,7 +18,7 @@ struct JobFilter: ParsableArguments {
     @Option(help: ArgumentHelp("Only jobs of this user.", valueName: "name"))
     var user: String?
 
-    /// Whether every job fits.
+    /// Whether no filter is set.
     var isEmpty: Bool { label.isEmpty && user == nil }
 
     func validate() throws {
@@ -26,7 +26,7 @@ struct JobFilter: ParsableArguments {
         if label.byKey.count < label.count { throw ValidationError("a job has each label once; name each key once") }
     }
 
-    /// One page without the jobs that do not fit, or were submitted before `since`.
+    /// Fetches one page, and drops jobs that do not match or were submitted before `since`.
     func page(
         _ request: WireJobListRequest,
         since: Double? = nil,
@@ -36,7 +36,7 @@ struct JobFilter: ParsableArguments {
         if let user { page.jobs.removeAll { $0.user != user } }
         if let since { page.jobs.removeAll { $0.submittedUnixSeconds < since } }
         guard !label.isEmpty else { return page }
-        // A list has no labels: each job is asked for.
+        // List replies contain no labels, so each job is fetched separately.
         page.jobs = try await page.jobs.concurrentMap { try await hasLabels($0.id, on: connection) ? $0 : nil }
             .compactMap { $0 }
         return page
@@ -49,7 +49,7 @@ struct JobFilter: ParsableArguments {
             let labels = (try? JSONDecoder().decode(Specification.self, from: Data(json.utf8)))?.labels
             return label.allSatisfy { labels?[$0.key] == $0.value }
         } catch let failure as CommandFailure where failure.status == .notFound {
-            // It was forgotten meanwhile.
+            // The job's record was deleted after it was listed.
             return false
         }
     }

@@ -21,15 +21,17 @@ struct JobList: GodwitCommand {
             """
     )
 
-    /// How a list is printed.
+    /// The output format.
     enum Format: String, OutputChoice { case table, wide, name, json }
 
-    /// What a list is sorted by.
+    /// The column to sort by.
     enum Order: String, ExpressibleByArgument, CaseIterable {
         case name, state, user, node, priority, submitted, ended, deadline
         case cpuTime = "cpu-time"
 
-        /// The ascending sort key; a job without that time comes last.
+        /// The ascending sort key.
+        ///
+        /// Jobs that lack the end time or deadline being sorted by come last.
         func key(of job: WireJobSummary) -> (String, Double) {
             switch self {
             case .name: (job.name, 0)
@@ -139,7 +141,7 @@ struct JobList: GodwitCommand {
         _ style: Presentation,
         _ layout: inout Table.Layout
     ) -> [String] {
-        // Names are often piped to `job cancel`.
+        // Omit services and functions, because the names are often piped to `job cancel`.
         if format == .name {
             return jobs.filter { !($0.isServiceOrFunction && $0.hasCounts) }.map { printable($0.name) }
         }
@@ -147,7 +149,7 @@ struct JobList: GodwitCommand {
         var (table, style) = (style.table(of: jobs), style)
         if format == .wide {
             style.width = nil
-            // Before the note, whose length varies most.
+            // Insert the extra columns before the note column, whose width varies most.
             let place = table.columns.count - 1
             let titles = ["USER", "ACCOUNT", "QUEUE", "PRIORITY"]
             table.columns.insert(contentsOf: titles.map { .init(title: $0, isOptional: true) }, at: place)

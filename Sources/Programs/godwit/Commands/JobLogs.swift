@@ -94,11 +94,11 @@ struct JobLogs: GodwitCommand {
     }
 }
 
-/// Prints what a job writes: for `job logs` and `run`.
+/// Prints a job's output, for `job logs` and `run`.
 struct LogReader {
-    /// How much of a line is kept back until its end comes, when several jobs share the output.
+    /// The most bytes of an incomplete line that are buffered when several jobs share the output.
     private static let lineLimitBytes = 64 << 10
-    /// Keeps the writes of several jobs apart.
+    /// Prevents the writes of several jobs from interleaving.
     private static let writing = Mutex(())
 
     var request: WireJobLogsRequest
@@ -112,12 +112,14 @@ struct LogReader {
     /// Whether the job is known to exist, so that even the first failed connection is retried.
     var isJobKnown = false
 
-    /// Prints the job's lines, until it has ended if the request says so.
+    /// Prints the job's output.
+    ///
+    /// With `request.follow`, continues until the job ends.
     func print(_ job: String, in context: CommandContext) async throws {
         var request = request
         request.job.nameOrID = job
         let style = options.outputOptions.presentation(on: context.output, in: context)
-        // Whether the last bytes of each stream ended a line.
+        // Whether each stream is in the middle of a line.
         var isOpen = (output: false, error: false)
         var places = LogCursors()
         var attempts = 0
@@ -144,7 +146,7 @@ struct LogReader {
                 return
             } catch let failure as CommandFailure where failure.status == .unreachable {
                 guard request.follow, wasConnected else { throw failure }
-                // The job lives on while its agent restarts.
+                // Reconnect, because the job keeps running while its agent restarts.
                 if attempts == 0 {
                     context.diagnostics.write("godwit: \(oneLine(failure.message)); reconnecting\n")
                 }
@@ -153,7 +155,7 @@ struct LogReader {
                 hadEnded = await hasEnded(job, in: context)
                 attempts += 1
                 if places.isKnown {
-                    // Any number of lines may have been written meanwhile, so no tail is long enough.
+                    // Any number of lines may have been written meanwhile, so reread the whole log.
                     places.begin(isTail: self.request.tailLines > 0)
                     request.tailLines = 0
                 }
@@ -162,7 +164,9 @@ struct LogReader {
         }
     }
 
-    /// Joins the parts of lines where those of another job could come between; `begun` has each stream's rest.
+    /// Joins partial lines, so that output of another job or member cannot split them.
+    ///
+    /// `begun` holds each stream's incomplete line.
     private func whole(_ lines: [WireLogLine], _ begun: inout [Int: WireLogLine]) -> [WireLogLine] {
         guard options.outputOptions.output == .table else { return lines }
         return lines.compactMap { part in
@@ -208,7 +212,7 @@ struct LogReader {
         }
         let name = printable(job)
         let prefix = nameWidth.map { name + String(repeating: " ", count: $0 - name.count) + " | " } ?? ""
-        // Lines in a row for one stream leave in one write.
+        // Consecutive lines of one stream are combined into one write.
         var pending: [UInt8] = []
         var isError = false
         func flush() throws {

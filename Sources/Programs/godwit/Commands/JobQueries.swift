@@ -85,12 +85,12 @@ struct JobFollower {
 
     var options: ClusterOptions
     var interval: Duration = .seconds(1)
-    /// What Ctrl-C says besides ending the command.
+    /// The message printed when Ctrl-C ends the command.
     var interruptNote = ""
 
     /// Shows the watch until the job has ended, or for ever when no job is named.
     ///
-    /// Jobs live on while their agent restarts; so does the watch. Returns the jobs as they were shown last.
+    /// Reconnects when the agent restarts, since jobs keep running. Returns the last displayed state of the jobs.
     @discardableResult
     func watch(_ job: String?, in context: CommandContext) async throws -> [WireJobSummary] {
         let isLive = context.output.isTerminal && options.outputOptions.output == .table

@@ -56,7 +56,7 @@ struct DocumentArgument: ParsableArguments {
     @Argument(help: ArgumentHelp("Arguments for a script, after --.", valueName: "argument"))
     var arguments: [String] = []
 
-    /// The document as it is sent.
+    /// Reads the job file, or standard input, into the document to send.
     func load(in context: CommandContext) throws -> WireDocument {
         var document = WireDocument()
         let bytes: [UInt8]

@@ -49,7 +49,7 @@ struct JobWait: GodwitCommand {
         }
     }
 
-    /// The job of a name, or those of a range such as `sweep[5-10]` that exist.
+    /// Looks up a job by name, or the existing tasks in a range such as `sweep[5-10]`.
     private static func find(_ name: String, on connection: any AgentConnection) async throws -> [WireJobSummary] {
         let range: (parent: String, indices: TaskIndices)?
         do { range = try splitRange(name) } catch { throw CommandFailure(.usage, error.description) }
@@ -87,7 +87,7 @@ extension JobFollower {
         return status
     }
 
-    /// Tells the warnings of a job that has ended, except those that are part of its failure.
+    /// Prints an ended job's warnings, except those already in its failure message.
     static func warn(of job: WireJobSummary, in context: CommandContext) {
         for warning in job.allWarnings where job.state == JobState.completed.rawValue || !job.message.contains(warning)
         {

@@ -1,9 +1,13 @@
 import ControlMessages
 
-/// How far the output of each member has been read; a job on one node counts as member 0.
+/// The read position in the output of each member of a multi-node job.
+///
+/// A single-node job counts as member 0.
 struct LogCursors {
     private var places: [UInt32: LogCursor] = [:]
-    /// When the first line was written; a tail may have left out all earlier lines of some members.
+    /// The timestamp of the first line read.
+    ///
+    /// `--tail` may have omitted all earlier lines of some members.
     private var firstTime: Double?
     private var skipsEarlier = false
 
@@ -30,18 +34,18 @@ struct LogCursors {
     }
 }
 
-/// How far output has been read, so that a new connection repeats nothing.
+/// The read position in a log, used to skip lines that are sent again after a reconnect.
 ///
-/// Lines have a time but no number.
+/// Log lines have no sequence numbers, so the position is a timestamp and a count.
 struct LogCursor {
     /// The time of the last line that was read.
     private var time = -Double.infinity
     /// The latest time of any line; it differs from `time` if the clock stepped back.
     private var latest = -Double.infinity
     private var firstTime: Double?
-    /// How many lines in a row had `time`.
+    /// The number of consecutive lines read with the timestamp `time`.
     private var count = 0
-    /// How many of those are still to be repeated.
+    /// The number of lines with the timestamp `repeatedTime` that must still be skipped.
     private var known = 0
     /// `time` and `latest` when the connection broke.
     private var repeatedTime = -Double.infinity
@@ -53,7 +57,9 @@ struct LogCursor {
     /// Whether anything was read.
     var isKnown: Bool { firstTime != nil }
 
-    /// Notes that the log is read again from its start; `isTail`: the first read left out earlier lines.
+    /// Prepares for rereading the log from its start.
+    ///
+    /// `isTail` means that the first read omitted earlier lines.
     mutating func begin(isTail: Bool = false) {
         known = isTail && time == firstTime ? .max : count
         repeatedTime = time

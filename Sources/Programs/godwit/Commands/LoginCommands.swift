@@ -131,7 +131,7 @@ struct LoginCommand: GodwitCommand {
         return try ClusterEndpoint(authorities: known.identity.authorities, agents: known.agents)
     }
 
-    /// Protects a context with a certificate from being replaced: unlike a login, its key cannot be obtained again.
+    /// Refuses to overwrite a context that holds a certificate, because its key cannot be obtained again.
     private func requireReplaceable(_ name: String, in contexts: Contexts, by cluster: ClusterID) throws {
         guard contexts.contains(name) else { return }
         let present = try IdentityBundle.load(contexts.identityFile(of: name))
@@ -167,7 +167,7 @@ struct LoginCommand: GodwitCommand {
                 )
                 return try await login.finish(at: endpoint, isSession: false, software: Self.software)
             } catch let failure as RPCFailure where failure.code == .unimplemented && !device {
-                // The provider has only the code flow.
+                // The provider lacks the device flow, so fall back to the authorization code flow.
             }
         }
         let listener = try await RedirectListener(port: Int(provider.redirectPort))
@@ -199,7 +199,7 @@ struct LogoutCommand: GodwitCommand {
         do {
             _ = try await options.withConnection(in: context) { try await $0.call(.tokenRevoke, .with { $0.id = id }) }
         } catch let failure as CommandFailure where failure.status == .forbidden {
-            // It had ended before, or the agent closed the connection as it ended.
+            // The login had already ended, or the agent closed the connection when it revoked the login.
         }
         try context.output.send("you are logged out\n")
         return .success

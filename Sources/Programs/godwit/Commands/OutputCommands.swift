@@ -96,7 +96,7 @@ struct OutputFetch: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        // A fetch that breaks off leaves no folder that looks complete.
+        // Download into a temporary folder, so that an interrupted download never looks complete.
         let arriving = "\(folder)/.godwit-\(UInt64.random(in: 0 ... .max))"
         defer { try? FileSystem.removeAll(arriving) }
         let request = WireKeptOutputRequest.with { $0.job = job }

@@ -192,7 +192,7 @@ struct QueueReserve: GodwitCommand {
         wanted.name = name
         wanted.nodes = node
         wanted.accounts = account
-        // A length of time counts forwards here.
+        // `PastMoment` parses "2h" as two hours ago, but here it means two hours from now.
         let start =
             if case .ago(let wait) = from { context.now() + wait.inSeconds } else {
                 from?.seconds(in: context) ?? context.now()

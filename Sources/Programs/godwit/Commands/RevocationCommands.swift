@@ -36,7 +36,8 @@ struct AuthorityRevoke: GodwitCommand {
 
     func validate() throws {
         let isNamed = ["user/", "node/", "spiffe://"].contains { subject.hasPrefix($0) && subject.count > $0.count }
-        // Godwit's serial numbers have 31 or 32 digits; a short word such as `ada` is a name without its option.
+        // Godwit's serial numbers have 31 or 32 digits. A short word such as `ada` is a name missing its `user/` or
+        // `node/` prefix.
         guard isNamed || subject.count >= 16 && Revocation(serial: subject) != nil else {
             throw ValidationError(
                 "'\(subject)' is neither an identity nor a serial number; write user/NAME, node/NAME, spiffe://... or the serial number "
@@ -70,7 +71,7 @@ struct AuthorityRevoke: GodwitCommand {
         return .success
     }
 
-    /// What became of a revoked user's jobs.
+    /// Describes which of a revoked user's jobs were held and how many keep running.
     private static func jobLines(_ reply: WireCertificateRevokeReply) -> [String] {
         let user = printable(String(reply.revocation.identity.split(separator: "/").last ?? ""))
         var lines: [String] = []

@@ -54,7 +54,7 @@ struct RunCommand: GodwitCommand {
     private var isAttended: Bool { interactive || tty }
 
     func validate() throws {
-        // ArgumentParser leaves here all that it does not know.
+        // ArgumentParser puts every unrecognized argument into `words`, including mistyped options.
         guard let image = line.first else { throw ValidationError("Name an image") }
         if ["-h", "--help"].contains(image) { throw CleanExit.helpRequest(self) }
         if image.hasPrefix("-") { throw ValidationError("Unknown option '\(image)'") }
@@ -70,7 +70,7 @@ struct RunCommand: GodwitCommand {
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        // A --raw among the container's words is not ours.
+        // Use the parsed flag, because a `--raw` in the container's arguments is not meant for godwit.
         try await RawText.$isEnabled.withValue(options.outputOptions.raw) {
             let (interruptions, receiver) = AsyncStream<ExitStatus>.makeStream()
             // Divert Ctrl-C before the submission, so that a job whose request is in flight is cancelled too.
@@ -102,7 +102,7 @@ struct RunCommand: GodwitCommand {
                 in: context
             )
         } catch let failure as CommandFailure where !failure.problems.isEmpty {
-            // Lines of a document that the user never saw would not help.
+            // Omit the source excerpt, because the user never saw the generated job document.
             throw CommandFailure(
                 .usage,
                 failure.problems.map { "\($0.path): \(withoutStop($0.message))" }.joined(separator: "; ")

@@ -120,7 +120,7 @@ struct RunOptions: ParsableArguments {
         }
     }
 
-    /// The job as a document, which the agent checks as any other.
+    /// Generates a job document from the options, which the agent validates like any job file.
     func document(
         image: String,
         command: [String],
@@ -240,7 +240,7 @@ private struct Job: Encodable {
         let checkpoint: Bool
 
         func encode(to encoder: any Encoder) throws {
-            // Agents of earlier releases know the number.
+            // Encode a plain count where possible, because older agents understand only that form.
             guard share != nil || checkpoint else { return try count.encode(to: encoder) }
             var keys = encoder.container(keyedBy: Key.self)
             try keys.encode(count, forKey: .count)

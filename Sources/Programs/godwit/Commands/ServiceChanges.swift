@@ -39,7 +39,7 @@ struct ServiceWait: ParsableArguments {
         return .success
     }
 
-    /// The service when its change is complete or has failed; it outlasts restarts of agents and elections.
+    /// Polls the service until its change completes or fails, retrying across agent restarts and elections.
     func settled(
         _ first: WireService,
         since start: Double,
@@ -62,7 +62,7 @@ struct ServiceWait: ParsableArguments {
                     let why = service.message.isEmpty ? "" : " (\(withoutStop(service.message)))"
                     throw CommandFailure(.timedOut, "service \(first.name) is still \(service.state)\(why)")
                 }
-                // Show what delays a start only after a few seconds.
+                // Report the reason for a delay only after a few seconds.
                 if waited > 5, !service.message.isEmpty, reported.count < 100, reported.insert(service.message).inserted
                 {
                     context.diagnostics.write("godwit: \(oneLine(service.message))\n")
@@ -87,7 +87,7 @@ struct ServiceWait: ParsableArguments {
         }
     }
 
-    /// Why a version will not run; nil while it may.
+    /// The failure that stops a version from running; nil if it runs or still can.
     static func failure(of service: WireService, version: UInt32) -> CommandFailure? {
         let subject = "version \(version) of service \(service.name)"
         let cause = withoutStop(service.versions.first { $0.number == version }?.failure ?? "")

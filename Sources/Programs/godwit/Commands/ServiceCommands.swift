@@ -27,7 +27,7 @@ struct ServiceArgument: ParsableArguments {
 }
 
 extension ClusterOptions {
-    /// Asks for one service.
+    /// Fetches a service by name or ID.
     func service(_ reference: String, in context: CommandContext) async throws -> WireServiceReply {
         try await withConnection(in: context) { try await $0.call(.serviceShow, .with { $0.service = reference }) }
     }
@@ -60,7 +60,7 @@ struct ServiceApply: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let submission = SubmitOptions(options: options, accepted: accepted.all, allowInfeasible: allowInfeasible)
-        // JSON tells how each service is at the end of the wait.
+        // With `--wait`, JSON is printed only at the end, so that it shows each service's final state.
         let printsAtOnce = !waiting.wait || options.outputOptions.output == .table
         var replies: [WireServiceApplyReply] = []
         try await submission.applyServices(document, isPlan: false, in: context) { reply in
@@ -267,7 +267,9 @@ struct ServiceLogs: GodwitCommand {
         service.instances.filter { $0.state != "queued" || $0.restarts > 0 }.map(\.name)
     }
 
-    /// Returns the status of a failure, which it has told; the other instances are still printed.
+    /// Prints one instance's output.
+    ///
+    /// A failure is reported and returned as a status, so that the other instances are still printed.
     private func print(_ job: String, of service: WireService, in context: CommandContext) async throws -> ExitStatus? {
         let request = WireJobLogsRequest.with {
             $0.follow = follow

@@ -28,7 +28,7 @@ extension DocumentArgument {
         return document
     }
 
-    /// Reads all that is named, so that a wrong path is told before anything is submitted.
+    /// Reads all named files and folders first, so that a wrong path is reported before anything is submitted.
     func files(in context: CommandContext) throws -> [Loaded] {
         var loaded: [Loaded] = []
         var paths = [file] + arguments
@@ -61,7 +61,9 @@ extension DocumentArgument {
         }
     }
 
-    /// The job files of a folder by name, without those of its folders; any other path as it is.
+    /// Expands a folder to its job files, sorted by name and without subfolders.
+    ///
+    /// Any other path is returned unchanged.
     private static func paths(_ path: String) throws -> [String] {
         let folder = path.hasSuffix("/") ? path : path + "/"
         guard !path.isEmpty, path != "-", File.exists(folder) else { return [path] }
@@ -87,7 +89,7 @@ extension SubmitOptions {
         for (file, source) in files {
             do {
                 let reply = try await submit(source, as: file, outcome: "it was not submitted", in: context)
-                // A reader that went away is no reason to leave out the rest.
+                // Keep submitting even if the output pipe was closed.
                 try? options.print(reply, in: context) { [$0.submissionText(reply)] }
                 jobs.append(
                     .with {

@@ -14,7 +14,7 @@ func parseLabel(_ text: String) throws -> Label {
     return Label(key: String(text[..<sign]), value: String(text[sign...].dropFirst()))
 }
 
-/// Reads limits as requests carry them: `none` is -1.
+/// Parses limits into their wire form, in which `none` is -1.
 enum Limit {
     static func seconds(_ text: String) throws -> Double { text == "none" ? -1 : try parseDuration(text).inSeconds }
 
@@ -34,7 +34,7 @@ enum Limit {
 }
 
 extension ClusterOptions {
-    /// Asks the agent one thing, and prints the answer.
+    /// Sends one request to an agent and prints the reply.
     func ask<Request, Reply>(
         _ method: Method<Request, Reply>,
         _ request: Request,

@@ -91,7 +91,7 @@ struct SiteTrace: GodwitCommand {
                 $0.to = to
             }
             var reply = try await $0.call(.siteTrace, request)
-            // Refused by older agents, and while the network is off.
+            // The packet trace is optional: it fails on older agents and while the overlay network is disabled.
             if let packet = try? await $0.call(.packetTrace, request) {
                 reply.packetHops = packet.packetHops
                 reply.packetWhy = packet.packetWhy

@@ -5,14 +5,14 @@ import JobModel
 import Methods
 import Reports
 
-/// The options of `godwit status`, under both of its names.
+/// The options shared by `godwit status` and `godwit cluster status`.
 struct StatusOptions: ParsableArguments {
     @Flag(help: "Act as a monitoring plug-in: exit with 0 (OK), 1 (WARNING), 2 (CRITICAL) or 3 (UNKNOWN).")
     var check = false
 
     @OptionGroup var watching: WatchOptions
 
-    /// Prints the status, or checks it.
+    /// Prints the status, or with `--check` acts as a monitoring plug-in.
     func run(_ options: ClusterOptions, in context: CommandContext) async throws -> ExitStatus {
         guard check else {
             try await options.printRepeatedly(every: watching.period, in: context) {
@@ -58,6 +58,6 @@ struct StatusOptions: ParsableArguments {
         return ([first] + verdict.problems.map { plain($0.line) }).joined(separator: "\n") + "\n"
     }
 
-    /// In a plug-in's output, a bar begins the performance data.
+    /// Replaces `|`, which starts the performance data in a monitoring plug-in's output.
     private static func plain(_ text: String) -> String { String(oneLine(text).map { $0 == "|" ? "/" : $0 }) }
 }

@@ -13,10 +13,12 @@ struct SubmitOptions {
     var options: ClusterOptions
     var accepted: [Difference] = []
     var allowInfeasible = false
-    /// Called when all files are sent, and the job itself is next.
+    /// Called after all files are uploaded, just before the job is submitted.
     var willSubmit: () -> Void = {}
 
-    /// Submits one document; `outcome` says what became of it when it has problems.
+    /// Submits one document.
+    ///
+    /// If it is invalid, the error message includes `outcome`, such as "nothing was submitted".
     func submit(
         _ source: WireDocument,
         as document: DocumentArgument,
@@ -51,9 +53,11 @@ struct SubmitOptions {
     }
 }
 
-// The command line as the arguments of JobClient, and its events and failures as text.
+// Passes command-line options to JobClient, and renders its events and failures as text.
 extension DocumentArgument {
-    /// Asks an agent about the document and shows its problems in their places; `outcome` says what became of it then.
+    /// Sends the document with `question`, and renders validation errors with their source lines.
+    ///
+    /// The error message includes `outcome`, such as "nothing was submitted".
     func ask<Reply>(
         about loaded: WireDocument? = nil,
         outcome: String,
@@ -74,7 +78,9 @@ extension DocumentArgument {
         }
     }
 
-    /// The file's job or services to print; none when it is of no other system.
+    /// Converts another system's file to a job or services.
+    ///
+    /// The result is empty if the format is not recognized.
     func converted(_ source: WireDocument, asServices: Bool, in context: CommandContext) throws -> [ForeignJob] {
         do {
             if asServices { return try conversion.printableServices(source, by: context.submitter) }
@@ -173,14 +179,16 @@ extension CommandContext {
 }
 
 extension CommandFailure {
-    /// Runs code of JobClient that only reads files.
+    /// Runs JobClient code that only reads files, and converts its errors to `CommandFailure`.
     static func translating<Value>(_ body: () throws -> Value) throws -> Value {
         do { return try body() } catch let failure as RPCFailure {
             throw CommandFailure(failure.wire)
         } catch SubmissionFailure.usage(let message) { throw CommandFailure(.usage, message) }
     }
 
-    /// An error of JobClient as a command's; `outcome` says what became of the document.
+    /// Converts a JobClient error to a `CommandFailure`.
+    ///
+    /// `outcome` states the consequence, such as "nothing was submitted".
     static func rendering(
         _ error: any Error,
         outcome: String,

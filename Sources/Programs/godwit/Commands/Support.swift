@@ -20,7 +20,7 @@ struct JobArgument: ParsableArguments {
     )
     var job: String
 
-    /// The job as the agent wants it named.
+    /// The job's name or ID in wire form.
     var reference: WireJobReference {
         var reference = WireJobReference()
         reference.nameOrID = job
@@ -32,7 +32,7 @@ struct JobArgument: ParsableArguments {
     }
 }
 
-/// Refuses names that no job has, and more of them than one command takes.
+/// Rejects empty job names, and more than `limit` names.
 func validateJobNames(_ names: [String], limit: Int = 1000) throws {
     if names.contains("") { throw ValidationError("The job's name is empty") }
     if names.count > limit { throw ValidationError("Name at most \(limit) jobs") }
@@ -45,7 +45,7 @@ func abbreviatedList(_ names: [String]) -> String {
 }
 
 extension ClusterOptions {
-    /// Prints an answer as the user asked for it.
+    /// Prints a reply in the selected output format.
     func print(
         _ message: some Message,
         in context: CommandContext,
@@ -55,14 +55,16 @@ extension ClusterOptions {
         case .json: try context.output.send(jsonText(message, isIndented: context.output.isTerminal))
         case .table:
             let style = outputOptions.presentation(on: context.output, in: context)
-            // The connection has warned of a marked reply; agents of 0.5.0 mark none.
+            // The connection has already warned about a reply that is marked as stale. Agents of 0.5.0 do not mark
+            // their replies, so those need a note here.
             let lines = (message.staleSeconds == nil ? style.ageNote(of: message) : []) + table(style)
             if !lines.isEmpty { try context.output.send(lines.joined(separator: "\n") + "\n") }
         }
     }
 
-    /// Asks once, or again every `interval` until interrupted, and prints each answer: in place on a terminal, else
-    /// when it differs from the one before.
+    /// Queries once, or every `interval` until interrupted.
+    ///
+    /// On a terminal the reply is redrawn in place. Otherwise it is printed whenever it changes.
     func printRepeatedly<Answer: Message & Equatable>(
         every interval: Duration?,
         in context: CommandContext,
@@ -123,7 +125,7 @@ extension ClusterOptions {
         return try await withProgress(text, in: context, body)
     }
 
-    /// Waits for something that may take seconds and says so on a terminal.
+    /// Runs a slow operation, and shows `text` with the elapsed time on a terminal.
     func withProgress<Result: Sendable>(
         _ text: String,
         in context: CommandContext,

@@ -115,7 +115,7 @@ struct TokenRevoke: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        // A token itself does not leave this machine.
+        // If given the token itself, send only its ID, so that the secret stays on this machine.
         let id = (try? AccessToken(id).id) ?? id.lowercased()
         guard id.utf8.count == 12, id.allSatisfy(\.isHexDigit) else {
             throw CommandFailure(.usage, "a token's ID has 12 hexadecimal digits; 'godwit token list' shows it")

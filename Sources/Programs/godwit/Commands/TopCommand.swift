@@ -28,7 +28,7 @@ struct TopCommand: GodwitCommand {
             request.includeEnded = false
             if wantsNodes { nodes = try await connection.call(.nodeList).nodes }
             var reply = try await connection.call(.jobList, request)
-            // Ties in the order of names, so that lines do not jump.
+            // Break ties by name, so that rows keep their order between refreshes.
             reply.jobs.sort {
                 ($1.usageVcpus, $1.memoryBytes, $0.name, $0.id) < ($0.usageVcpus, $0.memoryBytes, $1.name, $1.id)
             }

@@ -41,7 +41,7 @@ struct TrustAdd: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        // Only the certificate travels, whatever else the file holds.
+        // Send only CA certificates, since the file may also contain a private key.
         let pem = try reporting { try loadCertificates(file).filter(\.isAuthority).map { try $0.pem }.joined() }
         var request = WireAuthorityAddRequest()
         request.pem = pem

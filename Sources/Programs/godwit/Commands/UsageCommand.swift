@@ -47,7 +47,7 @@ struct UsageCommand: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: GlobalOptions<Format>
 
-    /// Reads a bare date in UTC, so that it is the border of a row.
+    /// Parses a date without a time as midnight UTC, where the report's days begin.
     private static func moment(_ text: String) throws -> PastMoment {
         try WrittenMoment(text: text + "T00:00Z").map(PastMoment.written) ?? PastMoment(text)
     }
