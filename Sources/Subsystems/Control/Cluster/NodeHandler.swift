@@ -38,7 +38,7 @@ struct NodeHandler: Sendable {
         }
         let asked = records.filter { $0.state == .active && $0.node != node.node }.map(\.node).prefix(OtherNodes.limit)
         let reports = await others?.asked(by: call)?.reports(of: Array(asked))
-        // An owned node that is refused still answers, but gets no lease.
+        // A user-owned node that the leader refuses still answers requests but gets no lease, so show it as suspect.
         var refused: Set<NodeID> = []
         for record in records where record.owner != nil && record.state == .active {
             if await liveness.leader?.isAsking(record.node) == false { refused.insert(record.node) }

@@ -20,7 +20,7 @@ package actor ResourceMonitor: Service {
     private let period: Duration
     private var readingCount = 0
 
-    /// A scan for devices takes a thread, so a machine that has none is scanned once in this many readings.
+    /// A GPU scan occupies a thread, so a machine without GPUs is scanned only once in this many readings.
     private static let readingsPerSearch = 12
 
     /// Reads once, so that there is something to show from the start.

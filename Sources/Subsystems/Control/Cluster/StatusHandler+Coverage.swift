@@ -2,9 +2,9 @@ import ClusterState
 import JobModel
 import Peers
 
-// Warnings about nodes that a status does not cover, and sites that the voters do not.
+// Warnings about nodes that `godwit status` does not query, and about sites without a voter.
 extension StatusHandler {
-    /// Says that the cluster has more nodes than a status asks.
+    /// Warns if the cluster has more nodes than `godwit status` queries.
     static func surveyWarnings(liveNodes: Int) -> [String] {
         guard liveNodes > OtherNodes.limit + 1 else { return [] }
         return [
@@ -13,7 +13,7 @@ extension StatusHandler {
         ]
     }
 
-    /// Names the sites of the caller's restricted jobs where no voter can gather and keep their output.
+    /// Warns if the caller's jobs are restricted to sites that have no voter to collect and keep their output.
     static func residencyWarnings(_ state: ClusterState, voters: [String], for viewer: Visibility) -> [String] {
         let voting = Set(voters.compactMap { state.node(NodeID(rawValue: $0))?.site })
         let restrictions = state.activeJobs.filter(viewer.includes).compactMap(\.specification.allowedSites)

@@ -69,9 +69,9 @@ extension StatusHandler {
         let unheard = Set(group.peers.filter { $0.contact.duration(to: moment) > .seconds(2) }.map(\.id))
         let silent = group.membership.voters.filter { voter in
             guard voter != group.member else { return false }
-            // Only a leader hears from all.
+            // Only the leader is in contact with every voter.
             if group.isLeader, unheard.contains(voter) { return true }
-            // Without a record, its node has joined again as another member.
+            // A voter has no record if its node has rejoined under another Raft member ID.
             guard let record = state.members.first(where: { $0.member == voter.rawValue }) else { return true }
             if record.state == .lost { return true }
             // For a voter outside the survey, gossip decides. A known leader proves that a quorum answers.
@@ -115,7 +115,8 @@ extension StatusHandler {
             let silence = contact.duration(to: moment)
             health.leaderlessSeconds = group.leader == nil ? silence.inSeconds : 0
         }
-        // Report the timeout of the jobs at risk: those of suspect nodes, or without a leader, this node's.
+        // Report the partition timeout of the suspect nodes, whose jobs are at risk. Without a leader, report that of
+        // this node's site.
         let endangered = group.leader == nil ? [] : nodes.filter { suspects.contains($0.node.rawValue) }
         let timeout =
             endangered.map(state.timeout(supposedOf:)).max() ?? state.sites[node.site].partitionTimeout.shorter
@@ -123,7 +124,7 @@ extension StatusHandler {
         return health
     }
 
-    /// Learners that the cluster can use as voters, and that have not answered for long enough yet.
+    /// The learners that can be promoted to voters once they have been reachable for long enough.
     static func futureVoters(_ reachable: [NodeRecord], _ membership: Raft.Membership) -> [String] {
         func isVoter(_ record: NodeRecord) -> Bool { membership.isVoter(RaftMemberID(rawValue: record.member)) }
         let eligible = reachable.filter { $0.mayBecomeVoter(in: membership) }
@@ -131,7 +132,9 @@ extension StatusHandler {
         return eligible.filter { !isVoter($0) }.map(\.node.rawValue)
     }
 
-    /// Certificates of agents that have expired; the time is 0 where only their silence is known.
+    /// The expired agent certificates.
+    ///
+    /// The expiry time is 0 for an agent that could not be asked for it.
     private func expiredCertificates(_ survey: Survey) -> [WireCertificateExpiry] {
         var expired = survey.expired.map { node -> WireCertificateExpiry in
             survey.answers[node]?.status?.health.expiringCertificates.first { $0.node == node.rawValue }
@@ -158,7 +161,7 @@ extension StatusHandler {
         now: Timestamp
     ) -> Bool {
         guard let revoked else { return false }
-        // Connections end within seconds.
+        // Allow a few seconds for the revoked node's connections to close.
         let limit = lossDelay + .seconds(10)
         return switch record.state {
         case .lost: record.since - revoked <= limit

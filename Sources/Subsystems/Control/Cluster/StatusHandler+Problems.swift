@@ -8,7 +8,7 @@ import Placement
 import Raft
 import Replication
 
-// What is wrong anywhere in the cluster.
+// Collects the problems and warnings of the whole cluster.
 extension StatusHandler {
     private static let problemLimit = 50
 
@@ -46,7 +46,7 @@ extension StatusHandler {
         return sorted.prefix(problemLimit) + [Problem(rest)]
     }
 
-    /// Reports that fewer nodes vote than administrators have named, unless the missing ones are about to.
+    /// Reports too few voters compared with those that administrators named, counting learners soon to be promoted.
     static func tooFewVoters(_ state: ClusterState, _ reply: WireStatusReply, site: SiteID) -> Problem? {
         let named = state.access.voters.sorted()
         let wanted = VoterPlan.wantedCount(at: named.map { state.node($0)?.site ?? site })
@@ -79,7 +79,7 @@ extension StatusHandler {
         ]
     }
 
-    /// Says that older agents could restore a job with a wrong result, since they give the job no warning themselves.
+    /// Warns that older agents can restore a job with a wrong result, because they do not warn of it themselves.
     static func upgradeWarnings(_ state: ClusterState) -> [String] {
         guard !state.mayUse(.fileRollback), state.activeJobs.contains(where: \.specification.comparesFiles)
         else { return [] }
@@ -97,7 +97,7 @@ extension StatusHandler {
         return draining.flatMap { record in
             state.jobsLeft(on: record.node).compactMap { job -> Problem? in
                 guard job.state == .running, job.migration == nil, job.request?.isEviction != true else { return nil }
-                // Its service replaces an instance that cannot migrate, and reports it if that fails.
+                // A service replaces an instance that cannot migrate, and reports a failed replacement itself.
                 guard !job.role.isReplacedByParent else { return nil }
                 let choice = MigrationPlan().choose(job, among: nodes, now: now())
                 let failure = job.failedMigrations.flatMap { $0.pauseEnd > now() ? $0.reason : nil }

@@ -34,7 +34,7 @@ struct StatusHandler: Sendable {
             state.activeJobs.filter(\.role.countsAsJob)
             + state.jobs(in: .waitingDeadline).prefix(JobSummaries.unpagedLimit)
         var group = await replica.status
-        // Concurrently, so that a silent node costs only one timeout.
+        // Both queries run concurrently, so that an unreachable node costs only one timeout.
         async let answers = self.survey(state, group, for: call)
         let statuses = await summaries.statuses(of: jobs, for: call)
         let survey = await answers
@@ -61,7 +61,7 @@ struct StatusHandler: Sendable {
         if !group.isAlone { reply.health = await health(state, group, survey) }
         reply.voters = group.membership.voters.compactMap { replica.name(of: $0, on: node, state) }.sorted()
         var problems = await agentProblems.all()
-        // An agent that asks finds these itself.
+        // Only users get these problems. A calling agent derives them from its own replica.
         if call.peer.node == nil {
             problems += [Self.tooFewVoters(state, reply, site: node.site)].compactMap(\.self) + drainProblems(state)
             problems += state.gpuProblems + state.crashProblems

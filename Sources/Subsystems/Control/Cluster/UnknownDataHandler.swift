@@ -31,8 +31,10 @@ extension Subsystem {
 }
 
 /// Answers `godwit cluster unknown` on the leader.
+///
+/// Unknown data is checkpoints, data sets and volumes that are on a node's disk but missing from the cluster state.
 struct UnknownDataHandler: Sendable {
-    /// What one node has said about an item, as JSON.
+    /// One node's description of an item, as JSON.
     private typealias Report = (node: NodeID, record: Data)
 
     let node: NodeID
@@ -46,7 +48,7 @@ struct UnknownDataHandler: Sendable {
     func list(_ request: WireUnknownListRequest, _ call: RPCCall) async throws -> WireUnknownReply {
         let nodes = await replica.state.nodes.filter { $0.state == .active || $0.state == .lost && $0.owner == nil }
         let replies = try await nodes.concurrentMap(limit: OtherNodes.limit) { await list(request.id, on: $0) }
-        // A follower may not have heard of a new volume yet.
+        // A lagging follower may report a new volume as unknown.
         let folders = await replica.state.volumes.folderNames
         var items: [String: WireUnknownItem] = [:]
         for item in replies.flatMap(\.items).sorted(by: { $0.timeUnixSeconds > $1.timeUnixSeconds }) {
@@ -64,7 +66,7 @@ struct UnknownDataHandler: Sendable {
         guard record.state == .active, var reply = try? await order(.list, id, on: record.node) else {
             return .with { $0.warnings = ["Node \(record.node) does not answer or is older, and may have more."] }
         }
-        // An owned node has neither, and must not make them up for other users.
+        // A user-owned node stores no data sets or volumes, and must not be able to forge them for other users.
         if record.owner != nil { reply.items.removeAll { $0.kind == .dataset || $0.kind == .volume } }
         for index in reply.items.indices { reply.items[index].nodes = [record.node.rawValue] }
         return reply
@@ -74,7 +76,7 @@ struct UnknownDataHandler: Sendable {
         var reply = try await find(request.id, call)
         let what = "Asked to delete the unknown data \(request.id.prefix(300))."
         _ = try await replica.commit(.trust(.auditEntry(by: call.user.rawValue, what: what, time: now())))
-        // One after the other, since they may share a folder.
+        // The nodes delete one at a time, since they may share a folder.
         for holder in reply.items[0].nodes { _ = try await order(.delete, request.id, on: NodeID(rawValue: holder)) }
         reply.message = "\(request.id) is deleted"
         return reply
@@ -130,7 +132,7 @@ struct UnknownDataHandler: Sendable {
         by user: UserID
     ) async throws -> String {
         let notes = try reports.map { try JSONDecoder().decode(DatasetNote.self, from: $0.record) }
-        // One node may have missed a withdrawal.
+        // Prefer a note that marks the version as withdrawn, since some nodes may have missed the withdrawal.
         var note = notes.first { $0.version.withdrawal != nil } ?? notes[0]
         let name = note.dataset.name
         let version = note.version
@@ -159,7 +161,7 @@ struct UnknownDataHandler: Sendable {
         var entries: [CatalogEntry] = []
         for report in reports {
             entries += try JSONDecoder().decode([CatalogEntry].self, from: report.record).suffix(32).filter { entry in
-                // The number of a lost key may have been given out again.
+                // A lost key's number may have been reused, so the key must predate the checkpoint.
                 let key = entry.seal.flatMap { state.checkpointKey($0.key) }
                 return entry.node == report.node && key.map { $0.time <= entry.taken } == true
             }
@@ -175,9 +177,9 @@ struct UnknownDataHandler: Sendable {
         return "job '\(await replica.state.job(adoption.job)?.specification.name ?? item.name)' resumes from it"
     }
 
-    /// Makes a forgotten job again under its old ID, from which the key of its checkpoints is derived.
+    /// Recreates a forgotten job under its old ID, because the key of its checkpoints is derived from that ID.
     ///
-    /// The definition is one that its owner has submitted: a node could make up any.
+    /// The specification is copied from the owner's job `like`. One supplied by a node could be forged.
     private func submission(for item: WireUnknownItem, like: String) async throws -> Submission {
         let id = JobID(rawValue: item.name)
         guard isLabel(id.rawValue), id.lineage == nil else {
@@ -209,7 +211,7 @@ struct UnknownDataHandler: Sendable {
         )
     }
 
-    /// A reply with exactly this item.
+    /// Lists only the item with this ID, and throws if no node reports it.
     private func find(_ id: String, _ call: RPCCall) async throws -> WireUnknownReply {
         var reply = try await list(.with { $0.id = id }, call)
         reply.items.removeAll { $0.id != id }

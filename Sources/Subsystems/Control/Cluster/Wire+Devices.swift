@@ -28,7 +28,7 @@ extension ClusterState {
         }
     }
 
-    /// The devices of members that take no jobs.
+    /// One problem for each faulty GPU of a live node.
     var gpuProblems: [Problem] {
         var problems: [Problem] = []
         for record in members where record.state.isLive {

@@ -16,7 +16,7 @@ extension NodeRecord {
         }
     }
 
-    /// A node as the replicated state and gossip know it; what only its agent knows is left out.
+    /// Describes the node from the replicated state and gossip, without the details that only its agent has.
     func wire(_ cluster: ClusterState, _ facts: NodeFactsSummary? = nil, now: Timestamp) -> WireNode {
         let jobs = cluster.activeJobs(on: node).filter { $0.state.mayHaveContainer && $0.node == node }
         var wire = WireNode()
@@ -40,7 +40,7 @@ extension NodeRecord {
                 wire.memoryBytes = UInt64(facts.load.memoryTotal.rawValue)
                 wire.memoryUsedBytes = UInt64(max(0, facts.load.memoryUsed.rawValue))
             }
-            // By the node's own wall clock.
+            // `startedAt` comes from that node's wall clock, which may be ahead of this one.
             if facts.startedAt > 0 { wire.uptimeSeconds = max(0, now.seconds - Double(facts.startedAt)) }
             wire.kernel = facts.kernel
         }
@@ -76,7 +76,7 @@ extension WireNode {
 }
 
 extension WireNode {
-    /// Sums up the jobs that have a container on it.
+    /// Counts the jobs that have a container on this node, and sums their requested resources.
     mutating func count(running jobs: [JobRecord]) {
         runningJobs = UInt32(jobs.count)
         for job in jobs {

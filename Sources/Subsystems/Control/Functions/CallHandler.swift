@@ -59,7 +59,7 @@ struct CallHandler: Sendable {
         return try await reply(about: record, after: request.waitSeconds, to: call)
     }
 
-    /// Refuses a known idempotency key with other files or parameters.
+    /// Refuses a request that reuses an idempotency key with different files or parameters.
     private func requireRepetition(
         _ request: WireFunctionCallRequest,
         of known: JobRecord,
@@ -118,7 +118,7 @@ struct CallHandler: Sendable {
             }
             let name = sample?.target ?? input.name
             let digest = sample?.digest ?? input.sha256
-            // The name is not quoted: it may be a patient's.
+            // The error omits the file name, which may be sensitive, such as a patient's name.
             guard FunctionCall.Input.isName(name), !name.utf8.contains(UInt8(ascii: "/")), names.insert(name).inserted,
                 JobFiles.isDigest(digest)
             else {
@@ -127,7 +127,7 @@ struct CallHandler: Sendable {
                     "input \(position + 1) needs a SHA-256, and a file name of its own without a folder, of at most 255 bytes"
                 )
             }
-            // Nodes fetch the files of a job as its submitter's.
+            // Nodes fetch a job's files from its submitter's uploads, so share the file with the function's owner.
             let size = try await shareUpload(digest, sample == nil ? caller : function.submitter, function.submitter)
             guard size != nil || sample != nil else {
                 throw RPCFailure(
@@ -173,7 +173,7 @@ struct CallHandler: Sendable {
         let newest = shown.indices.sorted { shown[$0].index ?? 0 > shown[$1].index ?? 0 }
         for position in newest.prefix(request.limit == 0 ? 100 : min(Int(request.limit), 1000)) {
             var opened: JobSpecification?
-            // Without a leader each attempt would take its whole timeout.
+            // Stop decrypting after a failure: without a leader, every attempt would time out.
             do { if decrypts { opened = try await open(shown[position], for: call) } } catch { decrypts = false }
             let wire = shown[position].wireCall(for: call, opened: opened)
             byteCount += 300 + (wire.inputs + [wire.message, wire.output]).map(\.utf8.count).reduce(0, +)
@@ -187,7 +187,9 @@ struct CallHandler: Sendable {
         record.call != nil && call.peer.node == nil && viewer.includes(record) || record.isCall(visibleTo: call.user)
     }
 
-    /// The specification with the names of its files; nil for a user who may not see them, and for an archived call.
+    /// Decrypts the call's specification, which holds its file names.
+    ///
+    /// Returns nil if the user may not see them or the call is archived.
     private func open(_ record: JobRecord, for call: RPCCall) async throws -> JobSpecification? {
         guard record.caller == call.user || JobSecrets.showsSecrets(of: record, to: call.peer), !record.hasLostParts
         else { return nil }

@@ -9,9 +9,9 @@ import SwiftProtobuf
 import TLS
 import Transport
 
-/// What requests about functions need from other subsystems.
+/// The dependencies of the function handlers on other subsystems.
 package struct FunctionSources: Sendable {
-    /// Stores a user's upload as another user's too, and returns its size; nil if this node lacks it.
+    /// Adds one user's upload to another user's uploads, and returns its size; nil if this node lacks the file.
     package typealias Share = @Sendable (_ digest: String, _ user: UserID, _ other: UserID) async throws -> ByteCount?
 
     let triggers: FunctionService
@@ -23,7 +23,9 @@ package struct FunctionSources: Sendable {
     }
 }
 
-/// Answers `godwit function`, apart from calls; a file passes the same checks as that of a job.
+/// Answers `godwit function`, except for calls.
+///
+/// A function file passes the same admission checks as a job file.
 struct FunctionHandler: Sendable {
     let jobs: SubmitHandler
     let sources: FunctionSources
@@ -84,14 +86,14 @@ struct FunctionHandler: Sendable {
 
     /// Lists a new source, which proves that it can be read, and returns the existing files if they are to be skipped.
     ///
-    /// That is done before the answer, so that every file which arrives after it counts as new.
+    /// The listing precedes the reply, so every file that arrives after the reply counts as new.
     private func survey(
         _ trigger: FunctionTrigger,
         of submission: Submission,
         isForced: Bool,
         into reply: inout WireFunctionApplyReply
     ) async throws -> HandledObjects? {
-        // A file that was written a moment ago exists too; if it changes, it is a new version.
+        // Count files that are still being written as existing. If one changes later, it counts as a new version.
         var submission = submission
         submission.specification.files.trigger?.settleTime = .zero
         do {
@@ -177,7 +179,7 @@ struct FunctionHandler: Sendable {
         switch request.action {
         case "pause": _ = try await replica.commit(control(.hold))
         case "resume":
-            // `job pause` freezes the running calls as well.
+            // After `job pause` the running calls are frozen too, and must be resumed.
             _ = try await replica.commit(each: (function.isPaused ? [control(.resume)] : []) + [control(.release)])
         case "remove":
             _ = try await replica.commit(.job(.requestCancel(job: id, grace: nil, by: call.user, time: time)))

@@ -4,16 +4,16 @@ import JobModel
 import TLS
 import Transport
 
-// Which functions a request may see; a hidden one answers as a missing one.
+// Finds the functions that a request may see. A hidden function gives the same error as a missing one.
 extension ClusterState {
-    /// Those that the user may call, or sees as privacy allows.
+    /// The functions that the user may call, or may see under the privacy setting.
     func functions(for call: RPCCall) -> [JobRecord] {
         guard call.peer.node == nil else { return [] }
         let viewer = visibility(for: call.peer.viewer)
         return jobs(in: .functions).filter { viewer.includes($0) || mayCall($0, as: call.user) }
     }
 
-    /// Finds one by its ID, by `OWNER/NAME` or by its name; the user's own comes first.
+    /// Finds a function by ID, `OWNER/NAME` or name, preferring the user's own.
     func function(_ reference: String, for call: RPCCall) throws -> JobRecord {
         let visible = functions(for: call)
         let found = visible.filter {
@@ -31,7 +31,7 @@ extension ClusterState {
         throw RPCFailure(.notFound, "there is no function \(quoted(reference)); \(remedy)")
     }
 
-    /// The same, and refuses a user who may only call it.
+    /// Finds a function, and throws unless the user is its owner or an administrator.
     func managedFunction(_ reference: String, for call: RPCCall) throws -> JobRecord {
         let function = try function(reference, for: call)
         guard call.manages(function) else {
@@ -46,11 +46,11 @@ extension ClusterState {
 }
 
 extension RPCCall {
-    /// Whether it may call a function.
+    /// Whether the requesting user may call the function.
     func mayCall(_ function: JobRecord, in state: ClusterState) -> Bool {
         peer.right?.satisfies(.submit) == true && (manages(function) || state.mayCall(function, as: user))
     }
 
-    /// Whether it comes from an administrator, or from the owner of a function or a call.
+    /// Whether the request comes from an administrator, or from the owner of the function or call.
     func manages(_ job: JobRecord) -> Bool { peer.node == nil && (peer.right == .admin || user == job.submitter) }
 }

@@ -7,7 +7,9 @@ import TLS
 import Transport
 
 extension JobRecord {
-    /// A function as a user sees it; one who may only call it gets its entry in the catalogue.
+    /// Describes a function for a reply.
+    ///
+    /// Only its owner and administrators get the counts, the trigger and other details.
     func wireFunction(for call: RPCCall, report: TriggerReport?, in cluster: ClusterState) -> WireFunction {
         var wire = WireFunction()
         guard let settings = specification.function, let status = function else { return wire }
@@ -53,7 +55,9 @@ extension JobRecord {
         return wire
     }
 
-    /// A call as a user sees it; `opened` is its specification with the names of its files.
+    /// Describes a call for a reply.
+    ///
+    /// `opened` is its decrypted specification, which holds the file names.
     func wireCall(for call: RPCCall, opened: JobSpecification?) -> WireFunctionCall {
         var wire = WireFunctionCall()
         wire.id = id.rawValue
@@ -79,7 +83,7 @@ extension JobRecord {
         return wire
     }
 
-    /// The job's own message may name the owner's paths, images and secrets.
+    /// A generic message for the caller, because the job's own may reveal the owner's paths, images and secrets.
     private var messageForCaller: String {
         guard state == .failed else {
             return state == .cancelled ? "It was cancelled by its owner or an administrator." : ""

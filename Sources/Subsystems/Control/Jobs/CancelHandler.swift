@@ -24,7 +24,7 @@ struct CancelHandler: Sendable {
         let record = try await lookup.ownJob(request.job, call)
         let state = await replica.state
         let own: Duration? = given == nil ? state.ownGrace(of: record) : nil
-        // Agents before version 9 need an explicit grace period; in their clusters no job has its own.
+        // Agents before state format 9 need an explicit grace period. In their clusters, jobs cannot set one.
         let grace: Duration? = own == nil ? given ?? ContainerSetup.standardGrace : nil
         let id = record.id
         _ = try await replica.commit(.job(.requestCancel(job: id, grace: grace, by: call.user, time: now())))
@@ -35,7 +35,7 @@ struct CancelHandler: Sendable {
             group.addTask(name: "job.cancel") {
                 try await lookup.wait(for: id, until: { $0.state.isFinal }).state.rawValue
             }
-            // The caller does not know the job's own grace or drain time, and would give up before it is over.
+            // Reply early, because the client does not know the job's grace period or drain time and would time out.
             if own ?? .zero > waitLimit || record.role.runsUntilStopped {
                 group.addTask(name: "job.cancel.timeout") {
                     try await Task.sleep(for: waitLimit)
@@ -65,7 +65,7 @@ struct CancelHandler: Sendable {
         _ = try await replica.commit(.flow(command))
         let state = await replica.state
         let stopping = lookup.children(in: range, state)
-        // The caller does not know the jobs' own grace, and would give up before a long one is over.
+        // Reply at once if a job has a long grace period, because the client does not know it and would time out.
         if !waits || grace == nil && stopping.contains(where: { state.ownGrace(of: $0) ?? .zero > .seconds(30) }) {
             return .with { $0.state = JobState.stopping.rawValue }
         }

@@ -40,7 +40,7 @@ struct GraphHandler: Sendable {
         var positions: [JobID: Int] = [:]
         var left = Set(records.map(\.id))
         records.sort { $0.sortKey < $1.sortKey }
-        // A restarted job is younger than those that wait for it.
+        // List dependencies first. Submission order is not enough, as a restarted job is newer than its dependents.
         while let next = records.firstIndex(where: { $0.flow?.awaited?.contains { left.contains($0.job) } != true })
             ?? records.indices.first
         {
@@ -94,7 +94,7 @@ extension WireGraphEdge {
 }
 
 extension JobRecord {
-    /// Tells a dependency on this job from one on another user's job of the same name.
+    /// Whether this job depends on `other`, rather than on another user's job of the same name.
     fileprivate func waits(for other: JobRecord) -> Bool {
         flow?.awaited?.contains { $0.job == other.id || $0.owner == other.submitter } == true
     }

@@ -106,7 +106,7 @@ struct JobControlHandler: Sendable {
         return control
     }
 
-    /// The jobs that are named, or else all that the caller may act on, as far as they fit the selection.
+    /// Applies the request's filters to the named jobs or, if none are named, to all that the caller may control.
     private func selectedJobs(
         by request: WireJobSteerRequest,
         _ call: RPCCall,
@@ -149,7 +149,7 @@ struct JobControlHandler: Sendable {
         return jobs.filter { job in job.parent.map { !seen.contains($0) } ?? true }
     }
 
-    /// Waits a while for nodes to freeze or thaw containers; returns the names of those that they have not.
+    /// Waits up to 10 seconds for nodes to freeze or thaw the jobs, and returns the names of those still pending.
     private func pending(_ jobs: Set<JobID>) async throws -> [String] {
         let end = ContinuousClock.now + .seconds(10)
         var open = jobs.sorted()

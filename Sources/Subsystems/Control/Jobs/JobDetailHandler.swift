@@ -29,7 +29,7 @@ struct JobDetailHandler: Sendable {
         [showRoute, Route(.jobExplain, explain)]
     }
 
-    /// Answers `jobShow`, and hides the values that an agent of an older release has put into its answer.
+    /// The route of `jobShow`, which also redacts private values from the replies of older agents.
     var showRoute: Route {
         var route = Route(.jobShow, show)
         route.review = { bytes, request in
@@ -87,7 +87,7 @@ struct JobDetailHandler: Sendable {
         let rows = await summaries.summaries(all, summaries.statuses(of: [gang], for: call))
         if gang.state.mayHaveContainer { reply.job = rows[0] }
         reply.members = rows.dropFirst().map { row in
-            // The members of the largest gang must fit into one frame.
+            // Shorten each row, so that the members of the largest gang fit into one RPC frame.
             var member = row
             member.message = String(row.message.prefix(200))
             member.waitsFor = ""
@@ -146,7 +146,7 @@ struct JobDetailHandler: Sendable {
         let unwritten = await controller.unwrittenSamples.filter { $0.job == record.id }
         // Reading the history also flushes the replica's buffered writes.
         let places = try await replica.places(of: record, forOutput: false)
-        // A chart shows a few thousand points, and a long job's downsampled history has not many more.
+        // The limit is ample: a chart shows a few thousand points, and a long job's history is downsampled.
         var samples = (try await store.samples(of: record.id, from: .epoch, limit: 20_000) + unwritten).map(\.wire)
         var silent: [NodeID] = []
         if let others = others?.asked(by: call) {

@@ -123,7 +123,7 @@ struct JobListHandler: Sendable {
         search.states = states
         search.array = array
         try search.narrow(to: viewer)
-        // A page's token names its last job, so a page cannot end at a hidden one.
+        // A page token reveals the page's last job, so keep reading rather than end the page at a hidden job.
         while rows.count < limit {
             try Task.checkCancellation()
             let found = try await replica.archive().summaries(search, limit: limit)
@@ -153,7 +153,7 @@ struct JobListHandler: Sendable {
             var message = WireJobWatchReply()
             let statuses = await summaries.statuses(of: records, for: replies.call)
             message.jobs = await summaries.summaries(records, statuses)
-            // The first message brings the last few decisions, so that a watcher knows what has led here.
+            // The first message includes the last few history entries, as context.
             let decisions = try await replica.decisions(
                 of: id,
                 after: lastDecision ?? 0,
@@ -183,7 +183,9 @@ extension WireJobListRequest {
 }
 
 extension Replica {
-    /// The summary of an archived job; `godwitd recover` stores none, so it is then made from the record.
+    /// Decodes the summary of an archived job.
+    ///
+    /// `godwitd recover` stores no summaries, so a missing one is built from the job's record.
     nonisolated func summary(ofArchived id: JobID, stored bytes: Data, now: Timestamp) async throws -> WireJobSummary {
         let record = bytes.isEmpty ? try await job(id) : nil
         return try record?.wireSummary(status: nil, now: now) ?? .init(serializedBytes: bytes)

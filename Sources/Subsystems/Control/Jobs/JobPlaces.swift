@@ -18,7 +18,7 @@ struct JobPlaces: Equatable {
     }
 
     private(set) var stays: [Stay] = []
-    /// The nodes that are known to have data: the current one, and those of migrations.
+    /// The nodes that are known to have data: the current node, and both ends of each migration.
     ///
     /// The history also names nodes on which the job never started, and nodes that were lost with their data.
     private(set) var certain: Set<NodeID> = []
@@ -32,7 +32,7 @@ struct JobPlaces: Equatable {
         return stays.reversed().map(\.node).filter { seen.insert($0).inserted }.reversed()
     }
 
-    /// A machine that was stopped is replaced by the node that collected its output.
+    /// Reads the stays from the history, replacing a stopped autoscaled machine with the node that has its output.
     init(
         of record: JobRecord,
         history: [Decision],
@@ -95,7 +95,9 @@ struct JobPlaces: Equatable {
 }
 
 extension Replica {
-    /// Where to ask for a job's data; from a stopped machine the output is collected, but not the samples.
+    /// The nodes to ask for a job's output or usage samples.
+    ///
+    /// They differ because only the output is collected from a machine before it is stopped.
     nonisolated func places(of record: JobRecord, forOutput: Bool) async throws -> JobPlaces {
         let history = try await decisions(of: record.id, after: 0, limit: 10_000).map(\.decision)
         let state = await self.state

@@ -44,7 +44,7 @@ struct JobQuery {
         var first = FirstOf(limit, by: order.precedes)
         // Groups are sorted by submission, so in that order only the jobs up to the end of the page are read.
         let isSorted = order.field == .submitted
-        // Parents are among the waiting jobs, also those that are shown as running.
+        // Parent jobs are stored in the waiting group, even those that are shown as running.
         let waiting: [JobGroup] = states.contains(.queued) ? [.waiting] : [.startedParents, .services, .functions]
         let live = parent.map { [JobGroup.children(of: $0)] } ?? [.active] + waiting
         for group in live + (states.contains(where: \.isFinal) ? [.ended] : []) {
@@ -84,12 +84,12 @@ struct JobQuery {
             && (request.states.isEmpty || states.contains(job.shownState)) && job.role.isListed
     }
 
-    /// Whether a job that the archive has found by its state and name matches in the rest.
+    /// Applies the remaining filters to an archived job, which the archive has already matched by state and name.
     func matches(_ job: WireJobSummary) -> Bool {
         matches(user: UserID(rawValue: job.user), account: job.account.isEmpty ? nil : AccountID(rawValue: job.account))
             && job.parentID == parent?.rawValue ?? ""
             && (request.node.isEmpty || job.node == request.node || job.memberNodes.contains(request.node))
-            // Only the versions of a service have both a parent and counts.
+            // Hide the version records of a service. Only they have both a parent and counts.
             && !(job.kind == "service" && job.hasCounts && parent != nil)
     }
 
@@ -99,7 +99,9 @@ struct JobQuery {
             && visible.includes(owner: user, account: account)
     }
 
-    /// Compares bytes, which is many times faster than comparing characters.
+    /// Whether `text` contains the searched name.
+    ///
+    /// It compares bytes, which is many times faster than comparing characters.
     private func containsName(_ text: String) -> Bool {
         let whole = text.utf8.span
         let part = name.utf8.span
@@ -111,7 +113,7 @@ struct JobQuery {
         }
     }
 
-    /// Selects all archived jobs that match, and few others.
+    /// An archive search that finds every matching job, with a few false positives.
     func archiveSearch() throws -> ArchiveSearch {
         var search = ArchiveSearch(order: order)
         search.after = after
@@ -132,7 +134,9 @@ struct JobQuery {
 }
 
 extension ArchiveSearch {
-    /// Leaves out nearly all jobs that a viewer may not see.
+    /// Filters out nearly all jobs that the viewer may not see.
+    ///
+    /// The caller must still check each result.
     mutating func narrow(to viewer: Visibility) throws {
         guard viewer.isRestricted, let user = viewer.user else { return }
         fragments.append(
@@ -140,7 +144,7 @@ extension ArchiveSearch {
         )
     }
 
-    /// An encoded summary contains the encoding of each of its fields.
+    /// The encoding of one field, which is a substring of every encoded summary that has this value.
     static func fragment(_ path: WritableKeyPath<WireJobSummary, String>, _ value: String) throws -> Data {
         try WireJobSummary.with { $0[keyPath: path] = value }.serializedBytes()
     }
@@ -154,7 +158,7 @@ extension JobOrder.Key {
     /// The page token; any agent can read it, so paging continues across a change of leader.
     var token: String { "\(sortKey.time.rawValue):\(sortKey.id)\(name.isEmpty ? "" : ":\(name)")" }
 
-    /// Nil for an empty token.
+    /// Parses a page token; nil if it is empty.
     init?(token: String) throws {
         guard !token.isEmpty else { return nil }
         let parts = token.split(separator: ":", maxSplits: 2)

@@ -18,7 +18,9 @@ struct JobRowsHandler: Sendable {
     private static let batchSize = 200
     private static let messageByteLimit = 256 << 10
 
-    /// One call; all of it reads the same state, so that a job that moves to the archive meanwhile is listed once.
+    /// The context of one request.
+    ///
+    /// It holds one snapshot of the state, so that a job archived during the request is listed only once.
     private struct Listing {
         let request: WireJobRowsRequest
         let state: ClusterState
@@ -122,7 +124,7 @@ struct JobRowsHandler: Sendable {
             let next = listing.state.jobs(in: .queuedChildren(of: array.id)).first { _ in true }
             row.job.waitReason = (next?.waitReason ?? Reason(.throttled)).wire
         }
-        // A list of indices has a limited number of ranges.
+        // An index list may hold only a limited number of ranges, so split it across rows.
         let ranges = waiting.ranges.flatMap { indices[$0].description.split(separator: ",") }
         for start in stride(from: 0, to: ranges.count, by: 500) {
             row.indices = ranges[start...].prefix(500).joined(separator: ",")

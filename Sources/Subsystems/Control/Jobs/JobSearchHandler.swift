@@ -77,10 +77,10 @@ struct JobSearchHandler: Sendable {
         var rows = [Row]()
         while rows.count < limit {
             try Task.checkCancellation()
-            // Larger batches once some candidates have not matched.
+            // Read larger batches if the first one had too few matches.
             let batch = search.after == query.after ? limit : max(limit, 1000)
             let found = try await replica.archive().summaries(search, limit: batch)
-            // A job that has left the state since it was read would be listed twice.
+            // Skip jobs that were archived after the state was read, or they would be listed twice.
             for (key, bytes) in found where state.job(key.sortKey.id) == nil {
                 let summary = try await replica.summary(ofArchived: key.sortKey.id, stored: bytes, now: now())
                 if query.matches(summary) { rows.append((key, summary)) }

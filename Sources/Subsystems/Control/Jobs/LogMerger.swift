@@ -10,7 +10,7 @@ actor LogMerger {
         var drained: AsyncStream<Void>.Continuation?
     }
 
-    /// Well within a frame.
+    /// The size of one message, well below the RPC frame limit.
     private static let batchBytes = 128 << 10
 
     private let tail: Int
@@ -25,7 +25,7 @@ actor LogMerger {
         self.send = send
     }
 
-    /// Returns when these lines are merged; there must be at least one.
+    /// Adds a source's next lines, which must not be empty, and waits until they are merged.
     func add(_ lines: [WireLogLine], from source: Int) async throws {
         let (signal, drained) = AsyncStream.makeStream(of: Void.self)
         sources[source].lines = lines[...]
@@ -40,7 +40,9 @@ actor LogMerger {
         try await merge()
     }
 
-    /// Sends the lines that are merged; to be called when all sources are closed.
+    /// Sends the remaining merged lines.
+    ///
+    /// Call it after all sources are closed.
     func finish() async throws {
         var rest = merged[...]
         merged = []
@@ -55,9 +57,9 @@ actor LogMerger {
         }
     }
 
-    /// The next line is known only while every open source has one.
+    /// Merges lines while every open source has some, because only then is the earliest line known.
     ///
-    /// All of them wait then, so sends do not overlap.
+    /// All sources are waiting in `add` at that point, so sends cannot overlap.
     private func merge() async throws {
         guard !sources.contains(where: { $0.isOpen && $0.lines.isEmpty }) else { return }
         let filled = sources.indices.filter { !sources[$0].lines.isEmpty }

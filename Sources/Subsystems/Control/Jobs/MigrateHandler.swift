@@ -67,7 +67,7 @@ struct MigrateHandler: Sendable {
         var lastDecision: UInt64
     }
 
-    /// Checkpoints that may begin between reading a job and proposing its migration; each is waited for.
+    /// The most retries when a checkpoint begins between reading a job and proposing its migration.
     private static let checkpointLimit = 5
 
     /// Chooses the destination and starts the migration.

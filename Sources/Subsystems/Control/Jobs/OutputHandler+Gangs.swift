@@ -12,7 +12,7 @@ import Synchronization
 import Transport
 import Waiting
 
-// The merged output of a job on several nodes.
+// The merged output of a gang, which is a multi-node job whose members each have their own log.
 extension OutputHandler {
     /// Sends the logs of all members merged by time; with `follow`, it then streams new lines.
     func sendOutput(ofGang gang: JobRecord, _ request: WireJobLogsRequest, _ call: RPCCall) async throws {
@@ -42,7 +42,7 @@ extension OutputHandler {
             }
             for try await (id, position, failure) in group {
                 positions[id] = position
-                // A tail may begin among the lines of one moment.
+                // A tail may omit some lines with the last timestamp, so treat all of those as sent.
                 if request.tailLines > 0 { positions[id]?.count = .max }
                 missing = missing ?? failure
             }
@@ -52,7 +52,7 @@ extension OutputHandler {
         if let missing { throw missing }
     }
 
-    /// Follows each member on every node that it comes to, until the gang has ended.
+    /// Follows each member's log on every node where it is placed, until the gang has ended.
     private func follow(
         _ id: JobID,
         after positions: [JobID: MemberSink.Position],
@@ -107,7 +107,7 @@ extension OutputHandler {
             do {
                 return try await others.listen(.jobLogs, nodeRequest, to: place, until: call.deadline, sink)
             } catch let failure as RPCFailure where failure.code != .cancelled {
-                // The gang goes on without a node that is lost, and so does its output.
+                // The gang can outlive a lost node, so retry and finally mark a gap instead of failing.
                 guard !isLastTry else { return try await emit([.gap(on: place, at: position.time)]) }
                 position = sink.position
                 try await Task.sleep(for: .seconds(1))
@@ -118,7 +118,7 @@ extension OutputHandler {
 
 /// Marks a member's lines with its number, and leaves out those that were sent before.
 private final class MemberSink: RPCSink {
-    /// The time of the last line, and how many lines in a row had it.
+    /// A position in a log: the last line's timestamp, and the number of consecutive lines with that timestamp.
     struct Position {
         var time = 0.0
         var count = 0
@@ -126,7 +126,7 @@ private final class MemberSink: RPCSink {
 
     private let emit: @Sendable ([WireLogLine]) async throws -> Void
     private let number: UInt32?
-    /// `repeated` is what is still to be skipped.
+    /// Lines up to `repeated` were sent by an earlier stream, and are skipped.
     private let progress: Mutex<(sent: Position, repeated: Position?)>
 
     var position: Position { progress.withLock { $0.sent } }

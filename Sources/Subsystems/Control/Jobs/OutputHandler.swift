@@ -37,7 +37,7 @@ struct OutputHandler: Sendable {
         }
         let call = replies.call
         guard record.specification.usesDatasets else { return try await sendOutput(of: record, request, call) }
-        // A grant may end while the log is being followed.
+        // Check access before each message, since a data set grant may end while the log is being followed.
         let sink = CheckedSink(sink: call.sink) {
             try await replica.requireDatasetAccess(to: record, for: call.request, at: now())
         }
@@ -130,7 +130,9 @@ struct OutputHandler: Sendable {
         if !missing.isEmpty { throw Self.missingOutput(of: record, missing, await replica.state) }
     }
 
-    /// A later machine of the same name would answer that the job has written nothing.
+    /// Warns of machines that were stopped before their output was fetched.
+    ///
+    /// Otherwise a new machine with the same name would just report an empty log.
     private func warn(ofUnfetched places: JobPlaces, _ call: RPCCall) async throws {
         for stay in places.stays where places.unfetched.contains(stay.node) {
             let text = "godwit: machine \(stay.node) was stopped before its output was fetched, so lines may be missing"
@@ -149,7 +151,7 @@ struct OutputHandler: Sendable {
         let replica = replica
         try await containerLogs.read(query, isOver: { await replica.state.job(record.id)?.state.isFinal ?? true }) {
             lines in
-            // A job may get its sites later: when its dependencies are met, or through a volume.
+            // Check again: a job may be restricted to sites later, when its dependencies are met or through a volume.
             if request.follow, let job = await replica.state.job(record.id) {
                 try await replica.requireResidency(of: job, on: node.node, for: call)
             }
@@ -184,7 +186,7 @@ struct OutputHandler: Sendable {
 }
 
 extension WireLogLine {
-    /// Stands for the output on a node that is lost.
+    /// A placeholder line for the output on a lost node.
     static func gap(on node: NodeID, at seconds: Double) -> WireLogLine {
         let text = "godwit: what the job wrote on node \(node) is missing here until that node is back"
         return .with {
@@ -219,7 +221,7 @@ private final class KeptLines: RPCSink {
     func send(_ bytes: ByteBuffer) async throws { reply(bytes) }
 }
 
-/// Passes on what a job wrote in one stay on a node.
+/// Forwards only the lines that a job wrote during one uninterrupted period on a node.
 private struct StaySink: RPCSink {
     let stay: JobPlaces.Stay
     let sent: SentLines

@@ -86,7 +86,7 @@ struct ResizeHandler: Sendable {
         )
     }
 
-    /// Refuses more than the job's node has, or for a job without a node, more than any eligible node has.
+    /// Refuses a size beyond the capacity of the job's node or, for an unplaced job, of every eligible node.
     private func requireCapacity(for resize: Resize, of record: JobRecord) async throws {
         let state = await replica.state
         let settings = controller.settings

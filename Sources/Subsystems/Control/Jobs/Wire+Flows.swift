@@ -5,13 +5,13 @@ import SwiftProtobuf
 import Transport
 
 extension JobRecord {
-    /// Adds its parent to a summary, and how far its children have come.
+    /// Adds the job's parent and the progress of its children to a summary.
     func addFlow(to summary: inout WireJobSummary) {
         summary.parentID = parent?.rawValue ?? ""
         if specification.service != nil {
             summary.kind = "service"
             summary.state = shownState.rawValue
-            // Clients know a record without a container by its counts.
+            // Clients recognize a record without a container by the presence of `counts`.
             if instance == nil { summary.counts = .init() }
         }
         if let function {

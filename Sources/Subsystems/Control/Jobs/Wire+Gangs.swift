@@ -5,10 +5,11 @@ import Jobs
 import Replication
 
 extension JobRecord {
-    /// Completes the summary of a gang or a member.
+    /// Adds the fields of a gang (a multi-node job), or of one of its members, to a summary.
     func addGang(to summary: inout WireJobSummary, now: Timestamp) {
         summary.isMember = role == .member
-        // Its record stays open for another attempt, but users cannot restore a member alone.
+        // An exited member stays `suspended` in case the gang is retried. Show it as ended, because users cannot
+        // restore a single member.
         if state == .suspended, let end = member?.end, !end.wasStopped {
             summary.state = (end.isSuccess ? JobState.completed : .failed).rawValue
         }
@@ -17,7 +18,7 @@ extension JobRecord {
         summary.memberNodes = flow?.memberNodes?.map(\.rawValue) ?? []
     }
 
-    /// Gives progress and predicted end by `objective.runTime`.
+    /// Estimates the job's progress and end time from `objective.runTime`.
     func addRunTime(to summary: inout WireJobSummary, now: Timestamp) {
         guard let whole = specification.declaredRunTime, let left = declaredRunTimeLeft(at: now), let deadline else {
             return
@@ -49,7 +50,7 @@ extension JobRuntimeStatus {
 }
 
 extension Replica {
-    /// The members of a gang, also from the archive.
+    /// The members of a gang, including archived ones.
     nonisolated func members(of gang: JobRecord) async throws -> [JobRecord] {
         var members: [JobRecord] = []
         for id in gang.memberIDs { if let member = try await job(id) { members.append(member) } }

@@ -51,7 +51,7 @@ extension JobRecord {
             summary.predictedEndUnixSeconds = predictedEnd?.seconds ?? 0
             if let predictedEnd { summary.slackSeconds = (deadline - predictedEnd).inSeconds }
             summary.condition = condition(status: status, deadline: deadline, now: now)
-            // It has had its declared CPU time, but an end after the deadline will still count as a miss.
+            // The job has received its declared CPU time, but ending after the deadline still counts as a miss.
             if summary.condition == "met", summary.slackSeconds < 0 { summary.condition = "atrisk" }
         }
         if specification.gang != nil { addGang(to: &summary, now: now) }

@@ -10,22 +10,24 @@ import SwiftProtobuf
 import TLS
 import Transport
 
-/// What requests about services need from other subsystems.
+/// The dependencies of the service handlers on other subsystems.
 package struct ServiceSources: Sendable {
-    /// What the nodes have reported; nil unless this agent leads.
+    /// The request load that the nodes have reported; nil unless this agent is the leader.
     package var load: @Sendable () async -> ServiceLoad? = { nil }
-    /// Restarts the idle time of a service.
+    /// Resets the idle timer of a service.
     package var noteActivity: @Sendable (JobID) async -> Void = { _ in }
     /// Pins a registry image to its current digest, using the credentials of the service's owner.
     package var pin: @Sendable (String, JobSpecification, UserID) async throws -> String = { reference, _, _ in
         reference
     }
 
-    /// Knows no load, and pins nothing.
+    /// Creates defaults that report no load and leave images unpinned.
     package init() {}
 }
 
-/// Answers `godwit service`; a file passes the same checks as that of a job.
+/// Answers `godwit service`.
+///
+/// A service file passes the same admission checks as a job file.
 struct ServiceHandler: Sendable {
     let jobs: SubmitHandler
     let sources: ServiceSources
@@ -63,7 +65,7 @@ struct ServiceHandler: Sendable {
             )
         }
         let existing = state.holder(ofName: written.name, for: call.user).flatMap { state.service($0.id) }
-        // The instances use the secrets and uploads of the owner, so not even an administrator can stand in.
+        // Instances use the owner's secrets and uploads, so not even an administrator may apply in the owner's place.
         let owner = existing?.record.submitter ?? call.user
         guard owner == call.user else {
             throw RPCFailure(
@@ -96,11 +98,11 @@ struct ServiceHandler: Sendable {
         } catch let refusal as Refusal
             where isPlan && refusal.code == .notFound
         {
-            // An earlier part of the same file may create it.
+            // The missing dependency may be created by an earlier part of the same file.
             reply.warnings.append(refusal.message)
             submission.specification.after = nil
         }
-        // The network is on, but a node gets its addresses a moment after that.
+        // Check feasibility without the network: if it was just enabled, nodes may not have addresses yet.
         var trial = submission
         trial.specification.network = nil
         if !allowsInfeasible, let (cause, message) = await jobs.obstacle(to: [trial], searches: true) {
@@ -150,7 +152,7 @@ struct ServiceHandler: Sendable {
         throw RPCFailure(.forbidden, refusal)
     }
 
-    /// Refuses a route that no proxy could serve.
+    /// Refuses an HTTPS route whose certificate is invalid or cannot be issued.
     private func requireCertificates(of specification: JobSpecification, owner: UserID) async throws {
         for case .http(let host, _, let source?) in specification.service?.routes ?? [] {
             switch source {
@@ -193,19 +195,19 @@ struct ServiceHandler: Sendable {
         return (size.isEmpty ? [] : [size]) + (ingress.map { [$0] } ?? [])
     }
 
-    /// The top-level keys in which a file differs from a version; none when it would make the same version again.
+    /// The top-level keys in which a file differs from a service version; empty if applying it would change nothing.
     private func changedKeys(
         from template: JobRecord,
         to new: JobSpecification,
         account: UnixUser?
     ) async throws -> [String] {
         var old = try await jobs.secrets.unsealed(template)
-        // A version has no dependencies: those count only when the service is created.
+        // Ignore dependencies, which apply only when the service is created and are not part of a version.
         old.name = new.name
         old.after = new.after
         old.ifNever = new.ifNever
         old.allowedSites = new.allowedSites
-        // An unchanged file must not restart a service that an earlier release has admitted.
+        // Ignore `isExclusive`, or an unchanged file would restart a service admitted by an earlier release.
         for (index, mount) in zip(old.volumes.indices, new.volumes) {
             old.volumes[index].isExclusive = mount.isExclusive
         }

@@ -2,7 +2,7 @@ import ClusterState
 import JobModel
 import Replication
 
-// What a service lacks although its instances may be ready.
+// Warnings about a missing ingress node or secret, which can affect a service even if its instances are ready.
 extension ClusterState {
     /// Says that no ingress node serves these routes; nil if one does.
     func missingIngressMessage(for routes: [ServiceRoute], within sites: [SiteID]?) -> String? {

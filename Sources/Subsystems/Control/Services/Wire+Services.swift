@@ -94,7 +94,7 @@ extension ServiceView {
         }
     }
 
-    /// Whether nothing is under way that would go on without a user.
+    /// Whether the service is in a steady state, or is only waiting for a user to promote its canaries.
     private var isSettled: Bool {
         guard !isRemoving, status.stable != nil else { return false }
         if let update = status.update {
@@ -108,7 +108,7 @@ extension ServiceView {
         return readyCount == desired && instances.allSatisfy { $0.isServing || $0.isAsleep }
     }
 
-    /// The most useful thing to know now; empty when all is well.
+    /// The most relevant status message; empty if the service is healthy.
     private var shownMessage: String {
         if let sentence = record.lockMessage, !isRemoving { return sentence }
         if shownState == "waiting" { return record.message }

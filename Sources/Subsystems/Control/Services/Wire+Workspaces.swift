@@ -4,7 +4,7 @@ import JobModel
 import SwiftProtobuf
 
 extension ServiceView {
-    /// What a work space does, as its owner sees it.
+    /// The state of a work space, as shown to its owner.
     enum WorkspaceState: String {
         case starting, restoring, running, stopping, asleep, removing
     }

@@ -10,10 +10,13 @@ import TLS
 import Transport
 import YAML
 
-/// Answers `godwit workspace`; a template passes the same checks as a service of the user who opens it.
+/// Answers `godwit workspace`.
+///
+/// A work space is a personal service, made from a template, that is checkpointed while idle. It passes the same
+/// admission checks as any service of the user who opens it.
 struct WorkspaceHandler: Sendable {
     private static let waitLimitSeconds: UInt32 = 20
-    /// Work spaces of one user; each keeps a checkpoint and an address while it sleeps.
+    /// The most work spaces per user, since each keeps a checkpoint and an address while it sleeps.
     private static let countLimit = 16
 
     let services: ServiceHandler
@@ -68,10 +71,10 @@ struct WorkspaceHandler: Sendable {
                 now: now
             )
         } catch {
-            // The template was checked when it was stored, so no line of it is at fault.
+            // Omit line numbers: the template was validated when it was stored, so the error is in the request.
             throw RPCFailure(.invalid, error.problems.map { "\($0.path): \($0.message)" }.joined(separator: "; "))
         }
-        // Without privacy, all users share the names of jobs.
+        // Add a suffix if the name is taken. Unless privacy is enforced, job names are unique across all users.
         if state.holder(ofName: name, for: call.user) != nil {
             job.name = "\(name.prefix(54))-\(hexDigits(stableHash("\(call.user)/\(name)"), count: 8))"
         }
@@ -88,7 +91,9 @@ struct WorkspaceHandler: Sendable {
         throw RPCFailure(.notFound, "there is no work space or template \(quoted(name)); \(remedy)")
     }
 
-    /// A restore needs the mounts that the checkpoint was taken with, so a work space cannot change.
+    /// Refuses a request whose template, data sets or account differ from those of the existing work space.
+    ///
+    /// A work space cannot change, because a restore needs the mounts that its checkpoint was taken with.
     private static func requireMatch(_ workspace: ServiceView, _ request: WireWorkspaceOpenRequest) throws {
         let wire = workspace.wireWorkspace
         guard ["", wire.template].contains(request.template), request.datasets.allSatisfy(wire.datasets.contains),
@@ -139,7 +144,7 @@ struct WorkspaceHandler: Sendable {
         throw RPCFailure(.notFound, "you have no work space \(quoted(reference)); `godwit workspace list` shows yours")
     }
 
-    /// The work space once it runs, sleeps or is gone, or else as it is when the time is over.
+    /// Waits until the work space is running, asleep or removed, or until the timeout, and then describes it.
     private func settled(_ workspace: ServiceView, withinSeconds seconds: UInt32) async throws -> WireWorkspace {
         let began = ContinuousClock.now
         while let current = await replica.state.service(workspace.record.id) {

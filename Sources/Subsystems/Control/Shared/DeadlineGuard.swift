@@ -13,7 +13,7 @@ struct DeadlineGuard: Sendable {
     let controller: NodeController
     let now: @Sendable () -> Timestamp
 
-    /// Proposes commands unless they would make the admitted deadline of another job late.
+    /// Proposes commands unless they would make another job miss its admitted deadline.
     func propose(
         keepingGuarantees commands: [Command],
         else outcome: String,

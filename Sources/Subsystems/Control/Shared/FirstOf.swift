@@ -1,9 +1,9 @@
-/// Keeps the first `limit` of many elements that arrive in any order.
+/// Keeps the first `limit` elements in sort order (the top k) of an unsorted stream.
 struct FirstOf<Element> {
     let limit: Int
     let precedes: (Element, Element) -> Bool
     private var kept: [Element] = []
-    /// No element after this one can be among the first.
+    /// Elements that sort after this one cannot be in the result.
     private var bound: Element?
 
     init(_ limit: Int, by precedes: @escaping (Element, Element) -> Bool) {

@@ -42,13 +42,13 @@ package struct JobLookup: Sendable {
         let indices: TaskIndices
     }
 
-    /// Nil when the reference is not a range.
+    /// Resolves a range of tasks or runs that the caller may act on; nil if the reference is not a range.
     func ownRange(_ reference: String, _ call: RPCCall) async throws -> JobRange? {
         let split: (parent: String, indices: TaskIndices)?
         do { split = try splitRange(reference) } catch { throw RPCFailure(.invalid, error.description) }
         guard let split else { return nil }
         let parent = try await ownJob(.with { $0.nameOrID = split.parent }, call)
-        // Refuses what is neither an array nor a schedule.
+        // Throws if the job is neither an array nor a schedule.
         if parent.flow?.schedule == nil { _ = try parent.positions(ofTasks: split.indices) }
         return JobRange(parent: parent, indices: split.indices)
     }
@@ -72,7 +72,9 @@ package struct JobLookup: Sendable {
         state.jobs(in: .children(of: range.parent.id)).filter { $0.index.flatMap(range.indices.position(of:)) != nil }
     }
 
-    /// For a task, its index and its current array, which a restart may have replaced; otherwise the job itself.
+    /// Returns a task's array and index, or the job itself if it is not a task.
+    ///
+    /// If a restart has replaced the array, the new array is returned.
     func arrayOrItself(_ record: JobRecord) async throws -> (record: JobRecord, index: Int?) {
         guard record.role.isTask, let (name, index) = splitIndex(record.specification.name) else {
             return (record, nil)

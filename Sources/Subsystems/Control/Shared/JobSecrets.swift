@@ -34,7 +34,7 @@ package struct JobSecrets: Sendable {
         try await keeper?.specification(of: record, within: .seconds(2)) ?? record.specification
     }
 
-    /// A user's secret, on the leader; nil where nothing is encrypted.
+    /// Decrypts a user's secret on the leader; nil if this agent has no `SecretKeeper`.
     func secret(_ name: String, of owner: UserID) async throws -> [UInt8]? { try await keeper?.secret(name, of: owner) }
 
     /// A job's specification as a caller may see it.
@@ -46,7 +46,9 @@ package struct JobSecrets: Sendable {
             ?? record.specification.withoutValues(Self.sealedValue, andParts: record.hasSealedParts)
     }
 
-    /// Refuses a repeated submission with other values, which the state cannot compare once they are encrypted.
+    /// Refuses a repeated submission whose private values differ.
+    ///
+    /// The state machine cannot check this, because it sees them only encrypted.
     func requireSameValues(_ specification: JobSpecification, as job: JobID) async throws {
         guard let record = await replica.state.job(job) else { return }
         let known = try await unsealed(record)

@@ -34,9 +34,11 @@ package struct JobSummaries: Sendable {
         self.now = now
     }
 
-    /// The most waiting jobs in a reply without paging; releases without paging allowed no more jobs than this.
+    /// The most waiting jobs in an unpaged reply.
+    ///
+    /// It equals the job limit of the releases that had no paging.
     static let unpagedLimit = 1000
-    /// Arrays in one answer that get a wait reason; each costs a look at every node.
+    /// The most arrays in one reply that get a wait reason, since each reason requires checking every node.
     private static let explainedArrayLimit = 64
 
     func summary(_ record: JobRecord) async -> WireJobSummary {
@@ -63,7 +65,7 @@ package struct JobSummaries: Sendable {
         return report?.jobs.first { $0.id == record.id.rawValue }.map(JobRuntimeStatus.init)
     }
 
-    /// What lists and watches show of jobs, in their order.
+    /// The summaries of the jobs, in the order of `records`.
     func summaries(_ records: [JobRecord], _ statuses: [JobID: JobRuntimeStatus]) async -> [WireJobSummary] {
         let moment = now()
         var placed = records.withContainers
@@ -122,7 +124,7 @@ package struct JobSummaries: Sendable {
         return elsewhere.reduce(into: own) { $0[$1.id] = reported[$1.id.rawValue].map(JobRuntimeStatus.init) }
     }
 
-    /// Adds the estimates of queued jobs, and the wait reasons of the first arrays of which no task runs.
+    /// Adds start estimates to queued jobs, and wait reasons to the first arrays that have no running task.
     func addEstimates(to rows: inout [JobRow]) async {
         let waiting = rows.indices.filter { rows[$0].isInQueue }
         guard !waiting.isEmpty else { return }

@@ -67,7 +67,9 @@ package struct Liveness: Sendable {
         return reasons
     }
 
-    /// The other nodes of these jobs that are suspect: by the leader's own contact with them, or else by gossip.
+    /// The suspect nodes, other than this one, that run these jobs.
+    ///
+    /// The leader judges by its own contacts, and other agents by gossip.
     func suspects(holding records: [JobRecord]) async -> Set<NodeID> {
         var suspects: Set<NodeID> = []
         let holders = Set(records.compactMap(\.node)).subtracting([node.node])
@@ -95,12 +97,12 @@ package struct Liveness: Sendable {
         return holders.filter { holder in contacts[holder].map { isSilent(since: $0, at: moment) } ?? false }
     }
 
-    /// Whether a node has not been heard for half of the time after which it freezes its jobs.
+    /// Whether the last contact is older than half the partition timeout, after which a node freezes its jobs.
     private func isSilent(since contact: ContinuousClock.Instant, at moment: ContinuousClock.Instant) -> Bool {
         contact.duration(to: moment) > fencing.partitionTimeout / 2
     }
 
-    /// Whether this agent leads and has not heard from a node for so long that nothing can be asked of it now.
+    /// Whether the leader considers the node unreachable; always false on other agents.
     func isSilent(_ holder: NodeID) async -> Bool {
         guard holder != node.node, let contact = await leader?.lastContact(with: holder) else { return false }
         return isSilent(since: contact, at: replica.clock())
@@ -108,8 +110,7 @@ package struct Liveness: Sendable {
 
     /// A message for each job whose state is unknown because of a partition.
     ///
-    /// A node that hears no leader for the partition timeout freezes its jobs, and so does one that the leader does not
-    /// hear.
+    /// A node freezes its jobs when contact with the leader fails, in either direction, for the partition timeout.
     func unknownStateMessages(of records: [JobRecord]) async -> [JobID: String] {
         let state = await replica.state
         let status = await replica.status

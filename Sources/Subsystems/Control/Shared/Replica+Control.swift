@@ -40,7 +40,7 @@ extension Replica {
 
 /// Runs `change` again, up to four times, if the state that it had read was out of date when it committed.
 ///
-/// After a change of leader, the old and the new one may both carry out a repeatable request.
+/// That can happen after a failover, when both the old and the new leader execute a retried request.
 func retryingIfStale<Reply>(_ change: () async throws -> Reply) async throws -> Reply {
     for _ in 0..<4 {
         do { return try await change() } catch let refusal as Refusal where refusal.code == .stale { continue }
@@ -54,6 +54,6 @@ extension RPCCall {
 }
 
 extension OtherNodes {
-    /// Nil when the caller is an agent, which is answered for this node alone.
+    /// The other nodes to query for a request; nil if the caller is an agent, which gets only this node's data.
     func asked(by call: RPCCall) -> OtherNodes? { call.peer.node == nil ? self : nil }
 }

@@ -68,7 +68,7 @@ struct ShareHandler: Sendable {
         return reply
     }
 
-    /// Names the work of removed members, and a member whom the request did not name.
+    /// Warns about the jobs of removed members, and about a user who became a member implicitly.
     private static func warnings(
         after request: WireAccountSetRequest,
         was old: ShareAccount?,
@@ -179,7 +179,7 @@ struct ShareHandler: Sendable {
         return reply
     }
 
-    /// Names work that was admitted to a reservation which no longer lists its account.
+    /// Warns about admitted jobs whose account may no longer use their reservation.
     private static func foreignWorkWarnings(in reservation: Reservation, _ state: ClusterState) -> [String] {
         let foreign = state.work {
             $0.specification.scheduling.reservation == reservation.name

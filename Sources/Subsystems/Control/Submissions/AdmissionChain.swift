@@ -8,27 +8,27 @@ import Transport
 
 /// The checks that a job passes before it enters the cluster.
 package struct AdmissionChain: Sendable {
-    /// One check; `admit` has its rule.
+    /// An admission check, implemented in `admit`.
     enum Check: CaseIterable {
-        /// The account, queue, priority, time limit, reservation and resources; fills in their defaults.
+        /// Checks the account, queue, priority, time limit, reservation and resources, and fills in their defaults.
         case shares
         case attachments, secrets, capabilities, notifications, image
-        /// The node's paths that the job uses; chooses its Unix user.
+        /// Checks the host paths that the job uses, and chooses its Unix user.
         case access
-        /// Whether it is kept apart from its node and from other accounts; gives it an address.
+        /// Decides whether the job is isolated from its node and other accounts, and whether it gets an address.
         case isolation
-        /// Whether any node offers the network and the devices that it needs.
+        /// Checks that some node offers the network and the devices that the job needs.
         case network
-        /// Whether its owner may use its data sets; fills in their sites, for the forecast.
+        /// Checks that the owner may use the job's data sets, and fills in their sites for the start forecast.
         case datasets
-        /// Whether its owner has its volumes; binds it to their nodes.
+        /// Checks that the owner has the job's volumes, and binds the job to their nodes.
         case volumes
     }
 
-    /// How a job enters, which decides the checks and their order.
+    /// A way for a job to enter the cluster, with the checks that apply to it, in order.
     struct Entry {
         let checks: [Check]
-        /// Nil when the caller is the owner.
+        /// The job's owner; nil if that is the caller.
         var owner: UserID?
 
         /// `job submit`, `plan` and `edit`, also for each job of a workflow.
@@ -40,7 +40,9 @@ package struct AdmissionChain: Sendable {
         /// An imported checkpoint, which brings no attachments or `notify`.
         static let checkpoint = Entry(checks: [.shares, .secrets, .capabilities, .image, .access, .datasets, .volumes])
 
-        /// A restart; the scheduling options are checked again only where the owner makes a new job.
+        /// A restart.
+        ///
+        /// The scheduling options are rechecked only if the owner's restart creates a new job.
         static func restart(of owner: UserID, checksShares: Bool) -> Entry {
             Entry(checks: Check.allCases.filter { $0 != .shares } + (checksShares ? [.shares] : []), owner: owner)
         }
@@ -50,7 +52,7 @@ package struct AdmissionChain: Sendable {
     let secrets: JobSecrets
     let notifyRules: NotifyRules
     let resourceRules: ResourceRules
-    /// Nil where requests have no signatures; jobs get no tokens then.
+    /// Issues job tokens; nil if requests are unsigned, in which case jobs get no tokens.
     let callers: CallerCredentials?
     let now: @Sendable () -> Timestamp
 
@@ -81,7 +83,8 @@ package struct AdmissionChain: Sendable {
         let owner = entry.owner ?? call.user
         var job = specification
         var account = UnixUser?.none
-        // A new cluster holds its version back for agents of 0.4.0, which must not join once it has private work.
+        // A new cluster keeps an old state format so that 0.4.0 agents can join. Raise it now, because they must not
+        // join a cluster that has private jobs.
         if await replica.visibility.isRestricted, let raise = await replica.state.versionRaise(for: .privacy) {
             _ = try await replica.commit(raise)
         }
@@ -121,7 +124,8 @@ package struct AdmissionChain: Sendable {
                     throw RPCFailure(.forbidden, "\(error)", reason: Reason(.imageNotTrusted))
                 }
             case .access:
-                // Root among the node's own files could read the agent's keys.
+                // Administrators are exempt, unless the job runs on the host's files, where root can read the agent's
+                // keys.
                 if call.peer.right == .admin, !job.runsOnNodeFiles { continue }
                 do { account = try await replica.state.access.admit(job, of: owner) } catch {
                     throw RPCFailure(.forbidden, "\(error)")
@@ -129,7 +133,7 @@ package struct AdmissionChain: Sendable {
             case .isolation:
                 let state = await replica.state
                 if job.execution.needsLoginNode {
-                    // In a cluster it runs only on a node of its owner.
+                    // Only a standalone agent needs this check. In a cluster, such a job runs only on its owner's node.
                     guard call.peer.right != .admin, state.isStandalone,
                         state.nodes.contains(where: \.takesMirroredJobs)
                     else { continue }
@@ -138,7 +142,7 @@ package struct AdmissionChain: Sendable {
                         "a mirrored job would run as this agent's Unix user, which needs the admin role"
                     )
                 }
-                // An administrator's restart of a user's job keeps what that had.
+                // When an administrator restarts a user's job, it keeps its isolation setting.
                 if call.peer.right != .admin {
                     job.container.isIsolated = state.access.isEnforced(.privacy) ? true : nil
                 }
@@ -148,7 +152,7 @@ package struct AdmissionChain: Sendable {
             case .datasets:
                 guard job.usesDatasets else { continue }
                 job.allowedSites = nil
-                // The state checks a job that starts later together with those that write its data.
+                // The state machine checks a deferred job, together with the jobs that write its data.
                 guard !job.startsOnEvent else { continue }
                 let state = await replica.state
                 _ = try state.admitDatasets(of: [job], for: owner, at: now())
@@ -164,12 +168,12 @@ package struct AdmissionChain: Sendable {
         return (job, account)
     }
 
-    /// The token with which a job of the caller acts as the caller; nil for an empty hash.
+    /// The token that lets the caller's job make requests as the caller; nil for an empty hash.
     func token(hash: String, _ call: RPCCall) async throws -> UserKey? {
         hash.isEmpty ? nil : try await callers?.jobToken(hash: hash, for: call, at: now())
     }
 
-    /// Refuses the import of a checkpoint to a caller who may not run whatever it holds.
+    /// Refuses a checkpoint import unless the caller is trusted to run anything that a checkpoint may contain.
     func admitImport(_ call: RPCCall) async throws {
         if call.peer.right == .admin { return }
         do { try await replica.state.access.admitImport(by: call.user) } catch {
@@ -199,8 +203,8 @@ package struct AdmissionChain: Sendable {
 
     /// Applies submissions to a copy of the state, and throws what `submit` would.
     ///
-    /// A name that is in use is no error, and only yields the returned remark: `job edit` plans a job beside the one
-    /// that it replaces, and other systems' files get a free name when they are submitted.
+    /// A name that is already in use is not an error, and is only mentioned in the returned remark. `job edit` plans a
+    /// job while the old one still exists, and job files of other systems get an unused name at submission.
     func dryRun(_ submissions: [Submission], mayBeSubmitted: Bool) async throws -> String {
         var all: [Submission] = []
         for submission in submissions {

@@ -6,7 +6,7 @@ import LinuxSystem
 import Transport
 import YAML
 
-/// What a document asks for: one job, or those of a workflow.
+/// The contents of a job file: one job, or the jobs of a workflow.
 struct Work {
     var workflow: String?
     var jobs: [JobSpecification]
@@ -27,7 +27,7 @@ struct DocumentReader: Sendable {
         return try JobSpecificationParser.parse(YAMLDocument.read(bytes), folder: folder, now: WallClock.now())
     }
 
-    /// The same for a document that may be a workflow.
+    /// Reads a document that describes a job or a workflow.
     func work(_ bytes: [UInt8], baseFolder: String) throws -> Work {
         let document = try YAMLDocument.read(bytes)
         let folder = baseFolder.hasPrefix("/") ? baseFolder : "/"
@@ -38,7 +38,7 @@ struct DocumentReader: Sendable {
         return Work(jobs: [try JobSpecificationParser.parse(document, folder: folder, now: now)])
     }
 
-    /// Reads a job or a workflow, with what is attached to the document.
+    /// Reads a job or a workflow, with the document's attachments.
     func work(_ document: WireDocument) throws -> Work {
         let work = try read(document)
         if let service = work.jobs.first(where: { $0.service != nil }) {
@@ -50,7 +50,7 @@ struct DocumentReader: Sendable {
         return work
     }
 
-    /// Reads a service, with what is attached to the document.
+    /// Reads a service, with the document's attachments.
     func service(_ document: WireDocument) throws -> JobSpecification {
         let work = try read(document)
         guard let service = work.jobs.first, service.service != nil else {
@@ -65,7 +65,7 @@ struct DocumentReader: Sendable {
         return service
     }
 
-    /// Reads a function, with what is attached to the document.
+    /// Reads a function, with the document's attachments.
     func function(_ document: WireDocument) throws -> JobSpecification {
         let job = try read(document).jobs.first
         if let job, job.function != nil { return job }
@@ -96,10 +96,10 @@ struct DocumentReader: Sendable {
         }
     }
 
-    /// Linux passes no longer argument or `NAME=value` to a program (`MAX_ARG_STRLEN`, less the zero byte).
+    /// The longest argument or `NAME=value` that Linux passes to a program (`MAX_ARG_STRLEN` minus the zero byte).
     private static let wordByteLimit = (128 << 10) - 1
 
-    /// Refuses a job whose program could not be started.
+    /// Refuses a job with an argument or environment variable that is too long for `execve`.
     static func requireStartable(_ job: JobSpecification) throws {
         let words = [("command", job.command), ("arguments", job.arguments)].flatMap { key, words in
             words.enumerated().map { (path: "\(key)[\($0)]", count: $1.utf8.count) }
