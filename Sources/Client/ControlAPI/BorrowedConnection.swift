@@ -3,7 +3,7 @@ package import Methods
 import SwiftProtobuf
 package import Transport
 
-/// A connection whose client belongs to somebody else, who keeps it open.
+/// A connection that uses an existing client and never closes it.
 package protocol BorrowedConnection: AgentConnection {
     /// Carries the calls.
     var client: ControlClient { get }

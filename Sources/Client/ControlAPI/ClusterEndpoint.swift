@@ -6,14 +6,16 @@ import SwiftProtobuf
 package import TLS
 import Transport
 
-/// Where a cluster is and how to recognize it: all that a client needs beside a token.
+/// The agents' addresses and the CA certificates of a cluster, which a client needs in addition to a token.
 package struct ClusterEndpoint: Sendable {
     package let cluster: ClusterID
-    /// Empty only while a first login asks for them; no agent is checked then.
+    /// The CA certificates.
+    ///
+    /// The list is empty only while a first login fetches them, and agents are not verified then.
     package let authorities: [Certificate]
     /// Tried in this order.
     package var agents: [AgentAddress]
-    /// Which agents are known to be revoked; nil remembers none.
+    /// The local cache of revoked agent certificates, or nil to keep none.
     package var revocations: RevocationFile?
 
     package init(cluster: ClusterID, authorities: [Certificate], agents: [AgentAddress]) {
@@ -32,7 +34,7 @@ package struct ClusterEndpoint: Sendable {
 
     /// The credentials of a token's holder.
     ///
-    /// Their certificate says `read`; the agent goes by the role that the cluster has registered.
+    /// The certificate always has the role `read`. The agent ignores that and uses the role registered in the cluster.
     package func credentials(for token: AccessToken) throws -> Credentials {
         let identity: PeerIdentity =
             token.user.map { .user(cluster: cluster, user: $0, right: .read) }
@@ -44,7 +46,7 @@ package struct ClusterEndpoint: Sendable {
         )
     }
 
-    /// Uses a link up, and returns the session with the text of its token.
+    /// Exchanges a single-use login link for a session and its token.
     package func openSession(link: AccessToken, software: String) async throws -> WireTokenReply {
         let key = try TokenKey.random()
         let request = WireSessionOpenRequest.with { $0.keyHash = key.hash }

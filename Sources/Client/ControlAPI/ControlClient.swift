@@ -15,7 +15,7 @@ package final class ControlClient: Sendable {
     package let rpc: RPCClient
     private let signer: any Signer
 
-    /// The event loop of all clients that were given no other.
+    /// The default event loop, shared by all clients of the process.
     ///
     /// It is never shut down, because a closed connection may still free resources on it.
     private static let sharedLoop: any EventLoopGroup = MultiThreadedEventLoopGroup(numberOfThreads: 1)
@@ -33,10 +33,11 @@ package final class ControlClient: Sendable {
 
     /// Connects to the first agent that answers, in the order given.
     ///
-    /// Without a `group` one event loop serves all clients of the process, and never ends. Throws the only agent's
-    /// failure, or one that names each agent's; a refusal (`forbidden`, `unimplemented`) ends the search, since the
-    /// next agent of the cluster would say the same. An agent that is known to be revoked is passed over. One that is
-    /// starting is taken only if no other answers; its refusals then say what it waits for.
+    /// Revoked agents are skipped. An agent that is still starting is used only if no other answers, and its errors
+    /// then explain the delay. A refusal (`forbidden`, `unimplemented`) ends the search, because every agent would
+    /// refuse alike. If all agents fail, the error lists each failure.
+    ///
+    /// Without `group`, the client uses a shared event loop that is never shut down.
     package static func connect(
         _ credentials: Credentials,
         software: String,
@@ -74,7 +75,7 @@ package final class ControlClient: Sendable {
         _ group: any EventLoopGroup
     ) async throws -> RPCClient {
         var failures: [RPCFailure] = []
-        // Closes when it is dropped.
+        // If this fallback is not used, its connection closes when it is released.
         var starting: RPCClient?
         for agent in credentials.agents {
             do {

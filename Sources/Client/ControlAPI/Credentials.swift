@@ -9,7 +9,7 @@ package struct Credentials: Sendable {
     package let identity: IdentityBundle
     /// Tried in this order.
     package let agents: [AgentAddress]
-    /// Which agents are known to be revoked; nil remembers none.
+    /// The local cache of revoked agent certificates, or nil to keep none.
     package var revocations: RevocationFile?
     /// The identity's TLS context, if it was prepared in advance.
     private(set) var tls: TLSContext?
@@ -20,7 +20,7 @@ package struct Credentials: Sendable {
         self.revocations = revocations
     }
 
-    /// Loads what the caller names, and what it does not name from the usual places.
+    /// Loads the identity and the agents' addresses from the arguments, the environment or the current context.
     ///
     /// Identity: `identityPath`, else `$GODWIT_IDENTITY`, else that of the current context. Agents: `agents`, else
     /// `$GODWIT_AGENT` (separated by commas), else those of the current context, else `127.0.0.1:7420`.

@@ -2,7 +2,7 @@ import Glibc
 import Synchronization
 import TLS
 
-/// An identity file that a spare thread reads before the program knows whether it is the one that it needs.
+/// Preloads the most likely identity file on another thread, to shorten a command's start.
 package final class EarlyIdentity: Sendable {
     private enum State {
         case unread
@@ -13,7 +13,7 @@ package final class EarlyIdentity: Sendable {
     private let path: String?
     private let state = Mutex(State.unread)
 
-    /// Without a path it is the usual file, as for ``Credentials``.
+    /// If `likelyPath` is nil, the default identity file of ``Credentials`` is used.
     package init(likelyPath: String?, environment: (String) -> String? = environmentVariable) {
         path = likelyPath ?? Credentials.usualIdentityPath(environment)
     }

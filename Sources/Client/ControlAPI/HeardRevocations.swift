@@ -74,7 +74,7 @@ struct HeardRevocations {
         return (lines + ["\(node) digest \(digest)"]).suffix(max(0, Self.lineLimit - own.lineCount))
     }
 
-    /// The same content in the fewest lines; nil unless that saves many.
+    /// The file's lines without redundant ones, or nil if that would save too few lines.
     ///
     /// Autoscaled machines are revoked under the same names repeatedly, and the newest revocation covers the others.
     var shortened: [String]? {

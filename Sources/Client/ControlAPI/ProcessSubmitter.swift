@@ -24,7 +24,7 @@ extension SubmitterContext {
         return submitter
     }
 
-    /// Reentrant, because a program may submit from several tasks.
+    /// Looks up the login name with `getpwuid_r`, because several tasks may submit concurrently.
     private static func loginName() -> String? {
         unsafe withUnsafeTemporaryAllocation(of: CChar.self, capacity: 16 << 10) { buffer in
             var entry = unsafe passwd()

@@ -5,7 +5,7 @@ import Joining
 import TLS
 package import Transport
 
-/// Where a client remembers which agents were revoked.
+/// The file in which a client caches the revocations of agent certificates.
 ///
 /// Each connection reads the file once, and fetches the list only when the agent's hello says that it has changed.
 /// Lines are appended in one write, so concurrent commands lose nothing.
@@ -14,10 +14,12 @@ package struct RevocationFile: Sendable {
 
     /// The size limit of the file, several times what one agent may add.
     private static let limitBytes = 32 << 20
-    /// How long a command is held up for the list; the next one asks again.
+    /// How long a command waits for the revocation list.
+    ///
+    /// After a timeout, the next command tries again.
     package var fetchTimeout = Duration.seconds(2)
 
-    /// Beside the identity file when its folder is the user's own, else in `folder`; nil without either.
+    /// Places the file beside the identity file if the user owns that folder, and otherwise in `folder`, if given.
     static func of(identity path: String, cluster: ClusterID, else folder: String?) -> RevocationFile? {
         let beside = Self.folder(of: path)
         var status = stat()
@@ -84,7 +86,7 @@ package struct RevocationFile: Sendable {
         compact()
     }
 
-    /// Replaces the file by a shorter one that says the same, unless somebody is adding to it.
+    /// Removes redundant lines from the file, unless another process is appending to it.
     private func compact() {
         let folder = unsafe open(Self.folder(of: path), O_RDONLY | O_CLOEXEC)
         defer { if folder >= 0 { close(folder) } }

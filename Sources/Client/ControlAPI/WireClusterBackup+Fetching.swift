@@ -7,7 +7,7 @@ import TLS
 import Transport
 
 extension WireClusterBackup {
-    /// Asks the leader for the state, with its keys encrypted for a key that is drawn here.
+    /// Fetches the cluster state from the leader, which encrypts the state's keys for a key pair generated here.
     package init(fetchingFrom agent: any AgentConnection, withRecords: Bool) async throws {
         let secret = try SecureRandom.bytes(SealingKey.byteCount)
         let publicKey = try SealingKey(secret: secret).publicKey

@@ -1,4 +1,4 @@
-// What a script inherits from its submitter.
+// The environment variables that a script inherits from its submitter.
 extension BatchScript {
     /// Environment variables about the submitter's machine, login or enclosing job; `*` matches any suffix.
     private static let machineVariables = """
@@ -15,7 +15,7 @@ extension BatchScript {
         CONDA_* JAVA_HOME GOROOT CUDA_HOME SSL_CERT_FILE SSL_CERT_DIR
         """.fields
 
-    /// Passes the submitter's environment on; what the job has set already wins.
+    /// Copies the submitter's environment into the job, except for variables that the job already sets.
     func inheritEnvironment() {
         let submitter = draft.submitter
         let excluded = Self.machineVariables + (draft.runsOnNodeFiles ? [] : Self.softwareVariables)

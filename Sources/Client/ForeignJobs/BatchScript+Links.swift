@@ -42,7 +42,7 @@ extension BatchScript {
         }
     }
 
-    /// Returns whether the container has the target afterwards.
+    /// Mounts the target of a link, and returns false if that is not allowed.
     private func mount(_ source: String, at target: String, for link: String, _ line: Int, _ isNamed: Bool) -> Bool {
         let subject = link.lies(in: folder) ? String(link.dropFirst(folder.count + 1)) : link
         let system = Draft.programFolders + ["/dev", "/proc", "/sys"]

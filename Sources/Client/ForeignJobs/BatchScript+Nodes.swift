@@ -5,13 +5,13 @@ struct TaskLayout {
     var nodes: Int
     var tasks: Int
 
-    /// The tasks of the first node.
+    /// The number of tasks on the first node, which has the most.
     var most: Int { perNode(tasks) }
 
     /// A node's share of something that is asked for the whole job, rounded up.
     func perNode(_ total: Int) -> Int { (total + nodes - 1) / nodes }
 
-    /// As Slurm writes the tasks of each node: `3(x2),2`.
+    /// The tasks per node in Slurm's notation, such as `3(x2),2`.
     var text: String {
         [(most, tasks % nodes), (tasks / nodes, nodes - tasks % nodes)].filter { $0.1 > 0 }
             .map { Self.text($0.0, times: $0.1) }.joined(separator: ",")
@@ -34,7 +34,7 @@ extension BatchScript {
         draft.set("nodes.count", .bare("\(layout.nodes)", at: place))
         draft.set("nodes.ranks", .bare("\(layout.most)", at: place))
         draft.set("launch", .bare("mpi"), because: "the script runs on the first node")
-        // A member's own host files give all members the same number.
+        // The default host files give every node the same number of tasks.
         if !layout.tasks.isMultiple(of: layout.nodes) { writeHostFiles(layout, host: Self.hostOfMember) }
     }
 
@@ -53,7 +53,7 @@ extension BatchScript {
         }
     }
 
-    /// Points variables to a new file with what a command prints for each node `$n`.
+    /// Writes a temporary file by running `command` for each node `$n`, and sets `variables` to its path.
     private func write(_ variables: String, _ layout: TaskLayout, _ command: String) {
         preparations += [
             "godwit_hosts=$(mktemp)",

@@ -1,6 +1,6 @@
 import JobModel
 
-/// What scripts of Slurm and PBS have in common: directives in their first lines, and the way they are started.
+/// The parts of conversion that Slurm and PBS scripts share: reading directives and launching the script.
 ///
 /// The script is passed as an argument of the job. A launcher shell writes it to a file, redirects the output as the
 /// other system would, and execs the script, so that signals and the exit code are the script's own.
@@ -12,7 +12,7 @@ final class BatchScript {
     struct StreamFile {
         /// The name, quoted for the shell.
         var word: String
-        /// As an absolute path, with `$GODWIT_TASK_INDEX` for the index and `*` for what else is known only later.
+        /// The absolute path shown to users, with `$GODWIT_TASK_INDEX` for the index and `*` for other run-time values.
         var shown: String
         /// Whether all tasks of an array use the same file.
         var isFixed: Bool
@@ -23,11 +23,11 @@ final class BatchScript {
 
     let draft: Draft
     let lines: [String]
-    /// Where the script starts.
+    /// The script's working directory.
     var folder: String
-    /// Lines of shell that run first.
+    /// Shell commands that the launcher runs before the script.
     var preparations: [String] = []
-    /// Programs that the script finds beside those of the image.
+    /// Helper programs, such as `srun`, that are added to the script's `PATH`.
     var programs: [(name: String, text: String)] = []
     /// Lines of shell that point the standard streams to their files.
     private var redirections: [String] = []
@@ -146,7 +146,7 @@ final class BatchScript {
         }
     }
 
-    /// Sets variables to words of shell as the job starts.
+    /// Makes the launcher set the variables to a shell expression, which is evaluated when the job starts.
     func setLate(_ names: String, to word: String) {
         lateVariables.formUnion(names.fields)
         preparations.append("export " + names.fields.map { "\($0)=\(word)" }.joined(separator: " "))
@@ -200,7 +200,8 @@ final class BatchScript {
     private var content: [UInt8] {
         let newline = UInt8(ascii: "\n")
         var bytes = draft.submitter.bytes
-        // Its own scheduler would refuse a script that Windows saved, so there is no behaviour to keep.
+        // Normalize a script saved on Windows. The original scheduler would refuse it, so there is no behaviour to
+        // preserve.
         if (bytes.first ?? 0xFF) >= 0x80 || bytes.contains(0)
             || bytes.prefix(while: { $0 != newline }).contains(UInt8(ascii: "\r"))
         {
@@ -209,13 +210,14 @@ final class BatchScript {
         if ["sh", "bash"].contains(shell), lines[0].fields.contains(where: { ["-l", "--login"].contains($0) }),
             let end = bytes.firstIndex(of: newline)
         {
-            // The profile of a login shell sets PATH anew. In the same line, so that the lines keep their numbers.
+            // A login shell's profile resets PATH. Restore it without adding a line, so that line numbers stay the
+            // same.
             bytes.insert(contentsOf: "PATH=${0%/*}:$PATH; ".utf8, at: end + 1)
         }
         return (lines[0].hasPrefix("#!") ? [] : Array("#!\(interpreter)\n".utf8)) + bytes
     }
 
-    /// Bytes as a text, and the format of `printf` that gives them back.
+    /// Encodes bytes as a command argument, and returns the `printf` format that decodes it.
     private func argument(of bytes: [UInt8]) -> (text: String, format: String) {
         if let text = String(validating: bytes, as: UTF8.self), text.unicodeScalars.allSatisfy(Self.isPlain) {
             return (text, "%s")

@@ -48,7 +48,7 @@ enum ChronosSchedule {
         }
     }
 
-    /// `+08:00` of `+8`, `+08`, `+0800` and `+8:00`.
+    /// Normalizes a UTC offset such as `+8`, `+08`, `+0800` or `+8:00` to `+08:00`.
     private static func offset(_ text: Substring) -> String? {
         let (digits, rest) = String(text.dropFirst()).cut(at: ":")
         let isJoined = rest == nil && digits.count > 2

@@ -1,11 +1,11 @@
 import JobFile
 package import JobModel
 
-/// Reads a list of Chronos jobs that are tied by `parents` as one workflow with the schedule of the first ones.
+/// Converts Chronos jobs linked by `parents` into one workflow, which has the schedule of the root jobs.
 struct ChronosWorkflow {
     let draft: Draft
 
-    /// The jobs of a list; nil unless all are of Chronos.
+    /// The elements of a list, or nil unless all of them are Chronos jobs.
     static func jobs(in root: DocumentNode) -> [DocumentNode]? {
         guard case .sequence(let jobs) = root.content, !jobs.isEmpty, jobs.allSatisfy(isJob) else { return nil }
         return jobs

@@ -36,7 +36,8 @@ extension ComposeService {
             if path.hasPrefix("~/"), let home = draft.submitter.environment("HOME") { path = home + path.dropFirst() }
             guard !path.isEmpty else { return file.reportInvalid("a path") }
             path = absolute(path, from: draft.submitter.fileFolder)
-            // A file from elsewhere may name the user's keys.
+            // An untrusted compose file could name the user's private keys, so uploads from outside its folder need
+            // consent.
             let isBeside = path.hasPrefix(draft.submitter.fileFolder + "/")
             let seal = isSecret ? ", not encrypted as an external secret is" : ""
             file.remark(isBeside ? nil : .files, "\(path) is sent to the cluster\(seal)")

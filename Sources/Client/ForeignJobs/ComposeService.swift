@@ -154,7 +154,7 @@ struct ComposeService {
             volume["tmpfs"]?.markHandled()
             return draft.placeScratch(at: target, for: volume)
         }
-        // A volume without a name begins as the image's folder, and no later container finds it.
+        // An anonymous volume starts with the image's content and is never reused, so a plain folder can replace it.
         if type == "volume", volume["source"] == nil, let target = volume["target"].flatMap(text) { parts = [target] }
         if parts.count == 1, parts[0].hasPrefix("/") {
             if draft.isService {
@@ -226,7 +226,8 @@ struct ComposeService {
         guard let line = pieces(field),
             let words = splitWords(line.text, isDirective: false) ?? field.reportInvalid("quotes that are closed")
         else { return [] }
-        // Values are filled in before the line is split, so a word that has one is hidden as a whole.
+        // Variables are expanded before the line is split, so any word that contains a variable's value is hidden
+        // entirely.
         let plain = Set(
             splitWords(line.map { $0.variable == nil ? $0.content : "\0" }.joined(), isDirective: false) ?? []
         )
@@ -234,14 +235,14 @@ struct ComposeService {
         return words.map { plain.contains($0) ? $0 : draft.word(of: [.value($0, of: names[$0] ?? "")]) }
     }
 
-    /// The text for a key that other users see.
+    /// Expands a field whose value other users will see, and records which variables it exposes.
     func text(_ field: Field) -> String? {
         let all = pieces(field)
         draft.show(all ?? [], in: field)
         return all?.text
     }
 
-    /// The text with the submitter's variables in it, as compose puts them there.
+    /// Interpolates the submitter's environment variables into a field, following Compose's rules.
     func pieces(_ field: Field) -> [Piece]? {
         guard var rest = field.text?[...] else { return nil }
         var pieces = [Piece]()

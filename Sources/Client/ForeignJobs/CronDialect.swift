@@ -2,8 +2,8 @@ import JobModel
 
 /// How another system reads a cron line, where that differs from crontab(5), which Godwit follows.
 ///
-/// Both take a day or a weekday unless one of the two is `*` itself, whereas crontab(5) asks for both as soon as one
-/// begins with `*`. Their weekdays end at 6, not at 7.
+/// Kubernetes and Nomad run a job when the day of month or the weekday matches, unless one of these fields is exactly
+/// `*`. In crontab(5), both must match if either field begins with `*`. Their weekdays also end at 6, not at 7.
 enum CronDialect {
     /// The library robfig/cron: `*/1` counts as `*`, a step may be of any size, and there are `@every` and `TZ=`.
     case kubernetes
@@ -11,7 +11,7 @@ enum CronDialect {
     /// a range of weekdays up to Sunday ends on Saturday.
     case nomad
 
-    /// How many values each field has in Godwit's lines, which is the largest step.
+    /// The largest step that Godwit accepts in each field, which is the field's number of values.
     private static let stepLimits = [60, 24, 31, 12, 8]
     private static let day = 2
     private static let weekday = 4
@@ -20,7 +20,9 @@ enum CronDialect {
         wednesday thursday friday saturday
         """.fields
 
-    /// Sets `schedule.when` to a line that means the same here; the file's own zone must be set before.
+    /// Sets `schedule.when` to the equivalent Godwit schedule.
+    ///
+    /// Set the file's time zone before calling this.
     func read(_ field: Field, into draft: Draft) {
         guard let written = field.text else { return }
         var fields = written.fields
@@ -68,7 +70,9 @@ enum CronDialect {
         return fields
     }
 
-    /// One of the items between commas; what is wrong stays as it is for Godwit's parser to refuse.
+    /// Translates one comma-separated item.
+    ///
+    /// Invalid items are left for Godwit's parser to reject.
     private func item(_ text: String, at position: Int, of field: Field) -> String {
         let (range, step) = text.cut(at: "/")
         var ends = range.parts(between: "-").map { end in

@@ -2,7 +2,7 @@ import JobModel
 
 /// A file, folder or secret that is to be in the container.
 struct PlacedFile {
-    /// Where it comes from.
+    /// The source of the content.
     enum Source: Equatable {
         /// A URL, or a path of the submitting machine.
         case from(String)
@@ -20,7 +20,7 @@ struct PlacedFile {
     var isExecutable = false
     /// Whether every user in the container can read a secret.
     var isReadableByAll = false
-    /// What asked for it, for a remark when it cannot be placed.
+    /// The line and key that requested the file, for the remark if it cannot be placed.
     var origin = (line: 0, subject: "")
 
     init(_ source: Source, at target: String, for field: Field? = nil) {
@@ -47,7 +47,7 @@ struct PlacedFile {
     }
 }
 
-// Files, secrets, disk and mail, as several systems ask for them.
+// Settings for files, secrets, disk space and mail that several formats share.
 extension Draft {
     /// The file extensions that `unpack` supports.
     static let archiveEndings = "tar tar.gz tgz tar.bz2 tbz2 tar.xz txz tar.zst tzst zip".fields
@@ -65,14 +65,16 @@ extension Draft {
         placedFiles[old] = new
     }
 
-    /// Stands in for a volume that begins empty and ends with the container.
+    /// Replaces an ephemeral volume with a plain folder in the container.
     func placeScratch(at target: String, for field: Field) {
         place(PlacedFile(.folder, at: target, for: field))
         let reason = "it is a plain folder on disk, new for each attempt, and hides nothing that the image has there"
         remark(field.line, field.path, nil, reason)
     }
 
-    /// Mounts the folder that the user has given for a volume, or its `part`; else a remark says how to give it.
+    /// Mounts the folder given with `--volume`, or its subpath `part`.
+    ///
+    /// If none was given, adds a remark on that option.
     func mount(volume name: String, part: String = "", at target: String, isReadOnly: Bool, for field: Field) {
         guard let folder = submitter.volumes[name].map({ absolute($0, from: "/") }) else {
             let remedy = "name the folder to use for it, as in --volume \(name.prefix(253))=/FOLDER"
@@ -127,7 +129,7 @@ extension Draft {
         return name
     }
 
-    /// What follows `start` in the names of the user's stored secrets.
+    /// The names of the user's stored secrets that begin with `start`, with that prefix removed.
     func storedKeys(after start: String) -> [String] {
         needsSecretNames = true
         let names = submitter.secretNames.filter { $0.hasPrefix(start) && $0 != start }

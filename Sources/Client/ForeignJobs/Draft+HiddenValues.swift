@@ -2,7 +2,7 @@ import JobModel
 
 /// A part of a text in which a file uses variables.
 enum Piece {
-    /// What the file itself says, or what is public anyway.
+    /// Literal text from the file, or a value that is public anyway.
     case text(String)
     /// The value of a variable, which other users must not see.
     case value(String, of: String)
@@ -21,35 +21,36 @@ extension [Piece] {
     var text: String { map(\.content).joined() }
 }
 
-// Everybody with the role `read` sees a job's command, image and paths, but not the values of its variables.
+// Keeps the values of environment variables out of a job's visible fields. Every user with the role `read` sees a job's
+// command, image and paths, but not its environment values.
 extension Draft {
-    /// A word for the command or the arguments; the job gets it without the values, which are filled in at its start.
+    /// Joins pieces into a command argument, and records the values that `hideValues` must replace with references.
     func word(of pieces: [Piece]) -> String {
         let text = pieces.text
         if pieces.contains(where: { $0.variable != nil }) { wordsWithValues[text] = pieces }
         return text
     }
 
-    /// Notes that these pieces go into a key that cannot hide them.
+    /// Records that these pieces end up in a field that other users can see.
     func show(_ pieces: some Sequence<Piece>, in field: Field) {
         shownValues += pieces.filter { $0.variable != nil }.map { ($0, field.line, field.path) }
     }
 
-    /// A new variable that holds a text which has no variable of its own.
+    /// Stores a text in a new environment variable, and returns the variable's name.
     func holder(of text: String) -> String {
         repeat { holderCount += 1 } while variable("GODWIT_TEXT_\(holderCount)") != nil
         setVariable("GODWIT_TEXT_\(holderCount)", text)
         return "GODWIT_TEXT_\(holderCount)"
     }
 
-    /// Takes the values out of the command and the arguments, and remarks on those that other keys show.
+    /// Replaces values in the command and arguments with references, and warns of values exposed in other fields.
     func hideValues() {
         let values = Set(variables.map(\.value))
         var listed: Set<[String]> = []
         for (piece, line, path) in shownValues where values.contains(piece.content) {
             guard let name = piece.variable, listed.insert([name, path]).inserted else { continue }
             let reason = "other users would see the value of \(name.prefix(60)) in it; write it out if it is no secret"
-            // Nomad's `meta` is for names and versions.
+            // Nomad's `meta` holds names and versions rather than secrets.
             remark(line, path, name.hasPrefix("NOMAD_META_") ? nil : .secrets, reason)
         }
         guard (command + arguments).contains(where: { wordsWithValues[$0] != nil }) else { return }
@@ -58,7 +59,7 @@ extension Draft {
         set("expandCommand", .bare("true"), because: "other users do not see the values of env")
     }
 
-    /// A word as `expandCommand` reads it.
+    /// Rewrites an argument with the `${NAME}` references that `expandCommand` expands.
     private func template(_ word: String) -> String {
         var result = ""
         var literal = ""

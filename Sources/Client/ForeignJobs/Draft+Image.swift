@@ -1,11 +1,13 @@
 import JobModel
 
-// The image of a job whose file may name none, and the node's own programs in place of one.
+// Chooses the job's image, or the node's installed software in place of an image.
 extension Draft {
-    /// What a job without an image sees of its node, read-only.
+    /// The node folders that are mounted read-only into a job without an image.
     static let programFolders = "/usr /bin /sbin /lib /lib32 /lib64 /libx32 /etc /opt".fields
 
-    /// Whether the job runs among the programs of its node; ask only when the file's image was read.
+    /// Whether the job uses the node's software instead of an image.
+    ///
+    /// Valid only after the file's image key has been read.
     var runsOnNodeFiles: Bool {
         guard case .rootFolder(let path) = submitter.image ?? (has("image") ? nil : submitter.defaultImage) else {
             return false
@@ -13,10 +15,10 @@ extension Draft {
         return absolute(path, from: "/") == "/"
     }
 
-    /// The folders that the node mounts by itself.
+    /// The folders that the node mounts automatically into a job without an image.
     var openFolders: [String] { runsOnNodeFiles ? submitter.openFolders.map { absolute($0, from: "/") } : [] }
 
-    /// Where the job's programs come from, for people.
+    /// The source of the job's programs, for messages.
     var software: String { runsOnNodeFiles ? "the node" : "the image" }
 
     /// Describes the files that the job can see, for messages.
@@ -26,7 +28,7 @@ extension Draft {
         return folders.isEmpty ? base : "\(base)\(runsOnNodeFiles ? "," : "") and \(folders.joined(separator: ", "))"
     }
 
-    /// Whether an absolute path is in an open or mounted folder of the node.
+    /// Whether an absolute path is inside a node folder that is mounted, explicitly or automatically.
     func isMounted(_ path: String) -> Bool { (mounts.map(\.target) + openFolders).contains { path.lies(in: $0) } }
 
     /// Whether a container has an absolute path without a mount, as far as can be told.
@@ -42,7 +44,7 @@ extension Draft {
             return remark(line, subject, .paths, reason)
         }
         remark(line, subject, nil, "it sees only \(visibleFiles)")
-        // The id of an app only looks like a path.
+        // A Marathon app ID looks like a path but is not one.
         var reported: Set<String> = [variable("MARATHON_APP_ID") ?? ""]
         for word in (command + arguments + variables.map(\.value)).flatMap(pathWords)
         where word.hasPrefix("/") && word.dropFirst().first?.isLetter == true && reported.insert(word).inserted {

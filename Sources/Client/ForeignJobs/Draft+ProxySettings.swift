@@ -1,6 +1,6 @@
-// Settings of other systems' proxies and load balancers, none of which a route has.
+// Handles the settings of other systems' proxies and load balancers, which Godwit's routes do not support.
 extension Draft {
-    /// Endings of the names of settings that keep no client out, without `-` and `_`.
+    /// Name suffixes of settings that do not restrict access, written without `-` and `_`.
     private static let harmlessEndings = """
         timeout timeoutserver timeoutclient timeoutconnect timeouttunnel bodysize buffersize buffering rewritetarget \
         pathrewrite useregex approot sslredirect redirecttohttps hsts backendprotocol proxyprotocol httpversion \
@@ -9,7 +9,9 @@ extension Draft {
         passhostheader routers.service
         """.fields
 
-    /// Whether a setting may keep some clients out, as any unknown one may.
+    /// Whether a setting may restrict access.
+    ///
+    /// Unknown settings are assumed to do so.
     private static func mayRestrictAccess(_ name: String, value: String) -> Bool {
         let plain = name.lowercased().filter { !"-_".contains($0) }
         if plain.hasSuffix("entrypoints") {
@@ -34,7 +36,7 @@ extension Draft {
         field.remark(.ports, "this setting of a proxy has no effect")
     }
 
-    /// Takes all routes from a service that the file does not open to everybody.
+    /// Drops all routes of a service whose access is restricted, because a route would open it to everybody.
     func leaveOut(accessRule field: Field, isOwn: Bool = true) {
         if isOwn { hasAccessRule = true }
         field.remark(

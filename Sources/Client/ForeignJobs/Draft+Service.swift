@@ -23,7 +23,9 @@ extension Draft {
         if let field, let count = field.count, count != 1 { set("instances", .bare("\(count)", at: field.place)) }
     }
 
-    /// Makes the first port the service's; false for any other, which no route can reach.
+    /// Sets the service's port if it has none yet, and returns whether `port` is that port.
+    ///
+    /// Routes can reach no other port.
     @discardableResult
     func claimPort(_ port: Int, at place: DocumentPlace = .nowhere) -> Bool {
         if !has("port") { set("port", .bare("\(port)", at: place)) }
@@ -66,7 +68,7 @@ extension Draft {
         routes.append((claim, node))
     }
 
-    /// Remarks on a field that may hold further keys to remark on.
+    /// Adds a remark without marking the field as handled, so that its children can still get remarks.
     private func differ(_ field: Field, _ difference: Difference, _ reason: String) {
         remark(field.line, field.path, difference, reason)
     }
@@ -98,7 +100,7 @@ extension Draft {
             set("\(key).\(name)", .bare(min(max(time, .milliseconds(100)), .seconds(3600)).documentText))
         }
         if let failures { set("\(key).failures", .bare("\(min(max(failures, 1), 100))")) }
-        // A shorter period would only restart slow starters that the default lets live.
+        // Never shorten the default start period: that would only restart instances that start slowly.
         if let startPeriod, startPeriod > HealthCheck(.tcp).startPeriod {
             set("\(key).startPeriod", .bare(min(startPeriod, .seconds(86400)).documentText))
         }
@@ -112,7 +114,7 @@ extension Draft {
     }
 
     func finishService() {
-        // Not even one route stays, since that of `/` would also serve a restricted path below it.
+        // An access rule drops every route, because the route for `/` would also serve a restricted path below it.
         if !routes.isEmpty, !hasAccessRule { set("route", .list(routes.map(\.node))) }
         if let project {
             let others = (remove("labels")?.pairs ?? []).map { ($0.key.text, $0.value) }

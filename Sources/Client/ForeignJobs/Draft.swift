@@ -20,24 +20,24 @@ final class Draft {
     var capabilities: [String: Set<String>] = [:]
     /// Files, folders and secrets, in the order in which they are put into the container.
     var placedFiles: [PlacedFile] = []
-    /// Whether ``Submitter/secretNames`` were looked at.
+    /// Whether the conversion depends on ``Submitter/secretNames``.
     var needsSecretNames = false
-    /// Whether ``Submitter/allowedFolders`` were looked at.
+    /// Whether the conversion depends on ``Submitter/allowedFolders``.
     var needsAllowedFolders = false
-    /// Those of ``Submitter/volumes`` that the file has named.
+    /// The names in ``Submitter/volumes`` that the file uses.
     var usedVolumes: Set<String> = []
     /// The names of secrets by the variables that hold them.
     private(set) var secretVariables: [String: String] = [:]
     /// The words of the command that hold values of variables, with their pieces.
     var wordsWithValues: [String: [Piece]] = [:]
-    /// Values of variables that went into other keys.
+    /// Values of environment variables that were copied into fields that other users can see.
     var shownValues: [(piece: Piece, line: Int, path: String)] = []
     /// Nil unless the file is a script.
     var scriptKeys: ScriptKeys?
     var holderCount = 0
-    /// The whole document, where the file becomes several jobs.
+    /// The workflow document, if the file is converted into several jobs.
     var workflow: DocumentNode?
-    /// Which of the file's services is read; nil reads a job.
+    /// The index of the service being converted, or nil when converting a job.
     var servicePosition: Int?
     var serviceCount = 1
     /// Whether that service becomes a function.
@@ -45,7 +45,7 @@ final class Draft {
     var routes: [(claim: String, node: DocumentNode)] = []
     /// Whether the file restricts who may use the service's routes.
     var hasAccessRule = false
-    /// What sets the file's services apart from those of the same name in other files.
+    /// The project name, which distinguishes this file's services from same-named ones in other files.
     var project: String?
     var awaitedServices: [String] = []
     private var values: [(path: String, node: DocumentNode)] = []
@@ -77,7 +77,7 @@ final class Draft {
 
     func text(of path: String) -> String? { values.first { $0.path == path }?.node.scalar }
 
-    /// Takes a key out again, and returns what it was.
+    /// Removes a key and returns its value.
     func remove(_ path: String) -> DocumentNode? {
         values.firstIndex { $0.path == path }.map { values.remove(at: $0).node }
     }
@@ -96,16 +96,16 @@ final class Draft {
         secretVariables[name] == nil ? variablePositions[name].map { variables[$0].value } : nil
     }
 
-    /// Adds the value of a variable to a text; false when all of them together have grown too long.
+    /// Appends a variable's value to a text, or returns false if the total expansion exceeds its size limit.
     func append(_ value: String, to text: inout String) -> Bool {
         guard count(value) else { return false }
         text += value
         return true
     }
 
-    /// Counts one more use of a value; false when all of them together have grown too long.
+    /// Counts a value towards the expansion size limit, and returns false if the limit is exceeded.
     func count(_ value: String) -> Bool {
-        // Variables that repeat one another double with each line.
+        // Variables that refer to each other can grow exponentially.
         expansionBytes += value.utf8.count
         guard expansionBytes <= 1 << 20 else {
             if problems.isEmpty { refuse(.nowhere, "", "the variables expand to more than 1 MiB; make them shorter") }
@@ -126,7 +126,7 @@ final class Draft {
         problems.append(DocumentProblem(place: place, path: String(subject.prefix(100)), message: message))
     }
 
-    /// Lets a failed command be tried again, as often as a job can be.
+    /// Sets the number of retries, capped at Godwit's maximum.
     func retry(_ count: Int, at line: Int, because reason: String? = nil) {
         if count > 100 { remark(line, "", .retries, "the job is retried at most 100 times") }
         if count > 0 { set("retries.limit", .bare("\(min(count, 100))"), because: reason) }
@@ -186,7 +186,7 @@ final class Draft {
     private func chooseRecovery() {
         let key = "checkpoint.recovery"
         if scriptKeys?.setsRecovery == true {
-            // Also in place of --no-requeue, which workflow engines pass unasked.
+            // The script's own setting also overrides --no-requeue, which workflow engines add automatically.
             _ = remove(key)
             reasons[key] = nil
         } else if !has(key), scriptKeys != nil, submitter.restoresScripts {
@@ -203,7 +203,7 @@ final class Draft {
         return parts.isEmpty ? nil : .mapping(parts.map { (String($0.path.dropFirst(key.count + 1)), $0.node) })
     }
 
-    /// A text that may hold ``index`` as one word of shell.
+    /// Quotes a text as one shell word, replacing ``index`` with `$GODWIT_TASK_INDEX`.
     static func word(_ text: String) -> String {
         let parts = text.parts(between: "\0").map { $0.isEmpty && !text.isEmpty ? "" : shellWord($0) }
         return parts.joined(separator: "\"$GODWIT_TASK_INDEX\"")
@@ -224,13 +224,13 @@ final class Draft {
             arguments = arguments.map { $0.replacing(Self.index, with: "") }
             return
         }
-        // The rest of such a value stays in the environment, where others do not see it.
+        // The text around the index stays in the environment, where other users cannot see it.
         let exports = indexed.map { name, value in
             let parts = value.parts(between: "\0").map { $0.isEmpty ? "" : "\"$\(holder(of: $0))\"" }
             return "export \(name)=\(parts.joined(separator: "\"$GODWIT_TASK_INDEX\""))\n"
         }.joined()
         if has("expandCommand") {
-            // A value that was filled into the script would be read as shell.
+            // Pass the command as arguments, because a value expanded inside the script would run as shell code.
             command = ["/bin/sh", "-c", exports + "exec \"$@\"\n", "sh"] + command + arguments
             arguments = []
         } else {

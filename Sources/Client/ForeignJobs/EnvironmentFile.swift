@@ -2,7 +2,9 @@ package import JobModel
 
 /// A file with a variable on each line, as Docker reads it.
 package enum EnvironmentFile {
-    /// Its lines `NAME=text` and `NAME`, without comments and empty ones; quotes are text.
+    /// Returns the `NAME=text` and `NAME` lines, skipping comments and blank lines.
+    ///
+    /// Quotes have no special meaning.
     ///
     /// - Throws: the place of a line that is neither, without its text, which may be a secret.
     package static func lines(_ bytes: [UInt8]) throws(DocumentProblem) -> [String] {

@@ -1,6 +1,6 @@
 import JobModel
 
-/// A part of a foreign document that knows whether it was read, so that nothing can be dropped without a remark.
+/// A value in another system's document that tracks whether it was read, so that no setting is dropped silently.
 final class Field {
     let key: String
     let path: String
@@ -8,7 +8,7 @@ final class Field {
     /// The line of its key.
     let line: Int
     private let draft: Draft
-    /// Nomad writes `work_dir` in HCL and `WorkDir` in JSON.
+    /// Whether keys match regardless of case and underscores: Nomad writes `work_dir` in HCL and `WorkDir` in JSON.
     private let ignoresSpelling: Bool
     private var isEntered = false
     private var isHandled = false
@@ -60,7 +60,9 @@ final class Field {
         return children
     }
 
-    /// The elements of a list; anything else stands for a list of itself.
+    /// The elements of a list.
+    ///
+    /// Any other value is treated as a list of one element.
     var elements: [Field] {
         guard isList else { return [self] }
         isEntered = true
@@ -88,7 +90,7 @@ final class Field {
         return text.flatMap { words[$0.lowercased()] ?? reportInvalid("true or false") }
     }
 
-    /// A quantity of Kubernetes; nil also for 0.
+    /// The value as a Kubernetes quantity, or nil if it is invalid or zero.
     var quantity: Double? {
         let units: [String: Double] = [
             "": 1, "m": 0.001, "k": 1e3, "M": 1e6, "G": 1e9, "T": 1e12, "Ki": 0x1p10, "Mi": 0x1p20, "Gi": 0x1p30,
@@ -110,12 +112,12 @@ final class Field {
         return nil
     }
 
-    /// Gives the text to a key of the job.
+    /// Copies the text to a key of the converted job.
     func copy(to path: String) {
         if let text, !text.isEmpty { draft.set(path, .text(text, at: place)) }
     }
 
-    /// Takes the entries as labels of the job, as far as they fit.
+    /// Copies the entries to the job's labels, skipping those that are too long.
     func copyAsLabels() {
         var labels: [(String, DocumentNode)] = []
         for entry in isList ? elements : entries {

@@ -7,7 +7,7 @@ extension ForeignJob {
     /// The most services of one file.
     private static let serviceLimit = 64
 
-    /// Translates a file into services, each after those that it waits for; nil when it is of no other system.
+    /// Converts a file into services in dependency order, or returns nil if it is not in another system's format.
     ///
     /// - Throws: as ``init(text:by:reader:)`` does, also for a file that describes a job.
     package static func services(
@@ -58,7 +58,7 @@ extension [ForeignJob] {
         return found.sorted { $0.rank < $1.rank }
     }
 
-    /// What would change the result of any of them and is not among `accepted`, each once.
+    /// The distinct differences in behaviour, across all services, that are not in `accepted`.
     package func differences(beyond accepted: [Difference]) -> [Difference] {
         reduce([]) { $0 + $1.differences(beyond: accepted + $0) }
     }

@@ -5,8 +5,8 @@ import JobModel
 extension ForeignJob {
     /// The job as YAML, with the remarks above it and a reason beside each line that has one.
     ///
-    /// It holds no control characters but tabs and ends of lines. `keys` are the paths of keys to leave out. A text
-    /// that `isSent` has the key names that agents of earlier releases know.
+    /// The text has no control characters except tabs and newlines. `keys` lists the key paths to omit. With `isSent`,
+    /// keys get the names that agents of earlier releases know.
     package func text(named name: String, without keys: Set<String> = [], isSent: Bool = false) -> String {
         var lines = ["# Converted from a \(kind.rawValue)."]
         lines += remarks.map { "# " + ($0.line > 0 ? "line \($0.line): " : "") + Self.escaped($0.text) }
@@ -17,7 +17,9 @@ extension ForeignJob {
         return lines.joined(separator: "\n") + "\n"
     }
 
-    /// The paths begin anew in each job of a workflow.
+    /// Removes the given key paths.
+    ///
+    /// In a workflow, the paths are relative to each job.
     private static func leavingOut(_ keys: Set<String>, of node: DocumentNode, at path: String = "") -> DocumentNode {
         if case .sequence(let elements) = node.content {
             return .list(elements.map { leavingOut(keys, of: $0, at: path == "jobs." ? "" : path) })
@@ -43,7 +45,7 @@ extension ForeignJob {
         }
     }
 
-    /// An element of a list as lines that people can edit; nil when they would not be read back as the same text.
+    /// Formats a list element as a YAML block scalar, or returns nil if that would not parse back to the same text.
     private static func block(_ text: String) -> [String]? {
         guard text.hasSuffix("\n"), text.first?.isWhitespace == false,
             text.unicodeScalars.allSatisfy({ $0 == "\n" || $0 == "\t" || isVisible($0) })

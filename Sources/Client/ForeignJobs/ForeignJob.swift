@@ -14,13 +14,15 @@ package struct ForeignJob: Sendable {
         case oscar = "function definition file of OSCAR"
     }
 
-    /// Reads YAML and JSON, which takes a library that a pure module cannot have.
+    /// A YAML and JSON parser.
+    ///
+    /// The caller supplies it, so that this module does not depend on the parsing library.
     package typealias Reader = (String) throws(DocumentProblems) -> DocumentNode
 
     package let kind: Kind
     /// In the order of the file; those about the whole file come last.
     package let remarks: [Remark]
-    /// The name of the job unless another job has it.
+    /// The job's preferred name, used unless it is taken.
     package let name: String
     /// Whether the file asks for all keys of a secret, which only ``Submitter/secretNames`` can tell.
     package let needsSecretNames: Bool
@@ -34,7 +36,7 @@ package struct ForeignJob: Sendable {
     /// The keys that agents of 0.4.0 do not know; without them a job runs as it did there.
     package static let newerKeys: Set = ["stop.allProcesses", "stop.atTimeLimit", "resources.requireCpus", "logFile"]
 
-    /// The text of a script in which bytes that are not UTF-8 are replaced; nil when the file is no script.
+    /// Decodes a script, replacing invalid UTF-8, or returns nil if the file is not a script.
     package static func text(ofScript bytes: [UInt8], isCertain: Bool = false) -> String? {
         let repaired = { Array(String(decoding: bytes, as: UTF8.self).utf8) }
         guard let text = (try? SavedText.read(bytes)) ?? (try? SavedText.read(repaired())) else { return nil }
@@ -69,7 +71,7 @@ package struct ForeignJob: Sendable {
     /// Whether the job has a schedule, so that submitting it twice would duplicate every run.
     package var isScheduled: Bool { has("schedule") }
 
-    /// What would change the result and is not among `accepted`, each once, in the order of the file.
+    /// The distinct differences in behaviour that are not in `accepted`, in file order.
     package func differences(beyond accepted: [Difference]) -> [Difference] {
         var found: [Difference] = []
         for case let next? in remarks.map(\.difference) where !(accepted + found).contains(next) { found.append(next) }
@@ -88,11 +90,13 @@ package struct ForeignJob: Sendable {
     }
 }
 
-/// Who submits a file, from where, and what the command line adds to it.
+/// The inputs of a conversion besides the file: the user, their environment and the command-line options.
 package struct Submitter {
-    /// An image that is given beside the file.
+    /// An image from the command line or the cluster's settings.
     package enum Image: Sendable, Equatable {
-        /// What `image:` takes; a path is absolute.
+        /// A value for the `image:` key.
+        ///
+        /// If it is a path, it is absolute.
         case named(String)
         /// The absolute path of a root file system; `/` stands for the node's own programs.
         case rootFolder(String)
@@ -100,11 +104,11 @@ package struct Submitter {
 
     /// The submitter's view of the file system, by absolute paths.
     package struct Files {
-        /// What a folder holds.
+        /// Lists the entries of a folder.
         package var names: (String) -> [String] = { _ in [] }
         /// Whether a folder is there.
         package var isFolder: (String) -> Bool = { _ in true }
-        /// What a symbolic link says, and where it leads in the end; nil for anything else, and for a dangling one.
+        /// Returns a symbolic link's content and final target, or nil if the path is not a link or the link dangles.
         package var link: (String) -> (text: String, destination: String)? = { _ in nil }
         /// Time of modification and size, as `stat -c %Y.%s` prints them; nil when there is no such file.
         package var stamp: (String) -> String? = { _ in nil }
@@ -128,13 +132,13 @@ package struct Submitter {
     package var restoresScripts = false
     /// The time of the submission.
     package var now = Timestamp.epoch
-    /// The absolute paths that a node mounts by itself for a job among its own programs.
+    /// The absolute paths that a node mounts automatically into a job without an image.
     package var openFolders: [String] = []
-    /// The absolute paths of the folders that stand for volumes, by the names that the file has for those.
+    /// The absolute path of the node folder to mount for each volume, by volume name.
     package var volumes: [String: String] = [:]
     /// The names of the user's stored secrets, as far as they are known.
     package var secretNames: [String] = []
-    /// The folders that the user may mount; nil when any.
+    /// The folders that the user may mount, or nil if there is no restriction.
     package var allowedFolders: [(path: String, isWritable: Bool)]?
     /// The file as it was read, which a script keeps byte for byte.
     package var bytes: [UInt8] = []
@@ -156,7 +160,7 @@ package struct Submitter {
     package var userName = ""
     /// The name of the user's machine.
     package var host = ""
-    /// Stands for the number of a PBS job, and of a Slurm job that gets none; it should be unique.
+    /// A unique substitute job number, for PBS jobs and for Slurm jobs that the cluster does not number.
     package var number = 1
     /// Whether a file `.env` lies beside the file.
     package var hasEnvironmentFile = false

@@ -1,10 +1,10 @@
 import JobModel
 
-/// Reads as much of HCL as holds values: attributes, blocks, texts, here-documents, lists and objects.
+/// Parses the literal subset of HCL: attributes, blocks, strings, here-documents, lists and objects.
 ///
 /// A block is a mapping with its label as `name`, and blocks of one type are a list. Expressions are refused.
 struct HCL {
-    /// Blocks, lists and objects inside one another.
+    /// The maximum nesting depth of blocks, lists and objects.
     private static let depthLimit = 32
 
     private var rest: Substring.UnicodeScalarView
@@ -70,7 +70,7 @@ struct HCL {
             }
         }
         let word = take { !" \t\n,]}#".unicodeScalars.contains($0) }
-        // The type of a variable is no value, and is never used.
+        // Accept the type in a variable declaration. It is an expression, but is never used.
         let isType = ["string", "number", "bool"].contains(word) || word.hasPrefix("list(") || word.hasPrefix("map(")
         guard isType || decimalNumber(word) != nil || ["true", "false", "null"].contains(word) else {
             place = start

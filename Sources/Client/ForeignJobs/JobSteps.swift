@@ -1,8 +1,10 @@
-/// The `srun` of a script, which is godwit-init under that name, and what scripts use to find their nodes.
+/// Provides `srun` and `scontrol show hostnames` to a batch script.
+///
+/// godwit-init implements `srun`.
 struct JobSteps {
     let script: BatchScript
 
-    /// As in godwit-init's step_options.c: a letter, the long name, and `=` if it needs a value.
+    /// The options of `srun`, as in godwit-init's step_options.c: a letter, the long name, and `=` if it takes a value.
     static let options = """
         n:ntasks= N:nodes= ntasks-per-node= tasks-per-node= c:cpus-per-task= r:relative= w:nodelist= x:exclude= \
         o:output= e:error= i:input= D:chdir= mpi= export= open-mode= l:label u:unbuffered overlap O:overcommit \

@@ -1,18 +1,18 @@
 import JobModel
 
-/// Reads what a pod takes from ConfigMaps and Secrets, and its volumes.
+/// Converts a pod's volumes and its references to ConfigMaps and Secrets.
 ///
-/// A ConfigMap of the same file gives its texts. All else is a stored secret for each key, so that no value of a Secret
-/// gets into the job.
+/// The values of a ConfigMap in the same file are copied into the job. Every other key becomes a reference to a Godwit
+/// secret, so that the job never contains a Secret's value.
 final class KubernetesData {
     /// A ConfigMap or a Secret, as a pod names it.
     private struct Store {
         let isSecret: Bool
         let name: String
-        /// Nil unless it is in the file.
+        /// The data entries, or nil if the file does not define the object.
         let entries: [Field]?
 
-        /// How the names of its stored secrets begin.
+        /// The name prefix of the corresponding Godwit secrets.
         var start: String { "\(isSecret ? "" : "config.")\(name)." }
 
         /// The message for a ConfigMap or Secret whose keys are unknown, with the remedy.
@@ -121,7 +121,7 @@ final class KubernetesData {
             } else if volume.node.pairs.allSatisfy({ ["name", "emptyDir"].contains($0.key.text) }) {
                 let empty = volume["emptyDir"]
                 empty?.markHandled()
-                // The way in which pods enlarge /dev/shm; without a limit it is as large as their memory, as here.
+                // Pods use this idiom to enlarge /dev/shm. Its default size is the memory limit, as in Godwit.
                 if absolute(target, from: "/") == "/dev/shm", empty?["medium"]?.text == "Memory" {
                     if let field = empty?["sizeLimit"], let bytes = field.quantity {
                         draft.set("resources.sharedMemory", .memory(bytes, at: field.place))

@@ -92,7 +92,9 @@ struct KubernetesJob {
         root.remarkOnRest(Self.omissions)
     }
 
-    /// Reads what a pod of a job and of a service have in common; `job` holds the pod's template.
+    /// Reads the pod settings that jobs and services share.
+    ///
+    /// `job` is the spec that contains the pod template.
     func read(pod: Field, container: Field, of root: Field, job: Field, among documents: [Field]) -> KubernetesData {
         let data = KubernetesData(draft: draft, documents: documents)
         readVariables(of: container, data: data, facts: facts(root: root, job: job))
@@ -166,7 +168,7 @@ struct KubernetesJob {
         }
     }
 
-    /// What a `fieldRef` can name that the file itself says, by its `fieldPath`.
+    /// The `fieldRef` values that are known from the file alone, by `fieldPath`.
     private func facts(root: Field, job: Field) -> [String: String] {
         var facts: [String: String] = [:]
         facts["metadata.namespace"] = root.node["metadata"]?["namespace"]?.scalar
@@ -210,7 +212,7 @@ struct KubernetesJob {
 
     private func read(container: Field) {
         container["name"]?.markHandled()
-        // Kubernetes only lists a port that is not the host's.
+        // In Kubernetes, a port without hostPort is only informational.
         for port in container["ports"]?.elements ?? [] where !draft.isService {
             port.remark(port["hostPort"] == nil ? nil : .ports, Reason.ports)
         }
@@ -246,7 +248,7 @@ struct KubernetesJob {
         for case let field? in [requests, limits].map({ $0?["nvidia.com/gpu", "amd.com/gpu"] }) {
             if let count = field.count { draft.set("resources.gpus", .bare("\(count)", at: field.place)) }
         }
-        // HAMi's name for a share, in MiB.
+        // HAMi uses this resource for a share of a GPU's memory, in MiB.
         for case let field? in [requests, limits].map({ $0?["nvidia.com/gpumem"] }) {
             guard let mebibytes = field.count else { continue }
             let count = (limits?["nvidia.com/gpu"] ?? requests?["nvidia.com/gpu"])?.count ?? 1
@@ -295,7 +297,7 @@ struct KubernetesJob {
         }
     }
 
-    /// With `$(NAME)` replaced where the variable is set so far, and `$$` by `$`.
+    /// Expands `$(NAME)` for the variables defined so far, and replaces `$$` with `$`.
     private func expanded(_ text: String) -> [Piece] {
         var pieces = [Piece]()
         var result = ""

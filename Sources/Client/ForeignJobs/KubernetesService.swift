@@ -23,7 +23,7 @@ struct KubernetesService {
             ),
         ]
 
-    /// Beginnings of the annotations that tools write for themselves.
+    /// Prefixes of annotations that tools use for their own bookkeeping.
     private static let toolAnnotations = """
         kubectl.kubernetes.io/ meta.helm.sh/ helm.sh/ argocd.argoproj.io/ kustomize.toolkit.fluxcd.io/ kompose. \
         field.cattle.io/ cert-manager.io/ external-dns.alpha.kubernetes.io/ prometheus.io/ description \
@@ -100,7 +100,7 @@ struct KubernetesService {
         return !wanted.isEmpty && wanted.allSatisfy { labels?[$0.key.text]?.scalar == $0.value.scalar }
     }
 
-    /// A port is a number, or the name of one of the container's.
+    /// Resolves a port that is given as a number or as the name of a container port.
     private func port(_ field: Field?, of container: Field) -> Int? {
         guard let text = field?.text else { return nil }
         let named = container["ports"]?.elements.first { $0.node["name"]?.scalar == text }
@@ -180,7 +180,7 @@ struct KubernetesService {
         if isFirst { draft.route(tcp: published, for: entry) } else { entry.remark(.ports, Reason.onePort) }
     }
 
-    /// Takes each annotation that is not known to be a tool's as a setting of a proxy.
+    /// Treats every annotation outside `toolAnnotations` as a proxy setting.
     private func readAnnotations(of document: Field, isOwn: Bool = true) {
         for entry in document["metadata"]?["annotations"]?.entries ?? [] {
             if entry.key == "kubernetes.io/ingress.class", Draft.namesPrivateNetwork(entry.node.scalar) {
@@ -193,7 +193,9 @@ struct KubernetesService {
         }
     }
 
-    /// Every draft reads all of an Ingress, so that their remarks are the same, and routes its own part.
+    /// Adds the routes of an Ingress that lead to this service.
+    ///
+    /// The whole Ingress is read, so that all services of the file produce the same remarks on it.
     private func read(ingress: Field, own: Field?, among served: [Field]) {
         let isOwn = own != nil && backends(of: ingress).contains { $0.node["name"]?.scalar == draft.name }
         readAnnotations(of: ingress, isOwn: isOwn)

@@ -1,6 +1,6 @@
 import JobModel
 
-/// Reads an app of Marathon or a job of Chronos, which both describe a task of Mesos.
+/// Converts a Marathon app or a Chronos job, both of which describe a Mesos task.
 struct MesosJob {
     let draft: Draft
 

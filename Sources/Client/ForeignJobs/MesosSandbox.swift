@@ -1,6 +1,6 @@
 import JobModel
 
-/// Reads what Mesos puts into the sandbox of a task: fetched files and secrets.
+/// Converts the fetched files and secrets in a Mesos task's sandbox.
 struct MesosSandbox {
     static let folder = "/mnt/mesos/sandbox"
 
@@ -42,7 +42,7 @@ struct MesosSandbox {
 
     private func fetch(_ uri: String, name: String?, extracts: Bool, isExecutable: Bool, for field: Field) {
         let isOfNode = uri.hasPrefix("file://") || uri.hasPrefix("/")
-        // The way in which Marathon's manual hands Docker its login.
+        // Marathon's manual recommends these files for passing registry credentials to Docker.
         if isOfNode, ["/docker.tar.gz", "/.dockercfg"].contains(where: uri.hasSuffix) {
             return draft.setRegistryLogin(for: field)
         }

@@ -5,7 +5,8 @@ struct NomadFiles {
     let job: NomadJob
     /// The task's folder, which holds `local` and `secrets`.
     let root: String
-    /// Docker shows a task only the three folders; other drivers all of ``root``.
+    /// Whether the driver is Docker or Podman, whose tasks see only `local`, `secrets` and `alloc`, not all of
+    /// ``root``.
     private let isContainer: Bool
     private var draft: Draft { job.draft }
 
@@ -13,7 +14,7 @@ struct NomadFiles {
     init(_ job: NomadJob, driver: String) {
         self.job = job
         isContainer = ["docker", "podman"].contains(driver)
-        // Without a root of its own a task starts in a folder that it may write, beside `alloc`.
+        // A task without its own root file system starts in a writable folder beside `alloc`.
         root = isContainer || driver == "exec" ? "/" : "/task"
         let folders = [("TASK", "local"), ("SECRETS", "secrets"), ("ALLOC", "../alloc")]
         if root != "/" { draft.place(PlacedFile(.folder, at: root)) }
@@ -24,7 +25,7 @@ struct NomadFiles {
         for folder in ["/alloc/data", "/alloc/tmp"] { draft.place(PlacedFile(.folder, at: folder)) }
     }
 
-    /// Places artifacts and templates, also where Docker's `volumes` show them.
+    /// Places artifacts and templates, including copies at the paths where Docker's `volumes` mount them.
     func read(task: Field) {
         var all = task["artifact", "artifacts"]?.elements.compactMap(artifact) ?? []
         all += task["template", "templates"]?.elements.compactMap(template) ?? []
@@ -100,7 +101,7 @@ struct NomadFiles {
         }
     }
 
-    /// Even an absolute destination starts at the task's folder, unless a variable of Nomad has made it so.
+    /// Resolves a destination against the task's folder, even an absolute one, unless it begins with a Nomad variable.
     private func path(_ field: Field?) -> String {
         let text = field.map(job.text) ?? "local"
         let isWhole = field?.text?.hasPrefix("${NOMAD_") == true && text.hasPrefix("/")
@@ -114,7 +115,7 @@ struct NomadFiles {
         guard let source = field["source", "getter_source"].map(job.pieces) ?? field.reportInvalid("a source") else {
             return nil
         }
-        // The query is hidden, and a login in front of the host is not copied.
+        // Other users see neither the URL's query nor the credentials before its host.
         let visible = source.prefix { $0.variable != nil || !$0.content.contains("?") }
         let login = visible.firstIndex { $0.variable == nil && $0.content.prefix { $0 != "/" }.contains("@") }
         draft.show(visible.dropFirst(login ?? 0), in: field)
@@ -175,7 +176,7 @@ struct NomadFiles {
         return placement
     }
 
-    /// `s3://BUCKET/KEY` of the forms in which go-getter names an object, all of which have a host.
+    /// Converts go-getter's S3 addresses, which all include a host, to `s3://BUCKET/KEY`.
     private static func object(_ address: String) -> String? {
         let isForced = address.hasPrefix("s3:")
         guard isForced || !address.contains("://") else { return nil }
@@ -206,7 +207,9 @@ struct NomadFiles {
         return placement
     }
 
-    /// The text with `{{ env "NAME" }}` filled in; nil, with a remark, when it asks for more.
+    /// Expands `{{ env "NAME" }}`.
+    ///
+    /// Any other template call yields nil and a remark.
     private func rendered(_ data: String, of field: Field) -> String? {
         func delimiter(_ side: String, _ usual: String) -> String {
             field[side + "_delimiter", side + "_delim"]?.text.flatMap { $0.isEmpty ? nil : $0 } ?? usual
@@ -251,7 +254,7 @@ struct NomadFiles {
         return result
     }
 
-    /// As go-envparse reads them, as far as a value is bare or in one pair of quotes.
+    /// Sets environment variables as go-envparse does, for values that are unquoted or in one pair of quotes.
     private func setVariables(_ text: String, of field: Field) {
         guard let lines = try? EnvironmentFile.lines(Array(text.utf8)) else {
             return draft.remark(field.line, field.path, .variables, "no variable is set: write NAME=text on each line")

@@ -135,7 +135,7 @@ extension NomadJob {
         }
     }
 
-    /// JSON has nanoseconds.
+    /// Parses a duration, which Nomad's JSON format gives in nanoseconds.
     func time(_ field: Field?) -> Duration? {
         guard let field, let text = field.text else { return nil }
         return Int64(text).map { .nanoseconds($0) } ?? (try? Duration(text: text)) ?? field.reportInvalid("a duration")

@@ -6,13 +6,13 @@ import SwiftProtobuf
 public struct ServiceSummary: Sendable, Hashable {
     /// Unique in the cluster.
     public let id: String
-    /// As in its file.
+    /// The name given in the service file.
     public let name: String
     /// `waiting`, `starting`, `running`, `updating`, `canary`, `paused`, `asleep`, `stopped` or `removing`.
     public let state: String
-    /// What it waits for, or what is wrong; empty when all is well.
+    /// The reason why the service is waiting or unhealthy, or an empty string.
     public let message: String
-    /// Whether nothing is under way: it is ready, sleeps, or its canaries wait to be promoted.
+    /// Whether no change is in progress: the service is ready or asleep, or its canaries await promotion.
     public let isSettled: Bool
     /// The version that new instances get.
     public let targetVersion: Int
@@ -37,9 +37,9 @@ public struct ServiceSummary: Sendable, Hashable {
 }
 
 extension GodwitClient {
-    /// Creates or updates the service in a file of Godwit, without reading any local file.
+    /// Creates or updates a service from a native Godwit document, without reading any local file.
     ///
-    /// A file that changes nothing makes no version, so the call can be repeated.
+    /// An unchanged document creates no new version, so the call is safe to repeat.
     public func apply(service document: JobDocument) async throws -> ServiceSummary {
         let request = WireServiceApplyRequest.with { $0.document = document.wire }
         return ServiceSummary(try await withPublicErrors { try await control.call(.serviceApply, request) }.service)

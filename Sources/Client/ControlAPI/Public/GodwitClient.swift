@@ -4,14 +4,14 @@ import Methods
 
 /// A connection to a Godwit cluster, on which any number of tasks may call at once.
 ///
-/// A job is named by its name, its identity, or an unambiguous beginning of that. Every method throws ``GodwitError``,
-/// or `CancellationError` when its task was cancelled. A connection that was lost is not made anew.
+/// A job is identified by its name, its ID, or a unique prefix of its ID. Every method throws ``GodwitError``, or
+/// `CancellationError` when its task was cancelled. The client does not reconnect after losing its connection.
 public struct GodwitClient: Sendable {
     let control: ControlClient
-    /// The name in the certificate; nil for that of a node.
+    /// The user name in the certificate, or nil for a node certificate.
     let user: String?
 
-    /// Connects to the first agent that answers; what is not named is looked for where `godwit` looks.
+    /// Connects to the first agent that answers, with the same defaults as the `godwit` command.
     ///
     /// - Parameters:
     ///   - identityFile: The path of a file that `godwit ca issue` made.
@@ -34,7 +34,9 @@ public struct GodwitClient: Sendable {
         }
     }
 
-    /// Closes the connection; open calls and streams fail, jobs run on.
+    /// Closes the connection.
+    ///
+    /// Open calls and streams fail, but jobs keep running.
     public func close() async { await control.close() }
 
     /// Says whether a job's deadline would hold and why, without submitting it.
@@ -45,7 +47,7 @@ public struct GodwitClient: Sendable {
         return JobForecast(reply.admission, node: reply.node)
     }
 
-    /// Submits a job file of Godwit as it is, without reading any local file.
+    /// Submits a native Godwit job file unchanged, without reading any local file.
     ///
     /// - Parameters:
     ///   - document: What to run.
@@ -85,10 +87,10 @@ public struct GodwitClient: Sendable {
 
     /// Follows a job until it has ended; the last update tells how.
     ///
-    /// The first update comes at once, the others after `interval`, which is held between 100 ms and an hour.
+    /// The first update arrives immediately, then one every `interval`, which is clamped to between 100 ms and an hour.
     public func watch(_ job: String, every interval: Duration = .seconds(1)) -> GodwitStream<JobUpdate> {
         GodwitStream(control) { control in
-            // The agent would take it for all jobs, and never end.
+            // The agent would treat an empty name as all jobs, and the stream would never end.
             guard !job.isEmpty else { throw GodwitError(.invalid, "no job is named: give its name or its id") }
             var request = WireJobWatchRequest()
             request.job.nameOrID = job
@@ -99,7 +101,9 @@ public struct GodwitClient: Sendable {
         }
     }
 
-    /// What is kept of a job's output, or its `last` lines; with `follow` also what it writes until it ends.
+    /// Streams a job's stored output, or only its `last` lines.
+    ///
+    /// With `follow`, the stream continues until the job ends.
     public func logs(_ job: String, last: Int? = nil, follow: Bool = false) -> GodwitStream<JobOutputLine> {
         GodwitStream(control) { control in
             if let last, last < 1 { throw GodwitError(.invalid, "last is \(last): give 1 or more, or nil for all") }
@@ -115,12 +119,13 @@ public struct GodwitClient: Sendable {
 
     /// Tells a job to end, kills it after `grace`, and returns the state in which it has ended.
     ///
-    /// Without a grace the job's own holds, of which this waits for 30 s at most and then returns `stopping`.
+    /// If `grace` is nil, the job's own grace period applies. The call then waits at most 30 s, and returns `stopping`
+    /// if the job has not ended.
     @discardableResult
     public func cancel(_ job: String, grace: Duration? = nil) async throws -> JobStatus.State {
         var request = WireJobCancelRequest()
         request.job.nameOrID = job
-        // On the wire zero means the job's own.
+        // On the wire, zero selects the job's own grace period.
         if let grace { request.graceSeconds = max(grace / .seconds(1), 0.001) }
         let reply = try await withPublicErrors { try await control.call(.jobCancel, request) }
         return JobStatus.State(rawValue: reply.state) ?? .unknown

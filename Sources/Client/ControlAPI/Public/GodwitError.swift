@@ -10,7 +10,8 @@ public struct GodwitError: Error, Sendable, Hashable, CustomStringConvertible {
         case invalid
         /// There is no such job.
         case notFound
-        /// Not possible as things are: a deadline that cannot be kept, a name that is taken.
+        /// The request conflicts with the cluster's state, for example because a deadline cannot be met or a name is
+        /// taken.
         case conflict
         /// The certificate is not trusted, or lacks the required role.
         case forbidden
@@ -18,9 +19,9 @@ public struct GodwitError: Error, Sendable, Hashable, CustomStringConvertible {
         case unavailable
         /// The agent did not answer in time; this says nothing about a job's deadline.
         case timedOut
-        /// A bound of the agent was reached.
+        /// One of the agent's limits was reached.
         case exhausted
-        /// The versions of agent and library do not fit.
+        /// The versions of the agent and this library are incompatible.
         case unsupported
         /// The agent failed; its log says more.
         case `internal`
@@ -32,9 +33,9 @@ public struct GodwitError: Error, Sendable, Hashable, CustomStringConvertible {
         public let line: Int
         /// Counted from 1.
         public let column: Int
-        /// The key that it is about, such as `resources.memory`; empty for the whole document.
+        /// The path of the faulty key, such as `resources.memory`; empty for the whole document.
         public let path: String
-        /// What is wrong, for people.
+        /// A human-readable description of the mistake.
         public let message: String
 
         /// Place, key and message in one line.
@@ -43,13 +44,13 @@ public struct GodwitError: Error, Sendable, Hashable, CustomStringConvertible {
 
     /// What kind of failure it is.
     public let code: Code
-    /// One line for people: what failed, why, what to do next.
+    /// A human-readable line with the failure, its cause and the remedy.
     public let message: String
     /// The cause, in more detail than ``code``.
     public let reason: GodwitReason
     /// The mistakes of a document that was refused as `invalid`.
     public private(set) var problems: [Problem] = []
-    /// What the conversion of the document had changed, or would have to change.
+    /// The changes that converting the document made or would require.
     public internal(set) var notes: [JobNote] = []
     /// True if the cluster is known to have done nothing; false if the outcome is unknown.
     public private(set) var wasNotBegun = true

@@ -4,13 +4,15 @@ import ClusterModel
 public struct GodwitReason: Sendable, Hashable {
     /// A stable name such as `nameTaken`; later releases add more.
     public let code: String
-    /// The node that it is about.
+    /// The node concerned.
     public let node: String?
-    /// The ID of the job that it is about.
+    /// The ID of the job concerned.
     public let job: String?
-    /// Quantities by name; the unit is the end of the name.
+    /// Related quantities.
+    ///
+    /// Each key ends with the unit.
     public let numbers: [String: Double]
-    /// Other things that it names, by their kind.
+    /// The names of other objects concerned, keyed by their kind.
     public let names: [String: String]
 
     init(_ reason: Reason) {

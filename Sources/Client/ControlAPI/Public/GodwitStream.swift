@@ -3,7 +3,8 @@ import Transport
 
 /// A stream of replies from an agent.
 ///
-/// Each loop over it is a call of its own, which ends when the loop is left. A slow loop makes the agent wait.
+/// Each loop over the stream makes a new call, which ends when the loop exits. A slow loop applies backpressure to the
+/// agent.
 public struct GodwitStream<Element: Sendable>: AsyncSequence, Sendable {
     private let open: @Sendable () throws -> Source
 
@@ -18,14 +19,14 @@ public struct GodwitStream<Element: Sendable>: AsyncSequence, Sendable {
         open = {
             let replies = try call(control)
             return {
-                // The position is the stream's, not an iterator's.
+                // The stream holds the read position, so a new iterator continues where the last one stopped.
                 var reader = replies.makeAsyncIterator()
                 return try await reader.next().map(elements)
             }
         }
     }
 
-    /// Takes the elements out; keeps the call and its connection open as long as it lives.
+    /// An iterator that keeps the call and its connection open for as long as it exists.
     public struct AsyncIterator: AsyncIteratorProtocol {
         fileprivate let stream: GodwitStream
         fileprivate var source: Source?
@@ -43,6 +44,6 @@ public struct GodwitStream<Element: Sendable>: AsyncSequence, Sendable {
         }
     }
 
-    /// Makes a reader; its call begins when it is first asked.
+    /// Creates an iterator, which starts the call on its first `next()`.
     public func makeAsyncIterator() -> AsyncIterator { AsyncIterator(stream: self) }
 }

@@ -2,7 +2,7 @@ import ControlMessages
 public import FoundationEssentials
 import Methods
 
-/// A job and what has led to its state.
+/// A job's status and recent history.
 public struct JobDetails: Sendable, Hashable {
     /// The job now.
     public let status: JobStatus
@@ -32,13 +32,13 @@ public struct JobUpdate: Sendable, Hashable {
     public let decisions: [JobDecision]
 }
 
-/// Something that the cluster did with a job, and why.
+/// An entry in a job's history: an action of the cluster and its reason.
 public struct JobDecision: Sendable, Hashable {
     /// When it was decided.
     public let time: Date
     /// One word, such as `restored`.
     public let kind: String
-    /// What and why, for people.
+    /// A human-readable description of the action and its reason.
     public let sentence: String
     /// The cause, for programs.
     public let reason: GodwitReason

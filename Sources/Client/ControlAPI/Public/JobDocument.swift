@@ -7,14 +7,18 @@ public struct JobDocument: Sendable {
     /// The path that it was read from.
     private(set) var file: String?
 
-    /// From a text; relative paths in it start at `folder`, by default the working directory.
+    /// Creates a document from text.
+    ///
+    /// Relative paths are resolved against `folder`, by default the working directory.
     public init(_ text: String, folder: String = ".") {
         wire.name = "<text>"
         wire.content = Data(text.utf8)
         wire.workingDirectory = URL(filePath: folder).standardizedFileURL.path
     }
 
-    /// From a file, at whose folder relative paths in it start; throws ``GodwitError`` when it cannot be read.
+    /// Reads a document from a file, or throws ``GodwitError``.
+    ///
+    /// Relative paths are resolved against the file's folder.
     public init(file path: String) throws {
         let file = URL(filePath: path).absoluteURL.resolvingSymlinksInPath()
         guard let content = try? Data(contentsOf: file) else {

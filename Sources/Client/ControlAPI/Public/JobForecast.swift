@@ -1,7 +1,7 @@
 import ControlMessages
 public import FoundationEssentials
 
-/// What the cluster expects of a job before it runs.
+/// The cluster's prediction for a job that has not started yet.
 public struct JobForecast: Sendable, Hashable {
     /// Whether the deadline can be kept.
     public enum Verdict: Sendable {
@@ -13,15 +13,15 @@ public struct JobForecast: Sendable, Hashable {
         case infeasible
         /// The job asks for no deadline.
         case bestEffort
-        /// A newer agent says something that this library does not know.
+        /// A newer agent sent a verdict that this library does not know.
         case unknown
     }
 
     /// Whether the deadline can be kept.
     public let verdict: Verdict
-    /// Why, in one sentence with its numbers.
+    /// A one-sentence explanation of the verdict.
     public let reason: String
-    /// Where the job begins; nil when it has to wait.
+    /// The node on which the job starts, or nil if it has to wait.
     public let node: String?
     /// When the job must be done; nil if it has no deadline.
     public let deadline: Date?
@@ -31,7 +31,7 @@ public struct JobForecast: Sendable, Hashable {
     public let requiredCPUs: Double
     /// The vCPUs that are available to it.
     public let availableCPUs: Double
-    /// What the conversion of the document has changed.
+    /// The changes made while converting the document.
     public let notes: [JobNote]
 
     init(_ wire: WireAdmission, node: String, notes: [JobNote] = []) {
@@ -53,15 +53,17 @@ public struct JobForecast: Sendable, Hashable {
     }
 }
 
-/// A job that the cluster has taken.
+/// A job that the cluster has accepted.
 public struct SubmittedJob: Sendable, Hashable, Identifiable {
-    /// Names this job and no other; a name can be used again.
+    /// The job's unique ID.
+    ///
+    /// Unlike a name, it is never reused.
     public let id: String
-    /// As in its document.
+    /// The name given in the job file.
     public let name: String
-    /// What the cluster expects of it.
+    /// The cluster's prediction for the job.
     public let forecast: JobForecast
-    /// Why no node begins it yet, in one sentence; nil when one does.
+    /// The reason why the job cannot start yet, or nil if it is starting.
     public let waitsFor: String?
 
     init(_ wire: WireJobSubmitReply, notes: [JobNote] = []) {

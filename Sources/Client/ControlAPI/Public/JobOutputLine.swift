@@ -5,7 +5,7 @@ public import FoundationEssentials
 public struct JobOutputLine: Sendable, Hashable {
     /// When it was written.
     public let time: Date
-    /// Without the line's end.
+    /// The content, without the line ending.
     public let bytes: [UInt8]
     /// Whether it went to standard error and not to standard output.
     public let isStandardError: Bool
@@ -14,7 +14,7 @@ public struct JobOutputLine: Sendable, Hashable {
     /// The number of the member that wrote it, in the merged output of a multi-node job.
     public let member: Int?
 
-    /// The bytes as UTF-8, with U+FFFD for those that are not.
+    /// The content decoded as UTF-8, with U+FFFD in place of invalid bytes.
     public var text: String { String(decoding: bytes, as: UTF8.self) }
 
     init(_ wire: WireLogLine) {

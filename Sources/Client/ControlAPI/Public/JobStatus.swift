@@ -5,7 +5,7 @@ import Transport
 
 /// A job at one moment.
 public struct JobStatus: Sendable, Hashable, Identifiable {
-    /// Where a job is in its life.
+    /// The lifecycle state of a job.
     public enum State: String, Sendable {
         case queued, starting, restoring, running, checkpointing, migrating, suspended, stopping
         case completed, failed, cancelled
@@ -27,25 +27,29 @@ public struct JobStatus: Sendable, Hashable, Identifiable {
         case met
     }
 
-    /// Names this job and no other; a name can be used again.
+    /// The job's unique ID.
+    ///
+    /// Unlike a name, it is never reused.
     public let id: String
-    /// As in its document.
+    /// The name given in the job file.
     public let name: String
-    /// Who submitted it.
+    /// The user who submitted the job.
     public let user: String
-    /// Where it is in its life.
+    /// The job's lifecycle state.
     public let state: State
     /// Why it is in this state, in one sentence.
     public let message: String
-    /// What is missing in its stored output; for an array, schedule or workflow, the latest warning of its jobs.
+    /// A warning that the stored output is incomplete.
+    ///
+    /// An array, schedule or workflow has the latest warning of its jobs.
     public let outputWarning: String?
-    /// Files in doubt after a recovery, ``outputWarning``, and checkpoints that keep failing.
+    /// Warnings about files that may be inconsistent after a recovery, incomplete output and failing checkpoints.
     public let warnings: [String]
-    /// What holds up its start, or what was asked of it; nil when nothing does.
+    /// The reason why the job's start or a requested operation is delayed, or nil if there is no delay.
     public let waitsFor: String?
     /// Why the job is queued, for programs; agents up to 0.4.0 give none.
     public let waitReason: GodwitReason?
-    /// Where it runs or ran; nil when it has no node.
+    /// The node on which the job runs or ran, if any.
     public let node: String?
     /// How many members a job with `nodes` has; nil for other jobs.
     public let memberCount: Int?
@@ -53,7 +57,7 @@ public struct JobStatus: Sendable, Hashable, Identifiable {
     public let memberNodes: [String]
     /// Its progress relative to its deadline; nil without a deadline or a prediction.
     public let condition: Condition?
-    /// When the cluster took it.
+    /// The time at which the cluster accepted the job.
     public let submitted: Date
     /// Nil until it has started.
     public let started: Date?

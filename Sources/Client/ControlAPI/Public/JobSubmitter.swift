@@ -40,11 +40,11 @@ extension JobSubmitter {
     }
 }
 
-/// What a program adds to another system's file, as the options of `godwit job submit` do.
+/// Options for converting another system's job file, matching those of `godwit job submit`.
 public struct JobConversionOptions: Sendable, Hashable {
     /// Replaces the file's image: `python:3.12`, `./image.tar`, or `./folder` with a root file system.
     public var image: String?
-    /// The folders on the nodes that stand for volumes, by the volumes' names.
+    /// The node folder to mount for each volume, by volume name.
     public var volumes: [String: String]
     /// Options of `sbatch`, which override those of the script; each text is split as a shell would.
     public var sbatch: [String]
@@ -52,7 +52,9 @@ public struct JobConversionOptions: Sendable, Hashable {
     public var qsub: [String]
     /// The arguments of a script.
     public var arguments: [String]
-    /// The values of ``JobNote/difference`` that are no reason to refuse the job.
+    /// The values of ``JobNote/difference`` to tolerate.
+    ///
+    /// Any other difference causes the job to be refused.
     public var accepted: [String]
 
     /// By default nothing is added and no difference is accepted.
@@ -89,17 +91,17 @@ public struct JobConversionOptions: Sendable, Hashable {
     }
 }
 
-/// Something in a document that was not carried over as it is.
+/// A note on a setting that the conversion changed or dropped.
 public struct JobNote: Sendable, Hashable, CustomStringConvertible {
     /// Counted from 1; nil for the whole file.
     public let line: Int?
     /// The key or directive as the file has it; empty for the whole file.
     public let subject: String
-    /// The name of the way in which the result changes, such as `nodes`; nil when the result is the same.
+    /// The kind of change in behaviour, such as `nodes`, or nil if the job's result is unaffected.
     public let difference: String?
-    /// What happens instead, for people.
+    /// A human-readable description of the behaviour in Godwit.
     public let message: String
-    /// All of that in one line.
+    /// The whole note as one line.
     public let description: String
 
     init(_ remark: Remark) {

@@ -1,6 +1,6 @@
 import FoundationEssentials
 
-// The wire says "none" with zero or an empty text; the public types say it with nil.
+// Wire messages encode a missing value as zero or an empty string. The public types use nil.
 
 extension String {
     var unlessEmpty: String? { isEmpty ? nil : self }
