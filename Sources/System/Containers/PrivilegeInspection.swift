@@ -2,7 +2,7 @@ internal import AccessRules
 internal import Glibc
 internal import LinuxSystem
 
-/// Checks that a process which has not run yet holds nothing that its Unix user could not have obtained.
+/// Checks, before a process runs, that it has no IDs or open files that its Unix user could not have obtained.
 ///
 /// runc and CRIU prepare the process as root, using names that the job's user controls: they enter its working
 /// directory, look up its groups in the image, and reopen its files.
@@ -20,7 +20,9 @@ struct PrivilegeInspection {
         mounts = Set(lines.compactMap { UInt64($0.prefix { $0 != " " }) })
     }
 
-    /// Throws unless the process has the requested IDs; runc resolves GID 44 to a group that is named "44".
+    /// Throws unless the process has the requested user and group IDs.
+    ///
+    /// They can differ because runc resolves GID 44 to a group named "44" if the image has one.
     func requireIdentity(_ user: RuntimeSpecification.Process.User) throws {
         let lines = try FileSystem.readText("\(process)/status").split(separator: "\n")
         func numbers(_ key: String) -> Set<UInt32>? {

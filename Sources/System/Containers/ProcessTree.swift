@@ -4,7 +4,9 @@ internal import Glibc
 package import LinuxSystem
 package import ResourceSamples
 
-/// The processes of a container without a cgroup: the descendants of its shim, which measures, limits and freezes them.
+/// The processes of a container that has no cgroup.
+///
+/// They descend from the shim, the container's supervisor process, which measures, limits and freezes them.
 ///
 /// Agent and shim share the file `control` (`godwit_control_slot` in CLinux.h).
 package struct ProcessTree: ProcessGroup {
@@ -157,7 +159,7 @@ extension ContainerRuntime {
     /// The processes of a container, in a cgroup or not.
     package func group(of id: ContainerID) throws -> any ProcessGroup {
         if Privileges.current.isRoot, slice != nil { return try cgroup(of: id) }
-        // An agent without root may have been started differently the last time.
+        // A rootless agent may have had a different cgroup setup when it started this container.
         let folder = try folder(of: id)
         if FileSystem.exists(folder.control) { return ProcessTree(folder: folder) }
         if let path = folder.readRecord()?.cgroupPath, !path.isEmpty {

@@ -24,7 +24,7 @@ package enum MemoryKillOrder: Sendable, Equatable, CaseIterable {
     }
 }
 
-/// The container settings of a gang member.
+/// The container settings for one member of a gang (a group of jobs that are scheduled together).
 package struct ContainerMember: Sendable {
     /// Lines of `/etc/hosts` for all members.
     var hosts: String
@@ -76,7 +76,7 @@ package struct StartRequest: Sendable {
     package var killOrder = MemoryKillOrder.withoutDeadline
     /// The container's capabilities, ulimits, shared memory and stop signal.
     package var setup = ContainerSetup()
-    /// The job's keys that have no field of their own, by path.
+    /// The job specification's keys that have no dedicated field, by key path.
     package var extraKeys: [String: ExtraKey] = [:]
     package var devices: [ContainerDevice]
     /// The container's own network; nil means the node's.
@@ -193,7 +193,7 @@ package struct RestoreRequest: Sendable {
     /// See ``ContainerRuntime/postCopyServer(of:)``.
     package var pages: (any PageSource)?
     package var member: ContainerMember?
-    /// Its GPUs, which replace those of the dumped container.
+    /// The GPUs that replace those of the dumped container.
     package var devices: [ContainerDevice] = []
     /// The mounts that the job names; required with a security context.
     package var mounts: [JobSpecification.Mount] = []
@@ -216,7 +216,7 @@ package struct RestoreRequest: Sendable {
     }
 }
 
-/// A container whose first process runs.
+/// A container whose init process is running.
 package struct RunningContainer: Sendable, Equatable {
     package var id: ContainerID
     /// The container's init process, by its host PID.

@@ -4,9 +4,11 @@ internal import LinuxSystem
 package struct ContentError: Error, CustomStringConvertible {
     /// The message, without a file name or a full stop.
     package let description: String
-    /// The file, relative to the data set; only for users who may read that.
+    /// The file's path within the data set.
+    ///
+    /// Show it only to users who may read the data set.
     package let path: String?
-    /// Whether bytes have arrived that do not fit the manifest.
+    /// Whether the received data does not match the manifest.
     package private(set) var isMismatch = false
 
     package init(_ description: String, path: String? = nil) {

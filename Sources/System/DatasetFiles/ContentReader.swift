@@ -12,7 +12,7 @@ package final class ContentReader: Sendable {
         var file: OwnedDescriptor?
     }
 
-    /// The size of a piece; it fits a frame.
+    /// The size of one piece of the stream, chosen to fit into a protocol frame.
     package static let pieceBytes = 512 << 10
 
     private let folder: SourceFolder
@@ -61,7 +61,7 @@ package final class ContentReader: Sendable {
 }
 
 extension Manifest {
-    /// The encoded form, cut to fit frames.
+    /// The encoded manifest, split into pieces that each fit into a protocol frame.
     package var pieces: some Sequence<Data> {
         stride(from: 0, to: bytes.count, by: ContentReader.pieceBytes).lazy.map {
             Data(bytes[$0...].prefix(ContentReader.pieceBytes))

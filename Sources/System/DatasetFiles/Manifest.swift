@@ -4,7 +4,7 @@ internal import LinuxSystem
 
 /// The files, folders and links of one version of a data set.
 ///
-/// Encoded, it is a header and five fields for each entry, each ended by a zero byte.
+/// The encoding is a header followed by five fields per entry. The header and every field end with a zero byte.
 package struct Manifest: Sendable {
     /// One file, folder or link.
     package struct Entry: Sendable, Equatable {
@@ -12,13 +12,13 @@ package struct Manifest: Sendable {
         package enum Kind: String, Sendable { case folder = "d", file = "f", executable = "x", link = "l" }
 
         package var kind: Kind
-        /// Relative, without `.` and `..`.
+        /// The relative path, without `.` or `..` components.
         package var path: String
-        /// In bytes; zero unless it is a file.
+        /// The file's size in bytes; zero for folders and links.
         package var size: Int64
         /// The SHA-256 of a file, or the target of a link.
         package var content: String
-        /// The ETag or modification time at a source that is referred to; otherwise empty.
+        /// The ETag or modification time, if the data set refers to an external source; otherwise empty.
         package var stamp: String
 
         package init(_ kind: Kind, path: String, size: Int64 = 0, content: String = "", stamp: String = "") {
@@ -32,22 +32,22 @@ package struct Manifest: Sendable {
         /// Whether the entry is a regular file.
         package var isFile: Bool { kind == .file || kind == .executable }
 
-        /// Whether a listing shows the same entry, without reading it.
+        /// Whether two entries have the same metadata, ignoring file digests.
         package func isListed(as other: Entry) -> Bool {
             kind == other.kind && size == other.size && stamp == other.stamp && path == other.path
                 && (isFile || content == other.content)
         }
     }
 
-    /// The most entries of one version.
+    /// The maximum number of entries in one version.
     package static let entryLimit = 1_000_000
-    /// The largest encoded manifest.
+    /// The maximum size of an encoded manifest.
     package static let byteLimit = 256 << 20
     /// Leaves space below `PATH_MAX` for the folder that holds the tree.
     private static let pathLimit = 3000
     private static let header = "godwit-manifest-1"
 
-    /// Sorted by the bytes of their paths, so a folder comes before its content.
+    /// The entries, sorted bytewise by path, so that a folder precedes its content.
     package let entries: [Entry]
     /// The encoded form.
     package let bytes: [UInt8]
@@ -62,7 +62,7 @@ package struct Manifest: Sendable {
             text += "\(entry.kind.rawValue)\0\(entry.path)\0\(entry.size)\0\(entry.content)\0\(entry.stamp)\0"
         }
         try self.init(bytes: Array(text.utf8))
-        // A zero byte in a name would make further fields.
+        // A zero byte in a name would have been parsed as a field separator.
         guard self.entries.count == sorted.count else { throw Self.damage }
     }
 
@@ -101,7 +101,7 @@ package struct Manifest: Sendable {
         digest = running.text()
     }
 
-    /// The bytes of all files.
+    /// The total size of all files, in bytes.
     package var size: Int64 { entries.reduce(0) { $0 + $1.size } }
     /// The number of regular files.
     package var fileCount: Int { entries.count(where: \.isFile) }
@@ -115,14 +115,18 @@ package struct Manifest: Sendable {
 
     static func sorted(_ entries: [Entry]) -> [Entry] { entries.sorted { unsafe strcmp($0.path, $1.path) < 0 } }
 
-    /// Splits at the last slash; by bytes, since a slash and a combining mark are one `Character`.
+    /// Splits a path at its last slash.
+    ///
+    /// It works on bytes, because a slash followed by a combining mark is a single `Character`.
     package static func split(_ path: String) -> (folder: String?, name: String) {
         let bytes = path.utf8
         guard let slash = bytes.lastIndex(of: UInt8(ascii: "/")) else { return (nil, path) }
         return (String(Substring(bytes[..<slash])), String(Substring(bytes[bytes.index(after: slash)...])))
     }
 
-    /// Paths are compared as bytes: strings that are equal in Unicode can be two names to the kernel.
+    /// Validates an entry.
+    ///
+    /// Paths are compared as bytes, because strings that Unicode treats as equal can be different file names.
     private static func check(_ entry: Entry, after previous: String, in folders: Set<[UInt8]>) throws {
         let (folder, name) = split(entry.path)
         guard unsafe strcmp(previous, entry.path) < 0, !name.isEmpty, name != ".", name != "..",

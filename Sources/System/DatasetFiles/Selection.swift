@@ -1,8 +1,10 @@
 /// The files of a manifest that a receiver lacks.
 package struct Selection: Sendable, Equatable {
-    /// Positions in the manifest, ascending; never those of empty files.
+    /// The files' indices in the manifest, in ascending order.
+    ///
+    /// Empty files are never selected.
     package var indices: [Int]
-    /// The bytes that the receiver has of the first one.
+    /// The number of bytes of the first file that the receiver already has.
     package var offset: Int64
 
     package init(indices: [Int], offset: Int64 = 0) {
@@ -10,7 +12,7 @@ package struct Selection: Sendable, Equatable {
         self.offset = offset
     }
 
-    /// Reads what a receiver has sent; throws unless it fits the manifest.
+    /// Decodes the selection that a receiver sent, and throws if it does not match the manifest.
     package init(bitmap: [UInt8], offset: UInt64, in manifest: Manifest) throws {
         let entries = manifest.entries
         let indices = (0..<min(entries.count, bitmap.count * 8)).filter { bitmap[$0 / 8] & (1 << ($0 % 8)) != 0 }

@@ -4,7 +4,7 @@ internal import Glibc
 package import LinuxSystem
 internal import Synchronization
 
-/// A folder whose files are read without following any link in it, whoever changes it meanwhile.
+/// Reads a folder's files without following symbolic links, even if the folder is modified concurrently.
 package final class SourceFolder: Sendable {
     private struct Parent: ~Copyable {
         var path: [UInt8]?
@@ -19,7 +19,7 @@ package final class SourceFolder: Sendable {
 
     package init(_ root: HeldFile) { self.root = root }
 
-    /// All entries in a manifest's order, with modification times as stamps and without digests.
+    /// Lists all entries in manifest order, with modification times but without digests.
     package func list(refusingMounts: Bool = false) throws -> [Manifest.Entry] {
         var entries: [Manifest.Entry] = []
         let device = refusingMounts ? root.status?.device : nil
@@ -43,7 +43,9 @@ package final class SourceFolder: Sendable {
         return entries
     }
 
-    /// The manifest of a copy of the folder, which has no stamps; `progress` gets the bytes read and their total.
+    /// Builds the manifest for a copy of the folder, omitting modification times.
+    ///
+    /// `progress` receives the bytes read so far and the total.
     package func manifest(progress: (Int64, Int64) throws -> Void) throws -> Manifest {
         var listed = try list()
         for index in listed.indices { listed[index].stamp = "" }
@@ -51,7 +53,7 @@ package final class SourceFolder: Sendable {
         return try Manifest(entries: hashed(listed) { try progress($0, total) })
     }
 
-    /// Throws unless it is still a regular file of its size.
+    /// Opens an entry, and throws unless it is still a regular file of the listed size.
     func open(_ entry: Manifest.Entry) throws -> OwnedDescriptor {
         let number = try inParent(of: entry.path) { try Self.open($1, in: $0, O_NONBLOCK | O_NOCTTY).release() }
         let file = OwnedDescriptor(owning: number)

@@ -4,7 +4,9 @@ internal import Digests
 internal import Glibc
 internal import LinuxSystem
 
-/// A folder that gets the files of one manifest, and that nobody else can write.
+/// The destination folder for the files of one manifest.
+///
+/// No other process may write to it.
 package struct TargetFolder: Sendable {
     /// An existing folder: empty, or left by an earlier transfer of the same manifest.
     package let root: String
@@ -17,7 +19,7 @@ package struct TargetFolder: Sendable {
 
     /// Creates folders, links and empty files, and returns the files that must be transferred.
     ///
-    /// A file that one of the complete trees `others` has, under any name, becomes a hard link.
+    /// If one of the complete trees in `others` has the same file under any name, it is hard-linked instead.
     package func prepare(linkingFrom others: [TargetFolder] = []) throws -> Selection {
         let isResumed = try !FileSystem.list(root).isEmpty
         var known: [String: String] = [:]
@@ -31,7 +33,7 @@ package struct TargetFolder: Sendable {
                 let present = isResumed ? try keptBytes(of: entry, mayBePart: missing.indices.isEmpty) : 0
                 if present == entry.size { return }
                 if present == 0, !known.isEmpty, let same = known[entry.linkKey], link(entry, to: same) {
-                    // A transfer also resumes to repair a tree, and other trees may share its damaged file.
+                    // A resumed transfer may be a repair, and the other tree may link to the same damaged file.
                     if !isResumed || hasContent(entry) { return }
                     remove(entry)
                 }
@@ -42,7 +44,9 @@ package struct TargetFolder: Sendable {
         return missing
     }
 
-    /// Links files of a tree that is given up, and makes this process their owner; returns those that must be copied.
+    /// Hard-links files from a tree that is being discarded, and takes ownership of them.
+    ///
+    /// Returns the files that must still be copied.
     package func adopt(_ missing: Selection, from source: String) throws -> Selection {
         let rest = try missing.indices.filter { index in
             let entry = manifest.entries[index]
@@ -62,7 +66,9 @@ package struct TargetFolder: Sendable {
         return Selection(indices: rest)
     }
 
-    /// Whether every file has its digest; `didRead` gets the size of each piece, and can wait or end the check.
+    /// Whether every file matches its digest.
+    ///
+    /// `didRead` receives the size of each read, and may block to throttle the check or throw to cancel it.
     package func isIntact(didRead: (Int64) throws -> Void = { _ in }) throws -> Bool {
         let result = manifest.entries.allSatisfy { $0.size == 0 || hasContent($0, didRead: didRead) }
         // Throw if the check was cancelled, so that it does not count as damage.
@@ -70,10 +76,10 @@ package struct TargetFolder: Sendable {
         return result
     }
 
-    /// Deletes what has arrived of a file.
+    /// Deletes a partly or fully received file.
     package func remove(_ entry: Manifest.Entry) { _ = unsafe unlink(path(of: entry)) }
 
-    /// Returns when all that was written to a folder's file system would survive a power failure.
+    /// Flushes the whole file system that contains a folder to disk.
     package static func flush(_ root: String) throws {
         let folder = try OwnedDescriptor(opening: root, O_RDONLY | O_DIRECTORY)
         guard godwit_sync_file_system(folder.rawValue) == 0 else { throw SystemError.last("flush", root) }
@@ -127,6 +133,8 @@ package struct TargetFolder: Sendable {
 
 extension Manifest.Entry {
     fileprivate var mode: UInt32 { kind == .executable ? 0o755 : 0o644 }
-    /// Hard links share their mode.
+    /// The key under which files can be hard-linked.
+    ///
+    /// It includes the kind, because hard links share their mode.
     fileprivate var linkKey: String { kind.rawValue + content }
 }

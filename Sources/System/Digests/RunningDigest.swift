@@ -2,9 +2,11 @@ internal import COpenSSL
 internal import Glibc
 package import LinuxSystem
 
-/// The digest of bytes that come piece by piece; SHA-256 unless another is named.
+/// An incrementally computed digest, SHA-256 by default.
 @safe package final class RunningDigest {
-    /// MD5 only detects damage, where a protocol asks for it.
+    /// The hash algorithm.
+    ///
+    /// MD5 is used only as a checksum, where a protocol requires it.
     package enum Algorithm { case sha256, md5 }
 
     private let context: OpaquePointer
@@ -30,7 +32,9 @@ package import LinuxSystem
         _ = unsafe EVP_DigestUpdate(context, bytes.baseAddress, bytes.count)
     }
 
-    /// The digest; nothing more may be added after it.
+    /// Finalizes and returns the digest.
+    ///
+    /// No bytes may be added afterwards.
     package func bytes() -> [UInt8] {
         var hash = [UInt8](repeating: 0, count: 32)
         var count: UInt32 = 0

@@ -2,9 +2,10 @@ package import ClusterModel
 internal import Glibc
 internal import LinuxSystem
 
-/// The journals and set-aside files of a node's jobs.
+/// Stores the file journals of a node's jobs, and the backups that rollbacks make (see ``SetAside``).
 ///
-/// A volume's journals are stored beside the volume, so that they survive the node, which keeps only a link.
+/// A volume's journals are stored beside the volume, so that they survive the loss of the node. The node keeps only a
+/// link to them.
 package struct JournalStore: Sendable {
     private static let setAsideTime = Duration.seconds(7 * 24 * 3600)
 
@@ -22,7 +23,7 @@ package struct JournalStore: Sendable {
     /// The journals of one job.
     package subscript(job: String) -> JobJournals { JobJournals(store: self, job: job) }
 
-    /// Deletes what was set aside more than a week ago.
+    /// Deletes rollback backups that are more than a week old.
     package func expire(at now: Timestamp) throws {
         for name in (try? FileSystem.list(setAsideFolder)) ?? [] {
             let path = "\(setAsideFolder)/\(name)"
@@ -30,7 +31,7 @@ package struct JournalStore: Sendable {
         }
     }
 
-    /// Makes a folder, or makes it at `place` and links to that.
+    /// Creates a folder at `path`, or creates it at `place` and makes `path` a symbolic link to it.
     static func create(_ path: String, at place: String?) throws {
         try FileSystem.createFolder(FileSystem.parent(of: path), mode: 0o700)
         if let place, unsafe symlink(place, path) != 0, errno != EEXIST { throw SystemError.last("create", path) }

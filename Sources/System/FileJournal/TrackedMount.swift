@@ -1,7 +1,7 @@
 internal import Glibc
 package import LinuxSystem
 
-/// A writable mount or volume of a job, with the place of its journal.
+/// A writable mount or volume in which a job's changes are journaled, so that they can be rolled back.
 ///
 /// Its functions block their thread for as long as a file server does not answer.
 package struct TrackedMount: Sendable {
@@ -14,10 +14,10 @@ package struct TrackedMount: Sendable {
     package let isExempt: Bool
     let tree: MountTree
     let journals: JobJournals
-    /// The folder beside a volume that all its nodes reach; nil for a mount.
+    /// For a volume, the adjacent folder that all its nodes can access; nil for a host mount.
     let sharedFolder: String?
 
-    /// Nil for a socket or device.
+    /// Returns nil if the source is not a file or folder, such as a socket or device.
     ///
     /// `otherTargets` are all paths at which the container has mounts.
     package init?(
@@ -40,7 +40,7 @@ package struct TrackedMount: Sendable {
             hidden: Set(inner.map { MountPath($0.utf8.dropFirst(own.utf8.count)) })
         )
         let path = source.realPath ?? "/"
-        // In a volume the mark can only come from a job of its owner.
+        // In a volume, only its owner's jobs can create the exemption file, so no ownership check is needed.
         isExempt =
             sharedFolder == nil
             ? try user.withRights { Self.isExempt(path) } : FileSystem.exists("\(path)/\(Self.exemptionName)")
@@ -55,7 +55,7 @@ package struct TrackedMount: Sendable {
         if let images { try journal.importSegments(from: images, prefix: journals.exportPrefix(key)) }
     }
 
-    /// Appends lines to a file, named by its path in the container; false if that is not in this mount.
+    /// Appends lines to a file, given by its path in the container; returns false if the file is outside this mount.
     package func append(_ text: String, to file: String) throws -> Bool {
         let name = Self.normalized(file).utf8
         guard name.starts(with: (target + "/").utf8) else { return false }
@@ -71,7 +71,9 @@ package struct TrackedMount: Sendable {
         path.split(separator: "/").filter { $0 != "." }.map { "/" + $0 }.joined()
     }
 
-    /// Whether a folder or an ancestor has an exemption file from its owner or root; anybody could create one in /tmp.
+    /// Whether a folder or one of its ancestors has an exemption file.
+    ///
+    /// The file must belong to root or to that folder's owner, because anybody could create one in /tmp.
     private static func isExempt(_ path: String) -> Bool {
         sequence(first: path) { $0.count > 1 ? FileSystem.parent(of: $0) : nil }.contains { folder in
             guard let mark = FileSystem.status("\(folder)/\(exemptionName)") else { return false }
@@ -86,7 +88,9 @@ package struct FileTracking: Sendable {
     let incarnation: UInt32
     let attempt: String?
 
-    /// `attempt` is a word that names a run from the beginning; nil for a restored container.
+    /// Creates the tracking settings.
+    ///
+    /// `attempt` identifies a run that starts from scratch, and is nil for a restored container.
     package init(_ mounts: [TrackedMount], incarnation: UInt32, attempt: String?) {
         self.mounts = mounts
         self.incarnation = incarnation

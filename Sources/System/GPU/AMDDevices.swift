@@ -2,16 +2,18 @@ internal import ClusterModel
 internal import LinuxSystem
 package import ResourceSamples
 
-/// AMD GPUs as the amdgpu driver shows them in sysfs (Documentation/gpu/amdgpu); nothing needs to be installed for it.
+/// Reads AMD GPUs from the amdgpu driver's sysfs files (Documentation/gpu/amdgpu), which needs no library or tool.
 package struct AMDDevices: Sendable {
     private static let pciVendorID = "0x1002"
 
     private let root: String
 
-    /// Reads below another folder than /sys, for tests.
+    /// Creates a reader.
+    ///
+    /// Tests pass a fake sysfs folder as `root`.
     package init(root: String = "/sys") { self.root = root }
 
-    /// All devices that the driver shows, by card number; none where there is no such driver.
+    /// Lists all devices in card order; empty if the driver is not loaded.
     package func devices() -> [DeviceSample] {
         let folder = root + "/class/drm"
         let cards = ((try? FileSystem.list(folder)) ?? []).compactMap { name -> Int? in

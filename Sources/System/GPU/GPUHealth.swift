@@ -10,23 +10,23 @@ package struct GPUHealth: Sendable, Codable {
     private struct Quarantine: Codable {
         var error: String
         var end: Timestamp
-        /// How often the device has failed again within a day of its return.
+        /// The number of times that the device has failed again within a day of leaving quarantine.
         var repeats = 0
         /// Whether the driver has asked for a repair.
         ///
-        /// When it no longer does, the repair is done.
+        /// The quarantine ends when the driver stops asking.
         var awaitsRepair = false
     }
 
-    /// The newest reading.
+    /// The latest sample of each device.
     ///
-    /// A device that cannot be read keeps its identity from earlier ones.
+    /// An unreadable device keeps its identity from earlier samples.
     package private(set) var devices: [DeviceSample] = []
     private var quarantines: [String: Quarantine] = [:]
 
     package init() {}
 
-    /// Takes a reading, and the errors since the last one.
+    /// Records new samples, and the errors since the previous samples.
     package mutating func take(_ samples: [DeviceSample], errors: [XIDError], at now: Timestamp, recoveryTime: Duration)
     {
         devices = samples.flatMap(identified)
@@ -71,7 +71,7 @@ package struct GPUHealth: Sendable, Codable {
     /// Why a device takes no jobs; nil when it is healthy.
     package func fault(of device: DeviceSample, at now: Timestamp) -> GPUFault? {
         let error = quarantines[device.uuid].flatMap { now < $0.end || $0.awaitsRepair ? $0.error : nil }
-        // A reset fails while any process has the device open, and the agent has.
+        // A reset fails while any process has the device open, including the agent.
         let reset = "stop the agent, run `nvidia-smi --gpu-reset -i \(device.card)`, and start the agent again."
         var fault: GPUFault
         switch device.recovery {

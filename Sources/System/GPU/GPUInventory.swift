@@ -3,22 +3,21 @@ internal import LinuxSystem
 package import ResourceSamples
 internal import Synchronization
 
-/// The GPUs of this machine and what they are doing.
+/// Lists this machine's GPUs and their current usage.
 ///
-/// NVIDIA devices come from the driver's library, or from `nvidia-smi` where that cannot be opened; AMD devices from
-/// sysfs. A driver can hang in a call for ever, so the calls are made on a thread of their own and waiting for it has a
-/// limit.
+/// NVIDIA devices are read through NVML, with `nvidia-smi` as a fallback. AMD devices are read from sysfs. A driver
+/// call can hang for ever, so calls run on a separate thread with a timeout.
 package final class GPUInventory: Sendable {
     private typealias Answer = Result<[DeviceSample], GPUError>
     private struct State {
         var waiting: [UInt64: CheckedContinuation<[DeviceSample], any Error>] = [:]
         var lastWaiter: UInt64 = 0
         var isQuerying = false
-        /// How many cards NVIDIA's driver had when it last answered, so that AMD's keep their numbers when it fails.
+        /// The last known number of NVIDIA cards, which keeps the indices of AMD cards stable if NVIDIA's driver fails.
         var nvidiaCount = 0
         /// The errors not yet collected; a set, so that a burst of equal errors does not grow it.
         var errors: Set<XIDError> = []
-        /// Calls that set a limit and have not returned.
+        /// The number of memory limit calls in progress.
         var limitCalls = 0
     }
     private enum Source: Sendable {
@@ -92,7 +91,9 @@ package final class GPUInventory: Sendable {
         state.withLock { exchange(&$0.errors, with: []) }.sorted { $0.number < $1.number }
     }
 
-    /// Has the driver limit the memory of a cgroup, given by its folder, on a device that `hasMemoryLimits`.
+    /// Limits a cgroup's memory on a device that `hasMemoryLimits`.
+    ///
+    /// `cgroup` is the path of the cgroup's folder.
     package func setMemoryLimit(_ limit: ByteCount, on uuid: String, cgroup: String) async throws {
         guard case .library(let library) = opening.withLock({ $0.source }) else {
             throw GPUError.library(path: "libnvidia-ml", reason: "it is not loaded")
@@ -188,7 +189,7 @@ package final class GPUInventory: Sendable {
         }
     }
 
-    /// Adds AMD's devices, which work whatever NVIDIA's driver does.
+    /// Adds the AMD devices, which stay usable even if NVIDIA's driver fails.
     private func withAMD(_ nvidia: Answer) -> Answer {
         var others = amd.devices()
         var devices: [DeviceSample] = []

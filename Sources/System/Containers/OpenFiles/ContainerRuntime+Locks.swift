@@ -2,7 +2,7 @@ internal import Glibc
 internal import JobModel
 internal import LinuxSystem
 
-// File locks and unwritten data in mounts, which a container shares with its successor.
+// Handles file locks and unflushed data in mounts, which the restored container will use too.
 extension ContainerRuntime {
     func processFiles(of id: ContainerID) throws -> [ProcessFile] {
         ProcessFile.all(of: try ownProcesses(of: id), try folder(of: id).readSpecification())
@@ -13,7 +13,7 @@ extension ContainerRuntime {
         (try? processFiles(of: id).contains(where: \.hasExternalLock)) ?? false
     }
 
-    /// Whether the container of a migration's dump held such locks.
+    /// Whether the dumped container of a migration held file locks in its mounts.
     package static func hasLocks(images: String) -> Bool { MountedFiles.read(in: images)?.hasLocks ?? false }
 
     /// Throws if a migration would harm the container's locks or databases; returns ``holdsLocks(_:)``.
@@ -48,7 +48,7 @@ extension ContainerRuntime {
         }
     }
 
-    /// Throws if somebody has begun to use a frozen container's locked files since it was dumped.
+    /// Throws if another process has begun to use a frozen container's locked files since the dump.
     ///
     /// Returns the lock files that another machine could take and release without leaving a trace.
     package func requireReleasableLocks(of id: ContainerID, images: String) async throws -> Set<String> {
@@ -107,7 +107,9 @@ extension CRIULog {
     fileprivate static func saysLockIsTaken(_ lines: String) -> Bool { lines.contains("Can not set ofd lock") }
 }
 
-/// A process that waits for a file lock, found by its system call: `/proc/locks` lacks waits for a file server.
+/// A process that is blocked on a file lock.
+///
+/// It is detected by its current system call, because `/proc/locks` omits waits for a lock on a file server.
 struct LockWait: Sendable, Hashable {
     let process: Int32
     let path: String

@@ -4,7 +4,9 @@ internal import LinuxSystem
 
 // CRIU opens a job's files as root, which NFS with root_squash refuses.
 extension ContainerRuntime {
-    /// Tells the package's CRIU whose rights to use where NFS refuses root; empty unless the job has a Unix user.
+    /// The environment that tells Godwit's bundled CRIU which user to act as when NFS refuses root.
+    ///
+    /// It is empty unless the job has a Unix user.
     func jobUserVariables(of id: ContainerID) -> [String] {
         guard Privileges.current.isRoot, let specification = try? folder(of: id).readSpecification(),
             !specification.hasUserNamespace, case let user = specification.process.user, user.uid != 0

@@ -24,14 +24,16 @@ enum DatabaseDevices {
 }
 
 extension ContainerRuntime {
-    /// Adds to the dump of a frozen container what a restore must know about its SQLite databases.
+    /// Records the inode and device numbers of a frozen container's SQLite databases in its dump.
     func recordDatabases(of id: ContainerID, in images: String) async throws {
         let files = try processFiles(of: id)
         try await KeptInodes.find(among: files, in: folder(of: id)).write(in: images)
         try await tryOnThread { try DatabaseDevices.write(files, in: images) }
     }
 
-    /// The open databases whose device a restore has changed, each with whether it is in WAL mode; reported once.
+    /// Returns the open databases whose device number changed in the restore, on the first call only.
+    ///
+    /// Each path maps to whether the database is in WAL mode.
     package func takeMovedDatabases(of id: ContainerID) async -> [String: Bool] {
         guard let path = try? "\(folder(of: id).path)/\(DatabaseDevices.name)",
             let bytes = try? FileSystem.read(path, limit: 16 << 20),

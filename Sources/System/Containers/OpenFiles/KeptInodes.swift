@@ -62,7 +62,7 @@ struct KeptInodes: Sendable, Codable {
         try FileSystem.writePlain(Array(try JSONEncoder().encode(self)), to: "\(images)/\(Self.name)")
     }
 
-    /// Has `mountRoot` mount a container's root, and gives the databases of a dump their numbers back.
+    /// Mounts a container's root by calling `mountRoot`, and restores the inode numbers of the dump's databases.
     ///
     /// The kernel keeps such a number only while the file is in use, so the result must be held until CRIU is done.
     static func restore(

@@ -5,7 +5,7 @@ internal import LinuxSystem
 
 /// The top-level names in a job's mounts, from which a migration's destination detects that a folder is not shared.
 ///
-/// Device and inode numbers cannot tell: they may differ between the clients of one file server.
+/// Device and inode numbers cannot be used for this, because they may differ between the clients of one file server.
 struct MountListings: Codable {
     /// The file's name beside CRIU's images.
     static let name = "godwit-mount-listings.json"
@@ -20,7 +20,9 @@ struct MountListings: Codable {
         }
     }
 
-    /// Finds a source that has lost more than half of its names; other programs may have deleted a few.
+    /// Finds a mount source that has lost more than half of its names.
+    ///
+    /// Smaller losses are tolerated, because other programs may have deleted a few files.
     func replacedSource(since earlier: MountListings) -> String? {
         names.first { source, present in
             guard let before = earlier.names[source], present.count < Self.limit else { return false }

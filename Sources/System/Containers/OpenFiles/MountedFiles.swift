@@ -2,7 +2,7 @@ internal import FoundationEssentials
 internal import JobModel
 internal import LinuxSystem
 
-/// What a migrating job relies on in its mounts: locked files do not change, and databases keep their inodes.
+/// File metadata for checking that, during a migration, locked files stay unchanged and databases keep their inodes.
 struct MountedFiles: Sendable, Codable, Equatable {
     /// A file's metadata at the freeze; nil fields are not checked.
     struct Stamp: Sendable, Codable, Equatable {

@@ -16,7 +16,7 @@ struct ProcessFile: Sendable {
 
     /// Whether a file is an SQLite database that is open for writing.
     enum Database: Sendable {
-        /// The file is opened as SQLite does but has no header, like a new or encrypted database.
+        /// The file was opened with SQLite's flags but has no SQLite header, like a new or encrypted database.
         case possible
         case certain
     }
@@ -83,7 +83,7 @@ struct ProcessFile: Sendable {
         FileSystem.status(link, followingLinks: true).flatMap { $0.kind == .file ? $0 : nil }
     }
 
-    /// Whether its lock probably guards other files: it is a folder, or holds little more than a process ID.
+    /// Whether this is probably a lock file that guards other files: a locked folder, or a locked file under 512 bytes.
     func isLockFile() -> Bool { hasExternalLock && status()?.size.rawValue ?? 0 < 512 }
 
     func hasOneName() -> Bool {
@@ -106,7 +106,7 @@ struct ProcessFile: Sendable {
         return flags & O_NOFOLLOW != 0 && !isCompanion && !isTemporary ? .possible : nil
     }
 
-    /// Sends what the process has written to the file's server.
+    /// Flushes the process's writes to the file server.
     func flush() throws(SystemError) {
         guard let copy = duplicate() else { return }
         defer { close(copy) }

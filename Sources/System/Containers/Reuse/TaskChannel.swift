@@ -4,10 +4,12 @@ internal import LinuxSystem
 
 /// The agent's channel to the shim of a reused container, which runs one task after another.
 ///
-/// A request is one write to the named pipe `task-requests`: the line `TASK CPU-NANOSECONDS LENGTH`, and that many
-/// bytes for godwit-init. The shim appends `began TASK TIME CPU-NANOSECONDS .` and `ended TASK TIME WAIT-STATUS .`
-/// (`shutdown` while the machine shuts down) to `task-journal`, and writes the end to the named pipe `task-results`
-/// too. The dot shows that a line is whole.
+/// A request is one write to the named pipe `task-requests`: the line `TASK CPU-NANOSECONDS LENGTH`, followed by LENGTH
+/// bytes for godwit-init.
+///
+/// The shim (the container's supervisor process) appends `began TASK TIME CPU-NANOSECONDS .` and `ended TASK TIME
+/// WAIT-STATUS .` to `task-journal`, and also writes the latter to the named pipe `task-results`. While the machine
+/// shuts down, `shutdown` replaces `ended`. The final dot marks a line as complete.
 package struct TaskChannel: Sendable {
     /// One task's record in the journal.
     package struct Entry: Sendable {
@@ -18,7 +20,7 @@ package struct TaskChannel: Sendable {
         package var exit: ContainerExit?
     }
 
-    /// The most bytes of a task's arguments and changed variables, so that a request fits into a pipe.
+    /// The maximum size of a task's arguments and changed environment variables, so that a request fits into a pipe.
     package static let byteLimit = 60_000
 
     package let container: ContainerID
@@ -41,13 +43,13 @@ package struct TaskChannel: Sendable {
             body.append(0)
         }
         let path = "\(folder.path)/task-requests"
-        // The first open fails if the shim is gone. The second also reads, so that the write cannot raise SIGPIPE.
+        // The first open fails if the shim is gone. The second is read-write, so that the write cannot raise SIGPIPE.
         _ = try OwnedDescriptor(opening: path, O_WRONLY | O_NONBLOCK)
         try OwnedDescriptor(opening: path, O_RDWR | O_NONBLOCK)
             .write(Array("\(task) \(earlierCPUTime.nanoseconds) \(body.count)\n".utf8) + body, path: path)
     }
 
-    /// Waits for the end of the task that runs; nil when the container ends first.
+    /// Waits for the running task to exit; returns nil if the container exits first.
     package func exit(of task: ContainerID) async throws -> ContainerExit? {
         while true {
             let results = try OwnedDescriptor(opening: "\(folder.path)/task-results", O_RDONLY | O_NONBLOCK)
@@ -113,7 +115,7 @@ extension ContainerID {
 }
 
 extension ContainerRuntime {
-    /// The channel of a container that ``ContainerID/isReused``.
+    /// Returns the task channel of a reused container.
     package func tasks(of id: ContainerID) throws -> TaskChannel {
         TaskChannel(container: id, folder: try folder(of: id), watcher: watcher)
     }

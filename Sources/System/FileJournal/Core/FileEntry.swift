@@ -1,7 +1,7 @@
-/// Names one file for its whole life, through renames and on every node.
+/// A file's identity, which survives renames and is the same on every node.
 typealias FileID = UInt64
 
-/// One state of a file's content, as far as its metadata tells.
+/// A version of a file's content, identified by size and modification time.
 struct FileVersion: Hashable, Sendable {
     var id: FileID
     var size: Int64
@@ -32,29 +32,31 @@ struct FileEntry: Equatable, Sendable {
     var size: Int64 { version.size }
 }
 
-/// How a job may change a file that it has open, from the least to the most.
+/// The ways in which a job can modify an open file, from least to most destructive.
 enum WriteAccess: Int, Comparable, Sendable {
-    /// `O_APPEND`.
+    /// The file is open with `O_APPEND`.
     case appends
-    /// Write-only and at the end. If the job seeks back, it writes the same bytes again after a restore.
+    /// The file is write-only and positioned at its end.
+    ///
+    /// If the job seeks back, it writes the same bytes again after a restore.
     case extends
-    /// Open for reading and writing, and at the end.
+    /// The file is open for reading and writing, and positioned at its end.
     case probablyExtends
     case rewrites
-    /// Through shared memory, which may leave the modification time as it is.
+    /// The file is written through a shared mapping, which may not update the modification time.
     case maps
 
     static func < (left: Self, right: Self) -> Bool { left.rawValue < right.rawValue }
 }
 
-/// What is known about a file that the job wrote before a checkpoint.
+/// Flags for a file that the job wrote before a checkpoint.
 struct Ownership: OptionSet, Sendable {
     let rawValue: Int
 
     static let created = Ownership(rawValue: 1)
-    /// Written since the checkpoint before.
+    /// The job has written the file since the previous checkpoint.
     static let active = Ownership(rawValue: 2)
-    /// Somebody else has written it too.
+    /// A process outside the job has written the file too.
     static let shared = Ownership(rawValue: 4)
 }
 

@@ -1,7 +1,7 @@
-/// What a mount held at a checkpoint, and what the job has done to it since.
+/// The state of a mount at a checkpoint and the job's changes since, reconstructed from the journal.
 ///
-/// A path is recorded before the job can write it. So the first record of a path, from the checkpoint's segment on,
-/// shows it as the job's memory expects it.
+/// A path is journaled before the job can write to it. The first record of a path since the checkpoint therefore shows
+/// the state that the restored job expects.
 struct FileHistory: Sendable {
     /// The location of a file's saved content.
     struct Copy: Equatable, Sendable {
@@ -46,8 +46,9 @@ struct FileHistory: Sendable {
     /// Whether the checkpoint has a listing of every folder.
     private(set) var coversMount = false
 
-    /// Replays the segments from the checkpoint's on; `incarnations` is the number of incarnations that they should
-    /// cover.
+    /// Replays the journal's segments, starting with that of the checkpoint.
+    ///
+    /// `incarnations` is the number of incarnations (starts or restores of the job) that they should cover.
     init(_ segments: [Segment], incarnations: Int, isStopped: Bool) {
         let ofContainers = segments.filter { !$0.id.isRollback }
         let isUnbroken =
@@ -67,7 +68,8 @@ struct FileHistory: Sendable {
             var hasResumed = index > 0
             for record in segment.records {
                 switch record {
-                // A frozen container can outlast the start of its successor, whose writes it takes for foreign ones.
+                // A frozen container can still exist when its successor starts, and records the successor's writes as
+                // foreign.
                 case .shared(_, let time) where time >= replaced: break
                 // The segment in which the job created the file may have been pruned.
                 case .owned(let path, let id, let ownership) where isOrigin && ownership.contains(.created):

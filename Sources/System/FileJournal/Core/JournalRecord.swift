@@ -1,17 +1,19 @@
-/// One line of a journal.
+/// One line of the journal that records a job's file accesses for rollback.
 ///
-/// Checkpoints hold these lines, so their form must stay readable.
+/// Checkpoints store these lines, so the format must stay backward compatible.
 enum JournalRecord: Equatable, Sendable {
-    /// `previous` is the number of the container's segment before this one, or 0.
+    /// Starts a segment.
+    ///
+    /// `previous` is the number of the container's previous segment, or 0.
     case begin(time: Int64, previous: UInt32)
     /// The job starts from the beginning here.
     case origin(attempt: String)
     case seen(MountPath, FileEntry)
     /// The preceding records were made while the job was frozen.
     case resumed
-    /// When the entries of a folder last changed before it was listed.
+    /// A folder's modification time when it was listed.
     case modified(MountPath, time: Int64)
-    /// Every entry of the folder has been seen.
+    /// Every entry of the folder has been recorded.
     case listed(MountPath)
     /// The job has written in the folder, or has it as its working directory.
     case worksIn(MountPath)
@@ -24,11 +26,11 @@ enum JournalRecord: Equatable, Sendable {
     case created(MountPath, FileID)
     /// The job opened the file for writing, when it had this version.
     case writes(MountPath, FileVersion, WriteAccess)
-    /// The content is in the segment's data file.
+    /// The content of this version is saved in the segment's data file.
     case copied(FileVersion, offset: Int64)
-    /// A hash of the last bytes.
+    /// A hash of the file's last bytes, used to check later that it was only appended to.
     case sampled(FileVersion, hash: UInt64)
-    /// Somebody else wrote the file.
+    /// A process outside the job wrote the file.
     case shared(FileID, time: Int64)
     /// Another process had the file open for writing, and may have mapped it.
     case exposed(FileID)
@@ -36,7 +38,7 @@ enum JournalRecord: Equatable, Sendable {
     case unwatched(FileID)
     /// The size with which the job last closed a file on a network file system.
     case closed(FileID, size: Int64)
-    /// The job may have done things that the segment lacks.
+    /// Some of the job's file accesses may be missing from the segment.
     case gap
     case end(time: Int64)
 
@@ -68,7 +70,7 @@ enum JournalRecord: Equatable, Sendable {
         }
     }
 
-    /// Reads up to the first line that is damaged or unfinished, which becomes a gap.
+    /// Parses records up to the first damaged or incomplete line, which is returned as ``gap``.
     static func parse(_ bytes: [UInt8]) -> [JournalRecord] {
         let lines = bytes.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
         var records: [JournalRecord] = []

@@ -1,6 +1,6 @@
 /// A path relative to the top of a mount, whose names need not be UTF-8.
 struct MountPath: Hashable, Comparable, Sendable {
-    /// Each name follows a slash.
+    /// The encoded path, with a slash before each component.
     ///
     /// Bytes other than visible ASCII, and `%`, are percent-encoded.
     let text: String
@@ -9,7 +9,7 @@ struct MountPath: Hashable, Comparable, Sendable {
 
     init(encoded: String) { text = encoded }
 
-    /// `bytes` is empty or begins with a slash.
+    /// Encodes a raw path, which must be empty or begin with a slash.
     init(_ bytes: some Collection<UInt8>) { text = Self.encode(bytes) }
 
     static func < (left: Self, right: Self) -> Bool { left.text < right.text }
@@ -17,7 +17,7 @@ struct MountPath: Hashable, Comparable, Sendable {
     /// The parent folder; nil for the top of the mount.
     var parent: MountPath? { lastSlash.map { MountPath(encoded: String(text[..<$0])) } }
 
-    /// The folders above it, the nearest first.
+    /// The enclosing folders, nearest first.
     var ancestors: some Sequence<MountPath> { sequence(first: self, next: \.parent).dropFirst() }
 
     var name: [UInt8] { lastSlash.map { Self.decode(text[$0...].dropFirst()) } ?? [] }
@@ -25,7 +25,7 @@ struct MountPath: Hashable, Comparable, Sendable {
     /// The decoded path, without the leading slash.
     var relativeBytes: [UInt8] { Self.decode(text.dropFirst()) }
 
-    /// The path for messages; it stays encoded if it could disturb a terminal.
+    /// The path for display; it stays encoded if it has control characters or invalid UTF-8.
     var readable: String {
         guard let plain = String(validating: Self.decode(text[...]), as: UTF8.self),
             !plain.unicodeScalars.contains(where: { [.control, .format].contains($0.properties.generalCategory) })

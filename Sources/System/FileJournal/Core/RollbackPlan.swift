@@ -1,11 +1,11 @@
-/// The part of a mount that a ``FileHistory`` knows about, as it is now.
+/// The current state of the paths that a ``FileHistory`` covers.
 struct Survey: Sendable {
     var entries: [MountPath: FileEntry] = [:]
     /// Folders that could not be listed.
     var unreadable: Set<MountPath> = []
     /// The modification times of the folders that have no listing; nil if not all of them were examined.
     var unlistedFolders: [MountPath: Int64]? = [:]
-    /// Files that still have the bytes which were sampled at their former end.
+    /// Files that appear to have only been appended to: the bytes before their former end are unchanged.
     var extended: Set<FileID> = []
     /// Files that a process of this machine has open for writing.
     var busy: Set<FileID> = []
@@ -13,15 +13,17 @@ struct Survey: Sendable {
     var databases: Set<FileID> = []
     /// The files that other jobs have written; nil unless the journals of all of them could be read.
     var writtenByNeighbours: Set<FileID>?
-    /// The files that the other members of the job's gang have written, which those put back or report themselves.
+    /// The files written by other members of the job's gang.
+    ///
+    /// Each member restores or reports its own files.
     var writtenByMembers: Set<FileID> = []
     /// How far the file system's clock may be from the node's, in nanoseconds.
     var clockSlack: Int64 = 0
 }
 
-/// The steps that take a mount back to a checkpoint, and what they leave unresolved.
+/// The steps that roll a mount back to a checkpoint, and the differences that will remain.
 struct RollbackPlan: Equatable, Sendable {
-    /// How a file gets its content back.
+    /// The method for restoring a file's content.
     enum Content: Equatable, Sendable {
         case truncated
         case rewritten(FileHistory.Copy)
@@ -33,7 +35,7 @@ struct RollbackPlan: Equatable, Sendable {
     var newFolders: Set<MountPath> = []
     var missingFolders: Set<MountPath> = []
     var missingLinks: Set<MountPath> = []
-    /// The present path of each renamed file, by its former one.
+    /// The current path of each renamed file, keyed by its original path.
     var moves: [MountPath: MountPath] = [:]
     var contents: [MountPath: Content] = [:]
     var modes: Set<MountPath> = []
@@ -41,9 +43,9 @@ struct RollbackPlan: Equatable, Sendable {
     var doubts: Set<MountPath> = []
     /// The job's own changes that cannot be undone.
     var conflicts: Set<MountPath> = []
-    /// Open files that come back under another inode number, which a program such as xz notices.
+    /// Open files that are recreated with a new inode number, which programs such as xz notice.
     var renumbered: Set<MountPath> = []
-    /// Files that this plan found others to have written.
+    /// Files for which planning detected a writer outside the job.
     var shared: Set<FileID> = []
 
     /// The paths that the steps change.

@@ -8,7 +8,7 @@ struct RollbackPlanner {
     private let now: Survey
     /// Whether other jobs could write the mount since the checkpoint.
     private let hasNeighbours: Bool
-    /// The files that have a path which they did not have before.
+    /// The new path of each file that was created, renamed or linked since the checkpoint.
     private var newPaths: [FileID: MountPath] = [:]
     private var plan = RollbackPlan()
 
@@ -50,7 +50,7 @@ struct RollbackPlanner {
     private func isSame(_ old: FileEntry, _ present: FileEntry) -> Bool {
         guard old.kind == present.kind else { return false }
         guard old.kind == .file else { return old.target == present.target }
-        // Some file systems give a file another identity on each node.
+        // Some file systems report a different file ID on each node.
         return old.id == present.id
             || old.version.looksLike(present.version) && history.writes[old.id] != .maps
                 && !history.used.contains(present.id) && history.pathsBefore[present.id] == nil
@@ -85,7 +85,8 @@ struct RollbackPlanner {
 
     /// How the job has written a file; nil if it has not.
     ///
-    /// If the journal is incomplete, a job without neighbours is assumed to have kept writing its active files.
+    /// If the journal is incomplete and no other job could write the mount, the job is assumed to have kept writing its
+    /// active files.
     private func access(to id: FileID) -> WriteAccess? {
         if let access = history.writes[id] { return access }
         let wasWriting = history.owned[id] == [.created, .active]
@@ -98,7 +99,7 @@ struct RollbackPlanner {
         if let present = now.entries[path], isSame(old, present) {
             return putBackContent(old, of: present, at: path)
         }
-        // Tasks can share out their inputs by renaming or deleting them.
+        // Another task may have claimed this input by renaming or deleting it.
         let mayBeTaken = hasNeighbours && history.owned[old.id] == nil && history.writes[old.id] == nil
         if let source = newPaths.removeValue(forKey: old.id), let present = now.entries[source] {
             let isKnown = history.concernsJob(old.id) || history.inputs.contains(old.id)
@@ -124,7 +125,7 @@ struct RollbackPlanner {
     private mutating func putBackContent(_ old: FileEntry, of present: FileEntry, at path: MountPath) {
         let isChanged = !old.version.looksLike(present.version) || history.writes[old.id] == .maps
         guard let access = access(to: old.id) else {
-            // truncate(2) opens nothing, so the journal cannot rule it out.
+            // truncate(2) causes no open event, so the job may have shrunk the file without a journal record.
             let mayBeOwn = !history.isComplete || present.size < old.size
             if isChanged, mayBeOwn || history.concernsJob(old.id) { doubt(path) }
             return
@@ -164,10 +165,10 @@ struct RollbackPlanner {
         }
     }
 
-    /// Whether somebody else has made the file.
+    /// Whether a process outside the job certainly created the file.
     ///
-    /// An older one was renamed, perhaps by the job, and an empty one may come from an open in which the job was
-    /// killed.
+    /// This excludes a file older than the checkpoint, which the job may have renamed, and an empty file, which the job
+    /// may have been opening when it was killed.
     private func isForeign(_ entry: FileEntry) -> Bool {
         history.isComplete && entry.kind == .file && !history.concernsJob(entry.id) && entry.size > 0
             && entry.version.modified > history.began
@@ -238,7 +239,7 @@ struct RollbackPlanner {
     private mutating func findBlindSpots() {
         if !history.isComplete && !history.coversMount || now.unlistedFolders == nil { doubt(.top) }
         plan.doubts.formUnion(now.unreadable)
-        // chmod(2) opens nothing, and undoing a user's could expose the file.
+        // chmod(2) causes no event, so a user may have changed the mode. Undoing that could expose the file.
         for (path, old) in history.before where !plan.modes.contains(path) {
             guard let present = now.entries[plan.moves[path] ?? path], isSame(old, present) else { continue }
             if present.mode != old.mode { doubt(path) }

@@ -1,4 +1,6 @@
-/// Names a part of a journal; the parts sort in the order of time.
+/// Identifies a segment (one part of a journal).
+///
+/// IDs sort chronologically.
 package struct SegmentID: Hashable, Comparable, Sendable, Codable {
     let incarnation: UInt32
     let number: UInt32
@@ -31,11 +33,11 @@ package struct SegmentID: Hashable, Comparable, Sendable, Codable {
     }
 }
 
-/// A part of a journal, as it was read.
+/// The parsed records of one journal segment.
 struct Segment: Sendable {
     var id: SegmentID
     var records: [JournalRecord]
-    /// The size of its data file, of which a checkpoint may have brought only the first part.
+    /// The size of the segment's data file, which may be truncated if it was imported from a checkpoint.
     var dataSize: Int64
 
     var began: Int64? { if case .begin(let time, _) = records.first { time } else { nil } }

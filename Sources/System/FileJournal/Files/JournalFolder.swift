@@ -30,7 +30,7 @@ package struct JournalFolder: Sendable, Codable {
 
     func clear() throws { for id in ids { try remove(id) } }
 
-    /// Deletes the segments before the oldest checkpoint, but not the one of the job's beginning.
+    /// Deletes the segments before the oldest checkpoint, except the segment of the job's initial start.
     package func prune(before oldest: SegmentID) throws {
         let origin = origin?.id
         for id in ids where id < oldest && id != origin { try remove(id) }
@@ -42,7 +42,7 @@ package struct JournalFolder: Sendable, Codable {
         if withData { try copy(id.dataName, limit: Self.checkpointDataLimit, to: prefix) }
     }
 
-    /// Copies the newest segments of a frozen container, as if it had ended.
+    /// Copies the newest segments of a frozen container, and appends an end record to the copy of the last one.
     func exportAll(to prefix: String) throws {
         let newest = Array(ids.reversed())
         var left = Self.migrationLimit
@@ -78,5 +78,5 @@ package struct JournalFolder: Sendable, Codable {
     }
 }
 
-/// The most that one segment or rollback may store in a folder: a tenth of the free space.
+/// The number of bytes that one segment or rollback may store in a folder: a tenth of the free space.
 func spareBytes(in folder: String) -> Int64 { ((try? FileSystem.space(at: folder))?.available.rawValue ?? 0) / 10 }

@@ -4,7 +4,7 @@ internal import LinuxSystem
 
 /// Accesses the files of a mount from the host, with the job's permissions.
 ///
-/// No link is followed, so no path leads out.
+/// Symbolic links are never followed, so no path can escape the mount.
 struct MountTree: Sendable {
     /// `O_PATH`, which Glibc's module hides.
     static let pathOnly: Int32 = 0o10_000_000
@@ -52,7 +52,7 @@ struct MountTree: Sendable {
     /// Opens a regular file; with `id`, it throws if the path now names another file.
     func open(_ path: MountPath, _ flags: Int32 = O_RDONLY, id: FileID? = nil) throws -> OpenFile {
         try asUser {
-            // Examined first, because opening a device or a pipe has effects.
+            // Check the type first, because opening a device or a pipe has side effects.
             let found = try reach(path, Self.pathOnly)
             let entry = try found.entry()
             guard entry.kind == .file, id ?? entry.id == entry.id else {
@@ -62,7 +62,9 @@ struct MountTree: Sendable {
         }
     }
 
-    /// Whether the job's user may know the content of a file, which the job may have opened only to write or run it.
+    /// Whether the job's user may read a file.
+    ///
+    /// The job may have opened it with only write or execute permission.
     func mayRead(_ entry: FileEntry, at path: MountPath) -> Bool {
         guard let user, user.user != entry.user else { return true }
         return (try? open(path, id: entry.id)) != nil

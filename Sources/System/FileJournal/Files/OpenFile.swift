@@ -12,22 +12,24 @@ final class OpenFile: Sendable {
 
     init(owning descriptor: Int32) { self.descriptor = descriptor }
 
-    /// Opens a file of the agent's own.
+    /// Opens one of the agent's own files.
     convenience init(_ path: String, _ flags: Int32) throws {
         self.init(owning: try OwnedDescriptor(opening: path, flags, mode: 0o600).release())
     }
 
     deinit { close(descriptor) }
 
-    /// Its absolute path, in the mount namespace through which it was opened.
+    /// The file's absolute path, in the mount namespace through which it was opened.
     var path: [UInt8]? { Self.linkTarget("/proc/self/fd/\(descriptor)".utf8) }
 
     var isDeleted: Bool { (try? status(of: []))?.links == 0 }
 
-    /// Whether a process has it open for writing; only local file systems can tell.
+    /// Whether any process has the file open for writing.
+    ///
+    /// This works only on local file systems.
     var hasWriter: Bool { godwit_has_writer(descriptor) == 1 }
 
-    /// Describes an entry of this folder, or without a name the file itself.
+    /// Returns the metadata of a name in this folder, or of this file itself if the name is empty.
     func entry(_ name: [UInt8] = []) throws -> FileEntry {
         let raw = try status(of: name)
         let kind: FileEntry.Kind =
@@ -70,7 +72,7 @@ final class OpenFile: Sendable {
         throw SystemError("list a folder", "", code: E2BIG)
     }
 
-    /// Returns fewer bytes at the end of the file.
+    /// Reads `count` bytes at an offset, or fewer at the end of the file.
     func read(at offset: Int64, count: Int64) throws -> [UInt8] {
         try unsafe [UInt8](unsafeUninitializedCapacity: Int(count)) { buffer, length in
             length = try checked("read a file", unsafe pread(descriptor, buffer.baseAddress, Int(count), Int(offset)))
@@ -90,7 +92,7 @@ final class OpenFile: Sendable {
         return stableHash(try read(at: end - count, count: count))
     }
 
-    /// Whether it begins with the bytes that another file has at an offset.
+    /// Whether this file's first `count` bytes equal those of `other` at `offset`.
     func begins(with count: Int64, of other: OpenFile, at offset: Int64) throws -> Bool {
         try stride(from: 0, to: count, by: Int(Self.chunkSize)).allSatisfy { position in
             let length = min(Self.chunkSize, count - position)
@@ -104,7 +106,7 @@ final class OpenFile: Sendable {
         try checked("copy a file", godwit_copy_bytes(descriptor, offset, target.descriptor, position, count))
     }
 
-    /// Makes a reflink; false where the file system has none.
+    /// Makes a reflink copy; returns false if the file system does not support that.
     func clone(to target: OpenFile, at position: Int64) -> Bool {
         godwit_clone_file(descriptor, target.descriptor, position) == 0
     }

@@ -4,9 +4,13 @@ package import ClusterModel
 package struct ResumePoint: Sendable {
     /// A checkpoint or the beginning.
     package enum Kind: Sendable {
-        /// `isStopped` says that the container ended with the checkpoint.
+        /// The job resumes from a checkpoint.
+        ///
+        /// `isStopped` is true if the checkpoint also stopped the container.
         case checkpoint(SegmentID, isStopped: Bool)
-        /// `wasInterrupted` says that this attempt has run before, even if the node has no journal of it.
+        /// The job starts from scratch.
+        ///
+        /// `wasInterrupted` is true if this attempt has run before, even if the node has no journal of it.
         case beginning(attempt: String, wasInterrupted: Bool)
     }
 
@@ -15,7 +19,9 @@ package struct ResumePoint: Sendable {
     let incarnation: UInt32
     let unusedIncarnation: UInt32?
 
-    /// `incarnation` is that of the coming container; `unusedIncarnation` that of a migration which failed.
+    /// Creates the resume point for the container that will start as `incarnation`.
+    ///
+    /// `unusedIncarnation` is a number that was assigned to a failed migration.
     package init(_ kind: Kind, time: Timestamp, incarnation: UInt32, unusedIncarnation: UInt32? = nil) {
         self.kind = kind
         self.time = time
@@ -24,7 +30,7 @@ package struct ResumePoint: Sendable {
     }
 }
 
-/// What a rollback has done to one mount; paths are those of the container.
+/// The outcome of rolling back one mount, with paths as the container sees them.
 package struct RollbackResult: Sendable {
     /// The paths that were restored.
     package var changed: [String] = []
@@ -64,7 +70,9 @@ package struct MountRollback: Sendable {
         }
     }
 
-    /// Files whose changes may not be the job's own, first those that it uses; a final slash stands for all below.
+    /// The changed files that the job may not have changed itself.
+    ///
+    /// Files that the job uses come first. A trailing slash means everything in that folder.
     package var doubts: [String] {
         guard let (history, survey) = comparison else { return names(plan.doubts) }
         let used = plan.doubts.filter { path in

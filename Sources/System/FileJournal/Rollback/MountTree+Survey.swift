@@ -7,7 +7,7 @@ extension MountTree {
     private static let folderSearchLimit = (folders: 100_000, nanoseconds: Int64(10_000_000_000))
     private static let networkClockSlack: Int64 = 2_000_000_000
 
-    /// Examines the paths and folders that a history knows, and the folders that are new in those.
+    /// Reads the current state of the paths in a history, including new subfolders of its listed folders.
     func survey(for history: FileHistory) throws -> Survey {
         let isNetwork = isNetwork
         var survey = Survey(clockSlack: isNetwork ? Self.networkClockSlack : 0)
@@ -66,7 +66,7 @@ extension MountTree {
         return times
     }
 
-    /// The files near the top that were modified after a time.
+    /// Finds files modified after a time, with a bounded breadth-first search from the top of the mount.
     func filesModified(after time: Int64) -> [MountPath] {
         var queue: ArraySlice<MountPath> = [.top]
         var found: [MountPath] = []

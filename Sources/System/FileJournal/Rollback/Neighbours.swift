@@ -1,12 +1,14 @@
 internal import LinuxSystem
 
-/// The other jobs that could write a mount since a checkpoint.
+/// The other jobs that have had write access to a mount since a checkpoint.
 package enum Neighbours: Equatable, Sendable {
     case jobs([String])
-    /// Too many to name, or not all of them are known.
+    /// The jobs are too many to list, or not all of them are known.
     case unknown
 
-    /// The files that they have written in a volume, by their journals beside it; nil if any of those is missing.
+    /// The files that these jobs have written in a volume, according to their journals.
+    ///
+    /// Returns nil if a journal is missing or has a gap.
     func writtenFiles(journaledIn folder: String?) -> Set<FileID>? {
         guard case .jobs(let jobs) = self, let folder, let names = try? FileSystem.list(folder) else { return nil }
         var written = JobFiles()

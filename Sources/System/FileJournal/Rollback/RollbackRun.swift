@@ -36,13 +36,13 @@ struct RollbackRun {
         keepSharedFiles()
     }
 
-    /// Sets copies of doubtful files aside, because the resumed job may overwrite what others have added to them.
+    /// Backs up files that may have other writers, because the resumed job may overwrite their changes.
     private func keepSharedFiles() {
         var left = aside.isInMount ? 0 : min(Self.sharedCopyLimit, spareBytes(in: mount.journal.path))
         for path in plan.doubts.subtracting(changed).sorted() {
             guard let entry = survey.entries[path], history.concernsJob(entry.id), entry.size <= left else { continue }
             left -= entry.size
-            // The job is warned of the file in any case.
+            // The job gets a warning about the file even if the backup fails.
             bestEffort("set a shared file aside", of: mount.journals.job) {
                 try aside.copy(tree.open(path, id: entry.id), at: path, from: 0)
             }
@@ -68,7 +68,7 @@ struct RollbackRun {
         return true
     }
 
-    /// Another member of a gang may have removed the folder, or still have files in it.
+    /// Removes a folder, unless another member of the gang has already removed it or still has files in it.
     private func removeFolder(_ path: MountPath) throws -> Bool {
         do { try tree.remove(path, isFolder: true) } catch let error as SystemError
             where [ENOENT, ENOTEMPTY].contains(error.code)
@@ -157,7 +157,9 @@ struct RollbackRun {
         if let failure = writer.failure { throw failure }
     }
 
-    /// The job is not running, so a file that changes now has another writer.
+    /// Throws if a file has changed.
+    ///
+    /// The job is not running, so a change means that the file has another writer.
     private func requireUnchanged(_ entry: FileEntry, since earlier: FileEntry?) throws {
         guard entry.version == earlier?.version else { throw SystemError("put back a file", "", code: EBUSY) }
     }

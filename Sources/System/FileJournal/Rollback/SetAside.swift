@@ -2,7 +2,7 @@ internal import ClusterModel
 internal import Glibc
 internal import LinuxSystem
 
-/// Keeps every byte that a rollback removes or replaces, under the same relative path.
+/// A backup of all data that a rollback removes or overwrites, under the original relative paths.
 ///
 /// The folder is outside the mount, so that the job's own `find` or `tar` does not see it, unless the node lacks space.
 final class SetAside {
@@ -23,7 +23,7 @@ final class SetAside {
 
     var pathInMount: MountPath { MountPath.top.appending(".godwit-set-aside-\(name)".utf8) }
 
-    /// Takes a file out of the mount.
+    /// Moves a file from the mount into the backup.
     func move(_ path: MountPath, _ entry: FileEntry) throws {
         let file = try mount.tree.open(path, id: entry.id)
         if entry.size > 0 {
@@ -34,7 +34,7 @@ final class SetAside {
         try mount.tree.remove(path)
     }
 
-    /// Copies a file from an offset on.
+    /// Backs up a file's content from `offset` to its end.
     func copy(_ file: OpenFile, at path: MountPath, from offset: Int64) throws {
         let count = try file.entry().size - offset
         guard count > 0 else { return }
@@ -51,7 +51,7 @@ final class SetAside {
     private var localPath: String { "\(mount.journals.store.setAsideFolder)/\(name)" }
     private var sharedPath: String? { mount.sharedFolder.map { "\($0)/set-aside-\(name)" } }
 
-    /// Makes the folders above a path.
+    /// Creates a path's parent folders in the backup, and returns the backup's tree.
     private func folder(for path: MountPath) throws -> MountTree {
         let tree = try made ?? create()
         made = tree
@@ -72,7 +72,7 @@ final class SetAside {
         return try mount.tree.subtree(pathInMount)
     }
 
-    /// Lets the jobs of a volume's owner delete what the agent has put there.
+    /// Makes a backup folder in a volume world-writable, so that the jobs of the volume's owner can delete it.
     private func share(_ folder: MountPath, in tree: MountTree) throws {
         if isInMount, mount.sharedFolder != nil { try tree.setMode(of: folder, to: 0o777) }
     }

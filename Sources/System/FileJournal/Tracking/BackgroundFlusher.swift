@@ -1,7 +1,7 @@
 internal import LinuxSystem
 internal import Synchronization
 
-/// Flushes files to disk on threads of their own, so that the job's opens never wait for that.
+/// Flushes files to disk on background threads, so that a flush never delays the job's open calls.
 final class BackgroundFlusher: Sendable {
     private let running = Atomic(0)
 

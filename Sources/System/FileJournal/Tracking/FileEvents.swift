@@ -2,12 +2,14 @@ internal import CFanotify
 internal import Glibc
 internal import LinuxSystem
 
-/// The two fanotify groups of a container: one for its own opens, and one for others' writes to its files.
+/// A container's two fanotify groups: one for its own opens, and one for other processes' writes to its files.
 ///
 /// When this process ends, the kernel lets all opens pass.
 final class FileEvents {
     enum Event {
-        /// The flags are nil if the thread is gone.
+        /// The job is opening a file.
+        ///
+        /// The flags are nil if the opening thread has exited.
         case opening(flags: Int32?)
         case closed
         case foreignWrite
@@ -21,7 +23,7 @@ final class FileEvents {
     private let user: FileCredentials?
     private var buffer = [godwit_file_event](repeating: godwit_file_event(), count: Int(GODWIT_EVENT_BATCH))
 
-    /// Throws without root.
+    /// Creates both groups, which requires root.
     init(user: FileCredentials?) throws {
         self.user = user
         own = try Self.makeGroup()
@@ -30,7 +32,7 @@ final class FileEvents {
 
     var descriptors: [Int32] { [own.descriptor, foreign.descriptor] }
 
-    /// Begins to report what happens through a container's mount.
+    /// Starts reporting file accesses through a container's mount.
     func watch(mount: OpenFile, reportsCloses: Bool) throws {
         try user.withRights {
             try checked("watch a mount", godwit_fanotify_ignore_mount(foreign.descriptor, mount.descriptor))
@@ -38,7 +40,7 @@ final class FileEvents {
         }
     }
 
-    /// Begins to report writes to a file through all other mounts of this machine; false if it cannot.
+    /// Starts or stops reporting writes to a file through this machine's other mounts; returns false on failure.
     @discardableResult
     func setWatched(_ file: OpenFile, _ isWatched: Bool) -> Bool {
         (try? user.withRights { godwit_fanotify_watch_file(foreign.descriptor, file.descriptor, isWatched) }) == 0
@@ -46,10 +48,10 @@ final class FileEvents {
 
     /// Handles one batch of a group's events, and lets each open continue afterwards.
     ///
-    /// A nil file says that events were lost. Returns whether there were any.
+    /// `handle` receives a nil file if events were lost. Returns whether any event was read.
     @discardableResult
     func read(from group: Int32, _ handle: (Event, OpenFile?) -> Void) -> Bool {
-        // The kernel opens each file with the reader's rights, and root may have none on NFS.
+        // The kernel opens each file with the reader's credentials, and NFS may deny root access.
         let count = (try? user.withRights { unsafe godwit_fanotify_read(group, &buffer) }) ?? 0
         guard count > 0 else { return false }
         for raw in buffer[..<Int(count)] {

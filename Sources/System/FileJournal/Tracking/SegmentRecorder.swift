@@ -2,21 +2,21 @@ internal import ClusterModel
 internal import Glibc
 internal import LinuxSystem
 
-/// Writes one segment for one mount: the state of each path before the job can change it.
+/// Writes one journal segment for one mount, recording the state of each path before the job can change it.
 final class SegmentRecorder {
     private enum Limit {
         static let paths = 250_000
-        /// Entries of one listed folder, besides the job's own files.
+        /// The maximum number of entries in one listed folder, not counting the job's own files.
         static let folder = 5000
-        /// Entries of all listings.
+        /// The maximum number of entries in all listings together.
         static let listings = 100_000
-        /// Entries up to which folders are also listed because the job reads in them.
+        /// Folders in which the job only reads are listed until this many entries are recorded.
         static let inputListings = 20_000
-        /// Entries that a checkpoint lists beyond the folders in which the job works.
+        /// The number of entries that a checkpoint lists outside the job's working folders.
         static let scan = 1000
-        /// The job's closed files that a checkpoint protects.
+        /// The number of the job's closed files whose content a checkpoint protects against deletion.
         static let protectedFiles = 256
-        /// An empty file is taken to come from the present open if it is younger than this, in nanoseconds.
+        /// An empty file younger than this many nanoseconds is assumed to have been created by the current open.
         static let creationAge: Int64 = 10_000_000_000
     }
 
@@ -41,7 +41,9 @@ final class SegmentRecorder {
     private var hasGap = false
     private var hasRun = false
 
-    /// Without `events` the segment has only what a checkpoint can see.
+    /// Creates a recorder.
+    ///
+    /// Without `events`, it records only the state at the checkpoint.
     init(_ writer: SegmentWriter, tree: MountTree, events: FileEvents?, jobFiles: JobFiles, after: SegmentRecorder?) {
         self.writer = writer
         self.tree = tree
@@ -86,7 +88,7 @@ final class SegmentRecorder {
             guard let file = try? tree.open(path, id: entry.id) else { continue }
             content.protect(file, as: entry.version, mayCopy: content.allowsCheckpointCopies)
             sample(file, entry.version)
-            // NFS has flushed it when the job closed it.
+            // On NFS, the file was already flushed when the job closed it.
             if sessions == nil { files[path] = file }
         }
         add(.resumed)
@@ -172,7 +174,7 @@ final class SegmentRecorder {
 
     func saveDeletedFiles() { content.saveDeletedFiles() }
 
-    /// Writes what is otherwise known only at the end.
+    /// Saves deleted files and writes the summary records, without ending the segment.
     func summarize() {
         content.saveDeletedFiles()
         for record in sessions?.summary ?? [] { add(record) }
@@ -201,7 +203,7 @@ final class SegmentRecorder {
         guard let access else {
             guard earlier == nil, read.insert(id).inserted else { return }
             add(.read(id))
-            // Results often go beside their inputs, and a listing after the first of them comes too late.
+            // Jobs often write results beside their inputs, so list the folder before the first result appears.
             if let folder = path.parent, seen.count < Limit.inputListings { list(folder) }
             if tree.mayRead(entry, at: path) { content.protect(file, as: entry.version) }
             return

@@ -14,7 +14,7 @@ struct TrackerSettings: Codable {
 
     var mounts: [Mount]
     var incarnation: UInt32
-    /// Nil unless the job starts from the beginning.
+    /// The ID of a run that starts from scratch; nil for a restored container.
     var attempt: String?
 }
 
@@ -34,7 +34,7 @@ struct TrackerFailure: Error, CustomStringConvertible {
     var description: String { "The job's mounted files could not be recorded. \(reason)" }
 }
 
-/// The files in a container's folder through which any agent reaches the container's tracker.
+/// The files in a container's folder through which the agent, even after a restart, reaches the ``TrackerProcess``.
 ///
 /// Requests and replies are files. A FIFO wakes the tracker, and has a reader exactly while the tracker is alive.
 package struct TrackerChannel: Sendable {
@@ -43,7 +43,9 @@ package struct TrackerChannel: Sendable {
         var body: Body
     }
 
-    /// The tracker inherits the pipe as this descriptor, and the tops of the mounts as the following ones.
+    /// The descriptor under which the tracker inherits the FIFO.
+    ///
+    /// The mounts' root folders have the following numbers.
     static let descriptor: Int32 = 3
 
     private let folder: String

@@ -7,7 +7,7 @@ internal import ResourceSamples
 
 /// The process that journals one container's writable mounts.
 ///
-/// Like the shim, it outlives the agent.
+/// It keeps running when the agent exits or restarts.
 package final class TrackerProcess {
     /// The first argument with which `godwitd` becomes this process; the container's folder follows.
     static let argument = "track-files"
@@ -19,7 +19,7 @@ package final class TrackerProcess {
     private struct Mount {
         let settings: TrackerSettings.Mount
         let tree: MountTree
-        /// Its path in the container, without links.
+        /// The mount's path in the container, with symbolic links resolved.
         var prefix: [UInt8]
         var isWatched = false
         var inherited = JobFiles()
@@ -42,7 +42,7 @@ package final class TrackerProcess {
 
     private static func serve(folder: String) -> Never {
         ProcessControl.nameThread("godwit-tracker")
-        // A shutdown ends the container, and this process with it.
+        // Ignore shutdown signals: this process exits when its container does.
         for number in [SIGTERM, SIGHUP, SIGINT, SIGPIPE] { signal(number, SIG_IGN) }
         var limit = rlimit()
         _ = unsafe getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit)
@@ -67,7 +67,7 @@ package final class TrackerProcess {
             }
             mounts.append(tracked)
         }
-        // Switching rights for each event is slow, and only a file server needs it.
+        // Switching credentials for each event is slow, and only network file systems need it.
         events = try? FileEvents(user: mounts.filter(\.tree.isNetwork).compactMap(\.tree.user).first)
     }
 
@@ -162,9 +162,9 @@ package final class TrackerProcess {
         }
     }
 
-    /// Marks the container's own mount, so that only the job's opens wait.
+    /// Puts a fanotify mark on the container's own mount, so that only the job's opens are intercepted.
     ///
-    /// False if some of them will be missed.
+    /// Returns false if some of the job's opens will be missed.
     private func watch(_ index: Int, in process: Int32) throws -> Bool {
         let mount = mounts[index]
         let descriptor = unsafe godwit_open_in_root(process, mount.settings.target)

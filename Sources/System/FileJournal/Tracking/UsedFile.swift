@@ -22,7 +22,7 @@ struct UsedFile: Hashable {
         }
         for number in try FileSystem.list("\(folder)/fd") {
             guard let path = OpenFile.linkTarget("\(folder)/fd/\(number)".utf8), isWanted(path) else { continue }
-            // It begins "pos: DECIMAL flags: OCTAL".
+            // The fdinfo file begins with "pos: DECIMAL flags: OCTAL".
             let words = try FileSystem.readText("\(folder)/fdinfo/\(number)").split(whereSeparator: \.isWhitespace)
             guard words.count >= 4, let position = Int64(words[1]), let flags = Int32(words[3], radix: 8) else {
                 continue
@@ -32,7 +32,8 @@ struct UsedFile: Hashable {
         for range in try FileSystem.list("\(folder)/map_files") {
             let link = "\(folder)/map_files/\(range)"
             guard let path = OpenFile.linkTarget(link.utf8), isWanted(path) else { continue }
-            // The link's mode is that of the open file, which also covers a later mprotect(2).
+            // The link's mode shows how the file was opened, so this includes mappings that mprotect(2) could make
+            // writable.
             let isWritten = (FileSystem.status(link)?.mode ?? 0) & S_IWUSR != 0
             files.append(UsedFile(path: path, use: .mapping(isWritten: isWritten)))
         }
@@ -41,7 +42,7 @@ struct UsedFile: Hashable {
 }
 
 extension WriteAccess {
-    /// Nil for an open that only reads.
+    /// Classifies the flags of open(2); returns nil for read-only access.
     init?(flags: Int32, isAtEnd: Bool = false) {
         if flags & O_TRUNC != 0 {
             self = .rewrites

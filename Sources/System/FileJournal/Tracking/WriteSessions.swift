@@ -1,7 +1,7 @@
 /// Notices other machines' writes on a network file system, where they cause no events.
 ///
-/// A file that the job opens again must have the size with which the job closed it. Nothing can be said about the time
-/// in which the job has it open, so that must be short.
+/// If a file's size changes between the job's close and its next open, another machine has written it. Writes while the
+/// job has the file open cannot be detected, so a file that stays open for long is reported as unwatched.
 struct WriteSessions {
     private struct File {
         var openCount = 0

@@ -6,8 +6,8 @@ internal import Waiting
 
 /// A child process that calls the CUDA driver, one request at a time, so that the agent survives a hang or a crash.
 ///
-/// Interrupting a call can ruin the job's process. So when its caller is cancelled or dies, the helper finishes the
-/// current call and exits. An alarm of its own ends a call that exceeds its timeout.
+/// Interrupting a call can corrupt the job's process. So when its caller is cancelled or dies, the helper finishes the
+/// current call and exits. The helper uses alarm(2) to kill itself if a call exceeds its timeout.
 package final class CUDAHelper: CUDADriver {
     /// The argument with which `godwitd` runs ``serve()``.
     package static let argument = "--cuda-helper"
@@ -70,7 +70,7 @@ package final class CUDAHelper: CUDADriver {
     /// Makes the helper exit after its current call.
     package func close() { shutdown(socket.rawValue, Int32(SHUT_RDWR)) }
 
-    /// Waits until a helper has exited, perhaps one of an earlier agent; false if it has not in time.
+    /// Waits for a helper to exit, even one started by an earlier agent; returns false on timeout.
     package static func waitForExit(of helper: ProcessIdentity, within timeout: Duration) async throws -> Bool {
         try await waitUntil(within: timeout, every: .milliseconds(10)) { !helper.isAlive }
     }

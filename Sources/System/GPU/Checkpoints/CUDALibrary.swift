@@ -17,7 +17,7 @@ internal import Glibc
         try call("cuInit") { (start: godwit_cuInit) in start(0) }
     }
 
-    /// Nil for a process that does not use CUDA.
+    /// Returns a process's checkpoint state, or nil if it does not use CUDA.
     func state(of process: Int32) throws -> CUDAProcessState? {
         var thread: Int32 = 0
         var state: Int32 = 0
@@ -89,7 +89,9 @@ internal import Glibc
         return unsafe unsafeBitCast(number.bigEndian, to: godwit_cuda_uuid.self)
     }
 
-    /// Calls a function by its name; the closure states the type that `CCUDA` gives it.
+    /// Calls a driver function by name.
+    ///
+    /// The closure's parameter must have the function's type from `CCUDA`.
     func call<Function>(_ name: String, _ body: (Function) -> Int32) throws {
         let code = body(try symbol(name))
         if code == 0 { return }

@@ -3,19 +3,21 @@ internal import CCUDA
 /// A call to the CUDA driver, as sent to a ``CUDAHelper``.
 package enum CUDARequest: Sendable, Equatable, Codable {
     case initialize
-    /// Answered with the state of the process.
+    /// Queries the checkpoint state of the process.
     case inspect(process: Int32)
     /// Waits for submitted work, and blocks further CUDA calls of the process.
     case lock(process: Int32, timeout: Duration)
     /// Copies device memory into the process, which releases its GPUs.
     case checkpoint(process: Int32)
-    /// Copies it back. `devices` maps the UUID of every earlier GPU to that of the new one, or is empty.
+    /// Copies device memory back to the GPUs.
+    ///
+    /// `devices` maps each old GPU's UUID to the new one, and is empty if the GPUs are unchanged.
     case restore(process: Int32, devices: [String: String])
     case unlock(process: Int32)
 
     /// Loads the test kernel on the GPU with this UUID, in the helper itself.
     case loadKernel(device: String)
-    /// Runs that kernel repeatedly, and checks the sum of all its runs.
+    /// Runs the test kernel repeatedly, and verifies its accumulated result.
     case runKernel(duration: Duration)
     case allocate(bytes: Int)
 

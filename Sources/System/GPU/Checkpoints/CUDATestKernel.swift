@@ -1,6 +1,6 @@
 internal import CCUDA
 
-/// Adds each element's index to an array in device memory, so the array shows how often it ran.
+/// A test kernel that adds each element's index to an array in device memory, so the array shows how often it ran.
 @safe struct CUDATestKernel {
     private static let blocks: UInt32 = 16384
     private static let threads: UInt32 = 256

@@ -12,18 +12,20 @@ package struct GPUSnapshot: Sendable, Codable {
     var driver: String?
     var devices: [Device]
 
-    /// Notes what these processes have on the job's devices.
+    /// Records how much memory the processes hold on each of the job's devices.
     package init(of processes: [Int32], on samples: [DeviceSample], driver: String?) {
         self.driver = driver
         devices = samples.map { Device(uuid: $0.uuid, model: $0.name, memory: $0.memory(heldBy: processes)) }
     }
 
-    /// The device memory that moves to the host; bounded, since an imported checkpoint may say anything.
+    /// The amount of device memory that is copied to the host.
+    ///
+    /// It is clamped, because an imported checkpoint is untrusted.
     package var memory: ByteCount {
         devices.reduce(ByteCount.zero) { $0 + min(max(.zero, $1.memory), .gibibytes(1 << 16)) }
     }
 
-    /// Pairs each earlier device with one of the job's present ones; empty if they are the same.
+    /// Maps each checkpointed device to one of the job's current devices; empty if they are unchanged.
     ///
     /// Throws if the driver, a model or the free memory does not match. Memory that `processes` already hold counts as
     /// free.
@@ -61,7 +63,9 @@ package struct GPUSnapshot: Sendable, Codable {
 }
 
 extension DeviceSample {
-    /// Where the driver gives no amount for a process, all memory in use counts.
+    /// The device memory that the processes hold.
+    ///
+    /// If the driver reports no amount for one of them, all used memory is counted.
     fileprivate func memory(heldBy ids: [Int32]) -> ByteCount {
         let own: [ByteCount] = processes.filter { ids.contains($0.id) }.map { $0.memory ?? memoryUsed }
         return min(memoryUsed, own.reduce(ByteCount.zero, +))

@@ -1,6 +1,6 @@
 package import ClusterModel
 
-/// How long the driver may take.
+/// The timeouts for CUDA driver calls.
 package struct GPUTimeouts: Sendable {
     /// The timeout for a process's pending work, and for each call that copies nothing.
     package let call: Duration
@@ -32,7 +32,9 @@ package struct GPUTransition: Sendable {
     /// The target state of the processes.
     package enum Goal: Sendable {
         case suspended
-        /// `devices` is as in a `restore` request.
+        /// The processes run on their GPUs.
+        ///
+        /// `devices` maps old GPU UUIDs to new ones, as in a `restore` request.
         case running(devices: [String: String])
     }
 
@@ -48,7 +50,7 @@ package struct GPUTransition: Sendable {
         self.timeouts = timeouts
     }
 
-    /// The next call; nil at the goal.
+    /// Returns the next call, or nil once the goal is reached.
     ///
     /// Throws when the goal cannot be reached.
     func next() throws -> (process: Int32, request: CUDARequest)? {
@@ -85,8 +87,8 @@ package struct GPUTransition: Sendable {
 extension CUDADriver {
     /// Makes the calls of a transition until one fails, and returns how many processes use CUDA.
     ///
-    /// `isMember` tells whether a process is still the job's: an exit is no failure, and a reused ID gets no call.
-    /// `prepare` runs before each call, and can refuse it.
+    /// `isMember` tells whether a process still belongs to the job, so that an exit does not count as a failure and a
+    /// reused PID is left alone. `prepare` runs before each call, and can throw to prevent it.
     @discardableResult
     package func carryOut(
         _ transition: GPUTransition,
