@@ -4,7 +4,7 @@ import SwiftProtobuf
 
 /// Why a call did not succeed.
 ///
-/// What a handler throws reaches the caller as it is.
+/// A failure that a handler throws reaches the caller unchanged.
 package struct RPCFailure: Error, Sendable, Equatable, CustomStringConvertible {
     /// The machine-readable cause; the same cases as `Failure.Code` in `rpc.proto`.
     package enum Code: Int, Sendable, CaseIterable {
@@ -19,7 +19,7 @@ package struct RPCFailure: Error, Sendable, Equatable, CustomStringConvertible {
         case unavailable = 5
         case deadlineExceeded = 6
         case cancelled = 7
-        /// A bound was reached.
+        /// A resource limit was reached.
         case exhausted = 8
         /// The callee does not know the method, or no common protocol version exists.
         case unimplemented = 9
@@ -72,7 +72,7 @@ package struct RPCFailure: Error, Sendable, Equatable, CustomStringConvertible {
 
     package var description: String { ([message] + problems.map(\.description)).joined(separator: "\n") }
 
-    /// Reads a failure from its message.
+    /// Reads a failure from its wire message.
     ///
     /// A code that this version does not know counts as `internal`.
     package init(_ wire: WireFailure) {
@@ -89,7 +89,7 @@ package struct RPCFailure: Error, Sendable, Equatable, CustomStringConvertible {
         }
     }
 
-    /// The failure as a message.
+    /// The failure as a wire message.
     package var wire: WireFailure {
         WireFailure.with { failure in
             failure.code = WireFailure.Code(rawValue: code.rawValue) ?? .internal

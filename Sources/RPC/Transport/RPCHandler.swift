@@ -8,8 +8,8 @@ package import TLS
 package protocol RPCHandler: Sendable {
     /// Answers a call: `reply` once, or `send` many times; returning ends the stream.
     ///
-    /// Runs in a task of its own, which is cancelled when the caller cancels, its time limit is over or it is gone. A
-    /// thrown `RPCFailure` reaches the caller as it is; any other error reaches it as `internal`.
+    /// Runs in its own task, which is cancelled when the caller cancels, times out or disconnects. A thrown
+    /// `RPCFailure` reaches the caller unchanged, and any other error reaches it as `internal`.
     func handle(_ call: RPCCall) async throws
 
     /// Answers a cheap call on the event loop, without a task; nil hands it to `handle`.
@@ -100,13 +100,13 @@ package protocol RPCSink: Sendable {
 /// A call in progress, as its handler sees it.
 package final class RPCCall: Sendable {
     package let request: RPCRequest
-    /// When the caller stops waiting; nil: never.
+    /// The time at which the caller stops waiting; nil if it has set no timeout.
     ///
     /// The task is cancelled then.
     package let deadline: ContinuousClock.Instant?
-    /// Where the answer goes.
+    /// The destination of the replies.
     package let sink: any RPCSink
-    /// What the caller sends after its request; nothing unless the call streams both ways.
+    /// The messages that the caller sends after its request; empty unless the call is bidirectional.
     package let incoming: RPCIncoming
     private let hasReplied = Mutex(false)
 
@@ -122,7 +122,7 @@ package final class RPCCall: Sendable {
         self.incoming = incoming
     }
 
-    /// Which method is called; always one that this version knows.
+    /// The called method, which is always one that this version knows.
     package var method: WireMethod { request.method }
     /// The request message.
     package var payload: ByteBuffer { request.payload }
@@ -137,7 +137,7 @@ package final class RPCCall: Sendable {
     /// Throws `RPCFailure` with code `forbidden` unless the caller has the role.
     package func require(_ right: UserRight) throws { try request.require(right) }
 
-    /// Gives the one answer of a unary call.
+    /// Sends the reply of a unary call.
     ///
     /// - Precondition: neither `reply` nor `send` was called before.
     package func reply(_ message: some Message) {
@@ -149,9 +149,9 @@ package final class RPCCall: Sendable {
         sink.reply(ByteBuffer(message: message))
     }
 
-    /// Gives one message of a stream.
+    /// Sends one message of a stream.
     ///
-    /// Returns when the caller's credit allowed to send it, so a slow reader slows the handler down.
+    /// Waits for flow-control credit from the caller, so a slow reader slows the handler down.
     ///
     /// - Throws: `CancellationError` when nobody reads any more.
     package func send(_ message: some Message) async throws {
@@ -160,7 +160,7 @@ package final class RPCCall: Sendable {
     }
 }
 
-/// A stream of a connection.
+/// Sends replies to one stream of a server connection.
 struct ConnectionSink: RPCSink {
     let stream: UInt32
     let queue: LoopQueue<ServerEvent>
@@ -169,8 +169,8 @@ struct ConnectionSink: RPCSink {
 
     func send(_ bytes: ByteBuffer) async throws {
         try Task.checkCancellation()
-        // A cancelled task is not resumed by itself here: whatever cancels it on the loop (cancel frame, time limit,
-        // end of the connection) also answers the waiting send.
+        // Only the event loop resumes the continuation. It also does so after a cancel frame, a timeout or a
+        // disconnect.
         try await withTaskCancellationHandler {
             try await withCheckedThrowingContinuation { continuation in
                 queue.push(.send(stream: stream, bytes, continuation))
@@ -185,7 +185,7 @@ struct ConnectionSink: RPCSink {
 enum ServerEvent: Sendable {
     case reply(stream: UInt32, ByteBuffer)
     case send(stream: UInt32, ByteBuffer, CheckedContinuation<Void, any Error>)
-    /// The handler's task was cancelled; what it waits for is refused.
+    /// The handler's task was cancelled, so its pending sends must fail.
     case stopSending(stream: UInt32)
     /// The handler grants the caller more flow-control credit.
     case credit(stream: UInt32, bytes: Int)

@@ -8,34 +8,40 @@ import WireFormat
 package struct RPCLimits: Sendable {
     /// Largest frame payload that this side accepts, in bytes; at most `FrameHeader.absolutePayloadLimit`.
     package var maximumFrameBytes: Int
-    /// Most streams that one connection may have open at once.
+    /// The maximum number of open streams per connection.
     package var maximumStreamsPerConnection: Int
-    /// Credit that this side gives each stream that it reads, in bytes.
+    /// The flow-control credit that this side grants to each stream that it reads, in bytes.
     package var receiveWindowBytes: Int
     /// Request payloads that one connection may have in progress, in bytes; further requests are refused as
     /// `exhausted`.
     package var maximumRequestBytesInProgress: Int
-    /// Answers that wait for one slow reader, in bytes; beyond, the connection is closed.
+    /// The maximum bytes of replies queued for one slow reader.
+    ///
+    /// A connection that exceeds it is closed.
     package var maximumHeldBytes: Int
     /// The stream limit for a node's connection, which carries the calls of many users.
     package var maximumStreamsPerNodeConnection: Int
-    /// See `maximumRequestBytesInProgress`.
+    /// Replaces `maximumRequestBytesInProgress` for a node's connection.
     package var maximumNodeRequestBytesInProgress: Int
-    /// See `maximumHeldBytes`.
+    /// Replaces `maximumHeldBytes` for a node's connection.
     package var maximumNodeHeldBytes: Int
-    /// Most calls of one connection that stream both ways; each can hold a window and one frame.
+    /// The maximum number of bidirectional calls per connection.
+    ///
+    /// Each can buffer a receive window and one frame.
     package var maximumExchangesPerConnection: Int
-    /// The same for a connection of a node.
+    /// Replaces `maximumExchangesPerConnection` for a node's connection.
     package var maximumExchangesPerNodeConnection: Int
-    /// Most connections; further ones are closed before the handshake, which costs next to nothing.
+    /// The maximum number of connections.
+    ///
+    /// Further ones are closed before the costly handshake.
     package var maximumConnections: Int
-    /// Most connections that have not finished their handshake, so that strangers cannot use up `maximumConnections`.
+    /// The maximum number of unfinished handshakes, so that unauthenticated peers cannot use up `maximumConnections`.
     package var maximumHandshakes: Int
     /// Time for the TLS handshake, and again for the first frame.
     package var handshakeTimeout: TimeAmount
-    /// A peer that takes nothing for so long is given up.
+    /// A peer that reads nothing for this long is disconnected.
     package var slowReaderTimeout: TimeAmount
-    /// A connection without open streams and without frames for so long is closed.
+    /// A connection is closed after this long without open streams or frames.
     package var idleTimeout: TimeAmount
 
     /// The limits of an agent's server.
@@ -58,7 +64,7 @@ package struct RPCLimits: Sendable {
         idleTimeout: .minutes(15)
     )
 
-    /// What a client accepts: answers may be longer than requests, because the agent is trusted.
+    /// The limits of a client, which accepts larger frames than a server because it trusts the agent.
     package static let client: RPCLimits = {
         var limits = RPCLimits.agent
         limits.maximumFrameBytes = FrameHeader.absolutePayloadLimit
@@ -77,7 +83,8 @@ extension RPCLimits {
         guard peer.node != nil else { return limits }
         limits.maximumStreamsPerConnection = maximumStreamsPerNodeConnection
         limits.maximumExchangesPerConnection = maximumExchangesPerNodeConnection
-        // An owned node relays many connections, but may make an agent hold no more than its owner may.
+        // A node that a user owns relays many connections, so it gets a node's stream limits but a user's memory
+        // limits.
         guard peer.owner == nil else { return limits }
         limits.maximumRequestBytesInProgress = maximumNodeRequestBytesInProgress
         limits.maximumHeldBytes = maximumNodeHeldBytes
@@ -87,13 +94,13 @@ extension RPCLimits {
 
 /// The largest first frame, which limits what a peer can send before it is accepted.
 let helloPayloadLimit = 4096
-/// Credit never adds up to more than the largest window anybody may ask for, in bytes.
+/// The maximum flow-control credit that a stream can accumulate, in bytes.
 let creditLimit = 64 << 20
-/// How long a refused peer may take to read why.
+/// How long a refused connection stays open, so that the peer can read the reason.
 let lingerTime = TimeAmount.seconds(1)
 /// How long a deferred reply may wait: a little longer than the caller's keepalive interval of two seconds.
 let deferralLimit = TimeAmount.milliseconds(2250)
 /// The batch size of deferred replies; less than the callers' limit on requests in flight.
 let deferredAnswerLimit = 8
-/// Frames gathered beyond this are handed to TLS without waiting for the end of the burst, in bytes.
+/// Outgoing frames are flushed to TLS once this many bytes are buffered, even in the middle of a burst.
 let gatherLimit = 256 << 10

@@ -22,13 +22,17 @@ package struct RPCServerConfiguration: Sendable {
     package var software: String
     /// Protocol versions offered.
     package var versions: ClosedRange<ProtocolVersion>
-    /// Called on an event loop for what is worth a log line; must not wait.
+    /// Receives events that are worth logging.
+    ///
+    /// It is called on an event loop and must not block.
     package var observe: @Sendable (RPCServerEvent) -> Void
-    /// Whether a call goes on until somebody ends it: a stop does not wait for those.
+    /// Whether a call streams until it is cancelled.
+    ///
+    /// Shutdown does not wait for such calls.
     package var isEndless: @Sendable (RPCRequest) -> Bool
-    /// Whether the agent still refuses users; its hello says so.
+    /// Whether the agent is still starting and refuses users, which the hello frame reports.
     package var isStarting: @Sendable () -> Bool = { false }
-    /// Makes a handler that sees the bytes of each connection to a port before TLS does.
+    /// Creates a handler that sees each accepted TCP connection's bytes before TLS does.
     package var prelude: (@Sendable () -> any ChannelHandler)?
 
     package init(
@@ -50,7 +54,7 @@ package struct RPCServerConfiguration: Sendable {
 package struct RPCServerStatistics: Sendable, Equatable {
     /// Open connections, authenticated or not.
     package var connectionCount = 0
-    /// Those of them that have not finished their handshake.
+    /// Open connections that have not finished their handshake.
     package var handshakeCount = 0
     /// Connections that were closed at once because a bound was reached, since the start.
     package var turnedAwayCount: UInt64 = 0
@@ -80,7 +84,7 @@ package final class RPCServer: Sendable {
         var connections: [ObjectIdentifier: Connection] = [:]
         var statistics = RPCServerStatistics()
         var isStopping = false
-        /// Whether a limit kept the last connection out.
+        /// Whether the most recent connection was rejected because of a limit.
         var isFull = false
     }
     private let state = Mutex(State())
@@ -102,7 +106,7 @@ package final class RPCServer: Sendable {
 
     var revocationsDigest: UInt64 { tls.revocations.digest }
 
-    /// The figures at this moment, from any thread.
+    /// The current counters, which may be read from any thread.
     package var statistics: RPCServerStatistics { state.withLock { $0.statistics } }
 
     /// Listens on an address; port 0 lets the kernel choose.
@@ -124,12 +128,12 @@ package final class RPCServer: Sendable {
             .childChannelInitializer { [self] channel in
                 accept(channel).flatMapThrowing { [self] in
                     guard let handler = configuration.prelude?() else { return }
-                    // Fails only for a channel that was turned away.
+                    // Fails only if `accept` has rejected and closed the channel.
                     try? channel.pipeline.syncOperations.addHandler(handler, position: .first)
                 }
             }
         do {
-            // The resolver would refuse `::` on a machine that has no address of IPv6 at the moment.
+            // The resolver would refuse `::` on a machine that currently has no IPv6 address.
             let literal = try? SocketAddress(ipAddress: host, port: port)
             let channel = try await (literal.map(bootstrap.bind) ?? bootstrap.bind(host: host, port: port)).get()
             let mustClose = state.withLock { state in
@@ -161,7 +165,9 @@ package final class RPCServer: Sendable {
         }
     }
 
-    /// Serves a connection, wherever it came from; to be called on its event loop.
+    /// Serves a direct or relayed connection.
+    ///
+    /// Call it on the channel's event loop.
     package func accept(_ channel: any Channel) -> EventLoopFuture<Void> {
         let limits = configuration.limits
         let id = ObjectIdentifier(channel)
@@ -216,7 +222,7 @@ package final class RPCServer: Sendable {
             state.statistics.handshakeCount -= 1
             return connection.queue
         }
-        // Revoked after libssl had asked, and before `disconnect` could find it.
+        // The certificate may have been revoked after libssl checked it, but before `disconnect` could see it.
         if let certificate, tls.revocations.revokes(certificate) { queue?.push(.disconnect(Self.noLongerTrusted)) }
         if certificate?.identity.isVisitor == true, certificates.count(where: \.identity.isVisitor) > Self.visitorLimit
         {
@@ -236,10 +242,12 @@ package final class RPCServer: Sendable {
         }
     }
 
-    /// Connections of people who come to log in; anybody can open one, so they must not use up those of users.
+    /// The limit on connections of clients that have yet to log in.
+    ///
+    /// Anybody can open one, so they must not crowd out users.
     private static let visitorLimit = 64
 
-    /// The certificates of those who are connected now, each once for each connection.
+    /// The certificates of the connected peers, one per connection.
     package var certificates: [CertificateSummary] {
         state.withLock { $0.connections.values.compactMap(\.certificate) }
     }
@@ -259,15 +267,15 @@ package final class RPCServer: Sendable {
 
     /// Ends the connections of peers whose certificates fulfil the condition: cancels their calls and tells them why.
     ///
-    /// For what a handshake cannot know: a certificate that was revoked, or expires, while the connection is open.
-    /// Returns how many it ended, at once; the last bytes are sent after that.
+    /// This handles certificates that are revoked or expire after the handshake. Returns the number of matching
+    /// connections without waiting for them to close.
     @discardableResult
     package func disconnect(
         because failure: RPCFailure = noLongerTrusted,
         where condition: (CertificateSummary) -> Bool
     ) -> Int {
         let connections = state.withLock { Array($0.connections.values) }
-        // The condition may be slow, and may ask this server.
+        // Evaluated outside the lock, because the condition may be slow or call back into this server.
         let ended = connections.filter { $0.certificate.map(condition) ?? false }
         for connection in ended { connection.queue?.push(.disconnect(failure)) }
         return ended.count
@@ -295,6 +303,6 @@ package final class RPCServer: Sendable {
 }
 
 extension Channel {
-    /// For logs.
+    /// The remote address, for logs.
     var peerAddress: String { remoteAddress?.description ?? "unknown address" }
 }

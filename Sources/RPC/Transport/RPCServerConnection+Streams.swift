@@ -40,7 +40,7 @@ extension RPCServerConnection {
             )
             return
         }
-        // EchoRequest and EchoReply have the same form, so the answer to the one is the other's bytes.
+        // EchoRequest and EchoReply have the same encoding, so the request's bytes are a valid reply.
         if method == .echo {
             outbound.writeFrame(.message, flags: FrameHeader.endFlag, stream: stream, message)
             return
@@ -116,7 +116,7 @@ extension RPCServerConnection {
         _ stream: UInt32,
         _ queue: LoopQueue<ServerEvent>
     ) -> Task<Void, Never> {
-        // By number: the name of a case is found by reflection.
+        // The task name uses the method's number, because its name would need reflection.
         Task(name: "rpc \(call.method.rawValue)") {
             let failure: RPCFailure?
             do {
@@ -184,7 +184,7 @@ extension RPCServerConnection {
         if heldByteCount > limits.maximumHeldBytes { giveUpSlowReader("\(heldByteCount) bytes wait for it") }
     }
 
-    /// Sends what credit and the connection allow.
+    /// Sends queued messages while the stream has credit and the connection is writable.
     func sendWaiting(_ stream: UInt32) {
         guard let context, var entry = streams[stream], !entry.isSilent else { return }
         while let (bytes, sent) = entry.waiting.first {
@@ -199,8 +199,8 @@ extension RPCServerConnection {
             } else {
                 entry.credit -= bytes.readableBytes
             }
-            // A flush can make the connection writable once more, which sends what waits: it must not find this message
-            // again.
+            // Store the entry before flushing. A flush can re-enter this function, which must not send the message
+            // twice.
             streams[stream] = entry
             sent?.resume()
             guard outbound.readableBytes > gatherLimit else { continue }
@@ -249,7 +249,7 @@ extension RPCServerConnection {
         }
     }
 
-    /// Cancels the handler and sends nothing more on the stream than the failure.
+    /// Cancels the handler, sends the failure if there is one, and suppresses all later frames of the stream.
     func silence(_ stream: UInt32, _ failure: RPCFailure?) {
         stopSending(stream)
         if let failure, streams[stream]?.isSilent == false { outbound.writeTrailer(stream: stream, failure) }
@@ -295,6 +295,8 @@ extension RPCServerConnection {
 }
 
 extension WireMethod {
-    /// Whether `methods.proto` names it; any number makes a value.
+    /// Whether `methods.proto` defines this method.
+    ///
+    /// Protobuf enums accept any number.
     fileprivate var isKnown: Bool { if case .UNRECOGNIZED = self { false } else { true } }
 }

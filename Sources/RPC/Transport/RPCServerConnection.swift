@@ -6,7 +6,7 @@ import SwiftProtobuf
 import TLS
 import WireFormat
 
-/// One accepted connection: frames in, frames out, all its state on its event loop.
+/// The server side of one RPC connection, whose state is confined to its event loop.
 final class RPCServerConnection: ChannelDuplexHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundIn = ByteBuffer
@@ -175,10 +175,10 @@ final class RPCServerConnection: ChannelDuplexHandler {
 
     /// Applies backpressure to a peer that does not read its replies.
     ///
-    /// Messages that wait for credit do not count: the credit they wait for has to be read.
+    /// Reading continues while replies wait only for credit, because that credit arrives in incoming frames.
     func read(context: ChannelHandlerContext) {
         if case .ended = state {
-            // What a refused peer still sends is thrown away, or its end would not be seen.
+            // Keep reading and discarding a refused peer's data, in order to notice when it closes.
             context.read()
         } else if context.channel.isWritable {
             context.read()
@@ -339,7 +339,7 @@ final class RPCServerConnection: ChannelDuplexHandler {
         context?.close(promise: nil)
     }
 
-    /// Tells the peer why and closes, leaving it time to read that.
+    /// Sends the peer the failure, and closes the connection after giving it time to read that.
     func refuse(_ failure: RPCFailure) {
         if case .ended = state { return }
         if case .awaitingHello(_, let timeout) = state { timeout.cancel() }

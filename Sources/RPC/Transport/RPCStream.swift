@@ -4,10 +4,10 @@ import Synchronization
 
 /// The messages of a streamed answer, as they arrive.
 ///
-/// The callee may send as much as it has credit for, and gets new credit as messages are taken out here: a reader that
-/// is slow makes the callee wait and never fills memory. Leaving the loop, or cancelling its task, cancels the call.
+/// The callee gets new flow-control credit only as messages are consumed here, so a slow reader makes it wait instead
+/// of filling memory. Leaving the loop, or cancelling its task, cancels the call.
 ///
-/// There is one reader; a second one shares the messages with the first.
+/// The stream is meant for one reader: each message is delivered only once.
 package struct RPCStream<Reply: Message>: AsyncSequence, Sendable {
     package typealias Element = Reply
     private let bytes: RPCByteStream
@@ -15,7 +15,7 @@ package struct RPCStream<Reply: Message>: AsyncSequence, Sendable {
     /// Reads each message of a stream as a reply.
     package init(bytes: RPCByteStream) { self.bytes = bytes }
 
-    /// Takes the messages out; keeps the call open as long as it lives.
+    /// Consumes the messages, and keeps the call open while it exists.
     package struct AsyncIterator: AsyncIteratorProtocol {
         fileprivate var bytes: RPCByteStream.AsyncIterator
 
@@ -45,7 +45,7 @@ package struct RPCByteStream: AsyncSequence, Sendable {
 
     init(_ storage: RPCStreamStorage) { lease = RPCStreamLease(storage) }
 
-    /// Takes the messages out; keeps the call open as long as it lives.
+    /// Consumes the messages, and keeps the call open while it exists.
     package struct AsyncIterator: AsyncIteratorProtocol {
         fileprivate let lease: RPCStreamLease
 
@@ -58,16 +58,16 @@ package struct RPCByteStream: AsyncSequence, Sendable {
     package func makeAsyncIterator() -> AsyncIterator { AsyncIterator(lease: lease) }
 }
 
-/// Held by whoever may still read the stream; its end cancels the call.
+/// Cancels the call when the stream's last reader is released.
 ///
-/// The storage itself is held by the connection as well.
+/// The storage's own `deinit` cannot do this, because the connection also retains the storage.
 private final class RPCStreamLease: Sendable {
     let storage: RPCStreamStorage
     init(_ storage: RPCStreamStorage) { self.storage = storage }
     deinit { storage.abandon() }
 }
 
-/// The bytes of a stream between the event loop that receives and the task that reads.
+/// Buffers a stream's messages between the receiving event loop and the reading task.
 final class RPCStreamStorage: Sendable {
     private struct State {
         var messages: [ByteBuffer] = []
@@ -82,7 +82,7 @@ final class RPCStreamStorage: Sendable {
     private let window: Int
     private let stream: UInt32
     private let queue: LoopQueue<ClientEvent>
-    /// The other direction of a call that streams both ways; it ends with this one.
+    /// The sending side of a bidirectional call, which ends when this stream ends.
     let outbox: Outbox?
 
     init(stream: UInt32, window: Int, queue: LoopQueue<ClientEvent>, outbox: Outbox? = nil) {
@@ -97,7 +97,9 @@ final class RPCStreamStorage: Sendable {
         if state.withLock({ $0.end == nil }) { queue.push(.cancel(stream: stream)) }
     }
 
-    /// Takes in a message, on the loop; false when the callee sent far more than its credit.
+    /// Accepts a message on the event loop.
+    ///
+    /// Returns false if the callee has far exceeded its credit.
     func receive(_ message: ByteBuffer) -> Bool {
         let reader: CheckedContinuation<ByteBuffer?, any Error>?
         let isInBounds: Bool

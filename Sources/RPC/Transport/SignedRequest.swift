@@ -9,7 +9,7 @@ package import TLS
 package struct SignedRequest: Sendable {
     /// The signing time, by the signer's clock.
     package let time: Timestamp
-    /// Drawn at random for this request.
+    /// A random number that distinguishes this request from a replay.
     package let nonce: UInt64
     private let method: WireMethod
     private let content: Data
@@ -27,9 +27,9 @@ package struct SignedRequest: Sendable {
         signature = Signature(certificates: Array(proof.certificates), bytes: Array(proof.signature))
     }
 
-    /// Who signed it for the cluster of `judge`; throws `TLSError`.
+    /// Verifies the signature for the cluster of `judge` and returns the signer, or throws `TLSError`.
     ///
-    /// Time and nonce are the caller's to check.
+    /// The caller must check the time and the nonce.
     package func signer(judgedBy judge: any Signer) throws -> PeerIdentity {
         try judge.signer(of: Self.head(judge.identity.cluster, method, time, nonce) + content, signature)
     }

@@ -3,7 +3,7 @@ package import NIO
 import RPCMessages
 package import SwiftProtobuf
 
-/// Marks each reply as coming from an agent that hears no leader, whatever its message type.
+/// Marks replies of any message type as possibly stale, because this agent has no contact with a leader.
 package struct StaleReplySink: RPCSink {
     private let sink: any RPCSink
     private let mark: ByteBuffer
@@ -25,7 +25,7 @@ package struct StaleReplySink: RPCSink {
 }
 
 extension Message {
-    /// For how many seconds the agent that sent this reply had heard no leader; nil if it heard one.
+    /// The seconds for which the replying agent had had no contact with a leader; nil if it had contact.
     package var staleSeconds: Double? {
         guard !unknownFields.data.isEmpty, let mark = try? WireStaleReply(serializedBytes: unknownFields.data),
             mark.leaderlessSeconds > 0

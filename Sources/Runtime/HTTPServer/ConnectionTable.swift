@@ -25,7 +25,7 @@ struct ConnectionTable<ID: Hashable> {
 
     /// Adds a connection; at the limit, returns the one to close, which may be the new one.
     ///
-    /// That is the newest connection of whoever holds the most, so that long transfers are the last to go.
+    /// It picks the newest connection of the address or user with the most connections, which spares long transfers.
     mutating func add(_ id: ID, of holder: Holder) -> ID? {
         entries.append((id, holder))
         counts[holder, default: 0] += 1

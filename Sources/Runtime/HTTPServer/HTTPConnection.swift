@@ -2,7 +2,9 @@ import NIOCore
 import NIOHTTP1
 import TLS
 
-/// Answers the requests of one connection; the handlers before it hold a request back until the last is answered.
+/// Answers the requests of one connection.
+///
+/// NIO's pipelining handler holds each request back until the previous one is answered.
 final class HTTPConnection: ChannelDuplexHandler {
     typealias InboundIn = HTTPServerRequestPart
     typealias OutboundIn = HTTPServerResponsePart
@@ -21,7 +23,7 @@ final class HTTPConnection: ChannelDuplexHandler {
         var isLast = false
     }
 
-    /// Reading from the socket pauses while so many bytes of a body are unread.
+    /// Reading from the socket pauses while this many bytes of a body are unread.
     private static let unreadLimit = 256 << 10
     /// A response is written in pieces of this size, so that the time limit does not depend on its length.
     private static let pieceBytes = 64 << 10
@@ -40,7 +42,7 @@ final class HTTPConnection: ChannelDuplexHandler {
     private var timer: Scheduled<Void>?
     private var isReadDeferred = false
     private var isLingering = false
-    /// Writes past the handlers of HTTP; set once the connection has switched protocols.
+    /// A context whose writes bypass the HTTP handlers; nil until the connection switches protocols.
     private var upgraded: ChannelHandlerContext?
 
     init(
@@ -250,7 +252,7 @@ final class HTTPConnection: ChannelDuplexHandler {
         guard let done = exchange.take() else { return }
         done.reader?.fail(HTTPListener.BodyFailure.connectionClosed)
         isLingering = done.isLast
-        // Before the end is written, because that lets the next request in.
+        // Set the timer first, because writing the end of the response lets the next request in.
         close(after: done.isLast ? Self.lingerTime : limits.idle)
         let end = flush(wrapOutboundOut(.end(nil)), context)
         if done.isLast, done.isBodyComplete { end.assumeIsolated().whenComplete { _ in self.abort() } }

@@ -12,10 +12,12 @@ extension HTTPListener {
         package var path: [String]
         /// Whether the path ends with a slash.
         package var hasTrailingSlash = false
-        /// What follows the question mark, still percent-encoded.
+        /// The query string without its question mark, still percent-encoded.
         package var query = ""
         package var headers = HTTPHeaders()
-        /// The identity in the client's certificate, whose CA but not cluster was verified; nil without mutual TLS.
+        /// The identity in the client's certificate; nil without mutual TLS.
+        ///
+        /// The CA has been verified, but the cluster has not.
         package var client: PeerIdentity?
         /// Returns the next piece of the body, and nil at its end; throws ``BodyFailure``.
         package var readBody: @Sendable () async throws -> ByteBuffer? = { nil }
@@ -60,7 +62,7 @@ extension HTTPListener {
             /// The status and headers are sent with the first piece.
             ///
             /// Until then the function may throw ``HTTPListener/Replacement``. Any other error, and any later one,
-            /// closes the connection, so that the client cannot take a part for the whole.
+            /// closes the connection, so that the client cannot mistake a truncated body for a complete one.
             ///
             /// With status 101 the headers are sent at once. The function and the request's `readBody` then carry the
             /// bytes of the new protocol, and the connection ends with the function.
@@ -80,7 +82,7 @@ extension HTTPListener {
             self.body = body
         }
 
-        /// A text; `type` is its media type, without a character set.
+        /// Creates a text response, where `type` is the media type without a character set.
         package init(_ status: HTTPResponseStatus, _ text: String, type: String = "text/plain") {
             self.init(
                 status,

@@ -5,31 +5,39 @@ import ServiceLifecycle
 import Synchronization
 package import TLS
 
-/// Answers HTTP requests on one port, in plain or over TLS.
+/// Answers HTTP requests on one port, with or without TLS.
 package struct HTTPListener: Service {
     /// How a listener uses TLS.
     package enum Security: Sendable {
-        /// The agent's TLS settings decide who is let in; the certificate is shown instead of the node's.
+        /// Mutual TLS with the agent's trust settings.
+        ///
+        /// The server presents the given certificate instead of the node's.
         case mutual(TLSContext, showing: ServerCertificate)
-        /// Clients show no certificate; the function is asked for each connection, so that renewals take effect.
+        /// TLS without client certificates.
+        ///
+        /// The function is called for each connection, so that a renewed certificate takes effect.
         case server(@Sendable () -> ServerCertificate)
     }
 
     /// Limits on the resources that clients can use.
     package struct Limits: Sendable {
-        /// Other methods are refused; nil leaves that to the function that responds.
+        /// The allowed HTTP methods; nil passes every method to the handler.
         package var methods: [HTTPMethod]? = [.GET, .HEAD]
-        /// Beyond it, the client address or user that holds the most connections loses its newest.
+        /// The maximum number of connections.
+        ///
+        /// When it is exceeded, the address or user with the most connections loses its newest one.
         package var connections = 256
-        /// The request line and all headers.
+        /// The maximum size of the request line and all headers.
         package var headerBytes = 32 << 10
-        /// From the connection until the headers of its first request are complete.
+        /// The time allowed from connecting until the headers of the first request are complete.
         package var firstRequest = TimeAmount.seconds(10)
         /// The time from the end of a response until the headers of the next request are complete.
         package var idle = TimeAmount.minutes(5)
         /// The longest pause in sending a body, or in reading a response.
         package var stall = TimeAmount.seconds(30)
-        /// A body that arrives more slowly is given up.
+        /// The minimum upload rate.
+        ///
+        /// Reading a slower request body fails.
         package var slowestBytesPerSecond = 1024
 
         package init() {}

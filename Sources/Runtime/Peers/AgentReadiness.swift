@@ -10,7 +10,9 @@ package final class AgentReadiness: Sendable {
 
     private let refuses: @Sendable (CertificateSummary) -> Bool
 
-    /// `refuses` says whether a certificate would not be let in now.
+    /// Creates a gate that starts closed.
+    ///
+    /// `refuses` says whether a certificate is currently untrusted.
     package init(
         problems: @escaping @Sendable () -> [String],
         refuses: @escaping @Sendable (CertificateSummary) -> Bool = { _ in false }
@@ -23,7 +25,7 @@ package final class AgentReadiness: Sendable {
     func admit(_ request: RPCRequest) throws {
         guard request.peer.node == nil else { return }
         try requireOpen()
-        // Its connection may be from before the agent had caught up, and takes a moment to end.
+        // The connection may predate this agent learning of a revocation, and closing it takes a moment.
         if let certificate = request.certificate, refuses(certificate) {
             throw certificate.keyHash == nil ? RPCServer.noLongerTrusted : RPCServer.keyEnded
         }

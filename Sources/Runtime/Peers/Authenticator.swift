@@ -23,12 +23,13 @@ package protocol Authenticating: Sendable {
     /// Whether all agents send every audited operation to the leader first.
     var recordsActs: Bool { get async }
 
-    /// Refuses a request from an owned node whose owner is no longer allowed to own nodes.
+    /// Refuses a request from a user-owned node if that user is no longer allowed to own nodes.
     func admit(owned request: RPCRequest) async throws
 
     /// Authenticates the caller of a request that `sender` forwarded, or throws `RPCFailure`.
     ///
-    /// `isForHolder` means that it was sent here because this node has its subject, not because it leads.
+    /// `isForHolder` means that the request was sent here because it concerns this node or one of its jobs, not because
+    /// this node is the leader.
     func caller(
         of request: RPCRequest,
         _ method: MethodFacts,
@@ -36,7 +37,9 @@ package protocol Authenticating: Sendable {
         isForHolder: Bool
     ) async throws -> (PeerIdentity, CallEvidence)
 
-    /// A request as it may be passed on to a node; throws `RPCFailure` when that node would show its caller too much.
+    /// Adapts a request for forwarding to a node, which may run an older release.
+    ///
+    /// Throws `RPCFailure` if that node would reveal more than the caller may see.
     func forwardable(_ request: RPCRequest, _ method: MethodFacts, to node: NodeID) async throws -> RPCRequest
 
     /// Runs an operation on the leader, so that it is audited and each signature takes effect only once.
@@ -114,7 +117,8 @@ package struct Authenticator: Authenticating {
             guard method.right == .user(.read), method.scope != .output, !error.isFinal else {
                 throw RPCFailure(.forbidden, "node \(agent) passed this on for \(named) without proof: \(error.text)")
             }
-            // A worker's assertion does not unlock private work. The agent that the user asked answers instead.
+            // A non-voter's assertion gives no access to private jobs. The agent that the user contacted answers
+            // instead.
             if await replica.state.visibility(for: named.viewer).isRestricted {
                 throw RPCFailure(
                     .forbidden,
@@ -129,7 +133,9 @@ package struct Authenticator: Authenticating {
         }
     }
 
-    /// An agent of 0.5.0 names the role `read` for every read-only key.
+    /// Narrows the role `read` to `readOwn` if the signature proves the latter.
+    ///
+    /// A 0.5.0 agent forwards every read-only key as `read`.
     private func narrowedBySignature(_ request: RPCRequest) -> RPCRequest {
         guard case .user(_, _, .read) = request.peer else { return request }
         let narrowed = request.with(.readOwn)
@@ -140,7 +146,8 @@ package struct Authenticator: Authenticating {
         guard request.peer.right == .readOwn else { return request }
         let state = await replica.state
         guard !state.mayUse(.limitedReadKeys), state.node(node)?.knows(.limitedReadKeys) != true else { return request }
-        // That node knows only `read`. Without privacy this shows more only of data sets, which any agent can list.
+        // That node knows only the role `read`. With privacy off, the wider role exposes only additional data sets,
+        // which any agent can list.
         let isPublic = !state.access.isEnforced(.privacy) && method.place != .leaderElseHere
         if isPublic || method.scope == .own || method.number == .functionNotify { return request.with(.read) }
         throw RPCFailure(
@@ -201,7 +208,7 @@ package struct Authenticator: Authenticating {
         let origin = RequestOrigin(agent: node, address: request.address, isProved: true)
         var act = UserRequest(user: UserID(rawValue: request.peer.commonName), time: now(), origin: origin)
         switch evidence {
-        // The node that this is handed on to sees the signature, and must not be able to use it.
+        // Mark the signature as used, so that the node to which the request is forwarded cannot replay it.
         case .connection where method.effect != .act:
             act.stamp = SignedRequest(request).map { RequestStamp(time: $0.time, nonce: $0.nonce) }
         case .connection, .recorded: break
@@ -216,7 +223,7 @@ package struct Authenticator: Authenticating {
             if case .handedOn(let verb) = method.effect {
                 try await handOn(act, to: verb, request, method)
                 do { return try await body() } catch var failure as RPCFailure {
-                    // Its signature is spent: sent again, it would be refused as carried out, and hide this failure.
+                    // The signature is now used, so a retry would be refused as a replay and would hide this failure.
                     failure.wasNotBegun = false
                     throw failure
                 }
@@ -252,7 +259,7 @@ package struct Authenticator: Authenticating {
 }
 
 extension PeerIdentity {
-    /// This identity as the `privacy` setting sees it.
+    /// The viewer that the `privacy` setting uses to filter results for this identity.
     package var viewer: Viewer {
         if case .user(_, let user, let right) = self {
             return Viewer(user: user, seesAll: right.permissions.contains(.viewAll))
@@ -270,7 +277,7 @@ extension RPCRequest {
         return RPCRequest(method: method, payload: payload, peer: caller, address: address)
     }
 
-    /// Checks that the caller may act on a job, and says who could.
+    /// Throws unless the caller owns the job or is an administrator.
     package func requireOwner(of job: JobRecord) throws {
         if case .user(_, let user, let right) = peer, right == .admin || user == job.submitter { return }
         throw RPCFailure(

@@ -11,25 +11,29 @@ import Transport
 struct ForwardedCall: Sendable {
     /// The role that the receiver must have.
     enum Target: Sendable, Equatable {
-        /// The leader; another one refuses without having begun.
+        /// The leader.
+        ///
+        /// Any other node refuses the call without executing it.
         case leader
-        /// The node that has the call's subject; it does not forward the call again.
+        /// The node that the call is about, or that runs its job.
+        ///
+        /// It does not forward the call again.
         case holder
     }
 
-    /// The original request, with the identity of whoever asked.
+    /// The original request, with the original caller's identity.
     var request: RPCRequest
     /// The streaming mode of the original method.
     var flow: MethodFlow
     var target: Target
     /// The original caller's deadline.
     var deadline: ContinuousClock.Instant?
-    /// The requests after the first, of a call that streams both ways.
+    /// The messages that follow the first request of a bidirectional call.
     var further = RPCIncoming()
 }
 
 extension ForwardedCall {
-    /// The wire message; the timeout travels with the enclosing call.
+    /// The wire message, which omits the timeout because the enclosing call carries it.
     var wire: WireForwardRequest {
         .with { forward in
             forward.method = UInt32(request.method.rawValue)

@@ -8,7 +8,7 @@ package import Raft
 import SwiftProtobuf
 import Transport
 
-// What the members of the Raft group ask each other; `GroupRoutes` answers.
+// The RPC methods between members of the Raft group. `GroupRoutes` implements them.
 
 extension Method<WireRaftDelivery, WireRaftReceipt> {
     /// Delivers Raft messages.

@@ -25,7 +25,7 @@ package protocol PeerDelegate: Sendable {
 
     /// Adds a member; called only while this agent believes that it leads.
     ///
-    /// `identity` is a node's, by its certificate.
+    /// `identity` is the joining node's, taken from its certificate.
     func join(_ request: JoinRequest, from identity: PeerIdentity) async throws -> JoinAnswer
 
     /// Whether a node's member was taken out of the cluster permanently; called on an event loop, so it must not wait.
@@ -41,7 +41,9 @@ package struct GroupRoutes: Sendable {
     private let directory: PeerDirectory
     private let heard: @Sendable (NodeID) -> Void
 
-    /// `heard` is told, on an event loop, of each node that sent Raft messages.
+    /// Creates the routes.
+    ///
+    /// `heard` is called on an event loop with each node that sends Raft messages.
     package init(
         delegate: any PeerDelegate,
         directory: PeerDirectory,
@@ -102,7 +104,7 @@ package struct GroupRoutes: Sendable {
         var status = delegate.runtimeStatus()
         status.callerLeft = ping.member != 0 && delegate.hasLeft(node, member: RaftMemberID(rawValue: ping.member))
         var pong = status.wire(nonce: ping.nonce)
-        // Only members have addresses here, so neither an owned node nor a stranger enters the directory.
+        // Only known members may update their address, so that user-owned and unknown nodes cannot enter the directory.
         if !ping.address.isEmpty, request.peer.owner == nil, !directory.addresses(of: node).isEmpty {
             directory.learn(node, address: try? PeerAddress(ping.address), from: .contact)
             heard(node)

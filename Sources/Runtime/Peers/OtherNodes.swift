@@ -14,7 +14,7 @@ package import Transport
 /// Requests carry this node's identity, which tells the receiver to answer for itself without fanning out. Each request
 /// ends after `timeout`, and one user request reaches at most `limit` agents.
 package final class OtherNodes: Sendable {
-    /// The most agents that are asked for one answer: a connection to each costs both sides a handshake.
+    /// The maximum number of agents queried per user request, because each connection costs both sides a handshake.
     package static let limit = 128
     /// How long a node's report is cached, so that it is asked at most twice a second however many users watch.
     private static let freshness: Duration = .milliseconds(500)
@@ -23,13 +23,13 @@ package final class OtherNodes: Sendable {
 
     /// The result of asking a node for its status.
     package struct StatusProbe: Sendable {
-        /// Why it does not answer; nil when it does.
+        /// The error from pinging the node; nil if it answered.
         package var silence: RPCFailure?
         /// Nil if the node does not answer, or is still starting.
         package var status: WireStatusReply?
         /// Why a reachable node returned no status.
         package var reserve: RPCFailure?
-        /// Whether it answers but is in no Raft group, as after the loss of its state.
+        /// Whether the node answers but is in no Raft group, as after the loss of its state.
         package var isOutsideGroup = false
     }
 
@@ -38,7 +38,9 @@ package final class OtherNodes: Sendable {
     private let timeout: Duration
     private let seen = Mutex<[NodeID: (at: ContinuousClock.Instant, report: WireNodeShowReply?)]>([:])
 
-    /// Asks through `link`, in the name of a node; an agent that takes longer than `timeout` does not answer.
+    /// Creates a client that calls with this node's identity.
+    ///
+    /// An agent that takes longer than `timeout` counts as unresponsive.
     package init(_ node: OwnNode, link: any PeerLink, timeout: Duration) {
         self.link = link
         self.timeout = timeout
@@ -93,7 +95,9 @@ package final class OtherNodes: Sendable {
         await gather(nodes) { [self] node in await silence(of: node) }.compactMapValues(\.self)
     }
 
-    /// Why a node does not answer; nil when it does, at once even where its agent is busy or only just starting.
+    /// Pings a node and returns the error, if any.
+    ///
+    /// Even a busy or starting agent answers a ping at once.
     private func silence(of node: NodeID) async -> RPCFailure? {
         let pong = await result { try await link.ping(node, timeout: timeout) }
         return if case .failure(let failure) = pong { failure } else { nil }

@@ -12,9 +12,11 @@ import Transport
 
 /// Limits and timeouts for traffic between agents.
 package struct PeerSettings: Sendable {
-    /// Raft messages that wait for one peer.
+    /// The limits on the Raft messages queued for one peer.
     var queueLimits = (count: 1024, byteCount: 8 << 20)
-    /// Messages of one delivery, in bytes; a larger message goes alone.
+    /// The maximum bytes of Raft messages in one delivery, which is one RPC.
+    ///
+    /// A larger message gets its own delivery.
     var deliveryByteLimit = 512 << 10
     /// The limit on unacknowledged deliveries to one peer.
     ///
@@ -31,7 +33,7 @@ package struct PeerSettings: Sendable {
     var longestRetryDelay = Duration.seconds(2)
     /// Time for the TCP connection, and again for the handshake.
     var connectTimeout = TimeAmount.seconds(2)
-    /// A peer that owes answers and is silent for twice as long is given up.
+    /// The connection is closed if calls are pending and the peer is silent for twice this interval.
     var keepaliveInterval = TimeAmount.seconds(2)
     /// The flow-control window of relayed bulk transfers: enough for 1 Gbit/s at a round trip of 16 ms.
     static let relayedWindowBytes = 4 << 20
@@ -55,11 +57,13 @@ struct PeerContext: Sendable {
     /// Returns a random number in 0..<1.
     let chance: @Sendable () -> Double
     let observe: @Sendable (PeerEvent) -> Void
-    /// Nil if peers are reached only directly.
+    /// The provider of relayed routes; nil if peers are reached only directly.
     let ways: (any PeerRoutes)?
 }
 
-/// The connection to one node on one lane; it is opened on demand, kept open, and reopened with backoff.
+/// The connection to one node for one lane, which is a class of traffic.
+///
+/// It is opened on demand, kept open, and reopened with backoff.
 final class PeerConnection: Sendable {
     let node: NodeID
     private let lane: MethodLane

@@ -13,11 +13,13 @@ package import Transport
 package enum PeerEvent: Sendable {
     /// A connection was made, or the node takes Raft messages again after it refused some.
     case connected(NodeID)
-    /// The connection for Raft's messages has ended, and not by this agent.
+    /// The connection for Raft messages was lost or closed by the peer.
     case closed(NodeID)
     /// The first failure after a connection that worked; those that follow are only counted.
     case unreachable(NodeID, RPCFailure)
-    /// The node answers, and takes no Raft messages from us; told once for a connection.
+    /// The node is reachable but rejects our Raft messages.
+    ///
+    /// Reported once per connection.
     case refused(NodeID, RPCFailure)
     /// The node's certificate or ours was rejected; reported for the first attempts only.
     case certificateRefused(NodeID, RPCFailure)
@@ -55,7 +57,7 @@ package final class PeerRefusals: Sendable {
         )
     }
 
-    /// One problem for each node, by name.
+    /// One problem for each node, sorted by node name.
     package var problems: [Problem] {
         refusals.withLock { refusals in
             refusals = refusals.filter { $0.value.at.duration(to: .now) < Self.lifetime }
@@ -70,7 +72,7 @@ struct PeerStatistics: Sendable, Equatable {
     var messagesSent: UInt64 = 0
     /// Raft messages that were dropped from a full queue.
     var messagesDropped: UInt64 = 0
-    /// Raft messages for members that could not be reached, or that nobody knows.
+    /// Raft messages for unreachable or unknown members.
     var messagesUnreachable: UInt64 = 0
     /// Raft messages that were on the way when a connection ended, or that were refused.
     var messagesLost: UInt64 = 0

@@ -5,7 +5,7 @@ import TLS
 import Transport
 
 extension PeerContext {
-    /// Whether a node is reached over links, and needs no address.
+    /// Whether a node is reached through uplinks instead of by address, because a user owns it or this node.
     func isBehindLinks(_ node: NodeID) -> Bool { directory.uplinks[node] != nil || ways?.ownedLinks.isOwned == true }
 
     /// Connects to a node; `turn` rotates through its known addresses.

@@ -14,9 +14,9 @@ package final class PeerDirectory: Sendable {
     package enum Source: Int, Sendable, Comparable, CaseIterable {
         /// The replicated node records.
         case replicated
-        /// The answer to joining, or a request to join that was granted.
+        /// A join reply, or an accepted join request.
         case joined
-        /// The agent itself, with its certificate.
+        /// An authenticated call from the agent itself.
         case contact
 
         package static func < (left: Self, right: Self) -> Bool { left.rawValue < right.rawValue }
@@ -62,13 +62,15 @@ package final class PeerDirectory: Sendable {
         set { state.withLock { $0.lineage = newValue } }
     }
 
-    /// Where the others reach this agent; nil until it listens.
+    /// This agent's advertised address; nil until it listens.
     package var ownAddress: PeerAddress? {
         get { state.withLock(\.ownAddress) }
         set { state.withLock { $0.ownAddress = newValue } }
     }
 
-    /// The owned nodes, each with the agent through which it is reached; they have no addresses here.
+    /// Maps each user-owned node to its uplink, the agent through which it is reached.
+    ///
+    /// Such nodes have no addresses here.
     package var uplinks: [NodeID: NodeID] {
         get { state.withLock(\.uplinks) }
         set { state.withLock { $0.uplinks = newValue } }

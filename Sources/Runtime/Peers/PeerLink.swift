@@ -11,7 +11,7 @@ package import Transport
 /// `PeerConnections` implements it over TLS, and tests use an in-memory network. It throws `RPCFailure`, whose
 /// `wasNotBegun` means that the peer has done nothing, so the request is safe to retry.
 package protocol PeerLink: Sendable {
-    /// This agent's member of the Raft group.
+    /// This agent's Raft member ID.
     var member: RaftMemberID { get }
 
     /// The cluster lineage that this agent belongs to; 0 before it has joined.
@@ -25,7 +25,7 @@ package protocol PeerLink: Sendable {
     /// Connects to a member if there is no connection, so that the first message need not wait for it.
     func prepare(_ member: RaftMemberID)
 
-    /// Sends a request to a node and gives its one reply; without a deadline it waits as long as that takes.
+    /// Sends a request to a node and returns the reply, waiting indefinitely if there is no deadline.
     func call(
         _ method: MethodFacts,
         payload: ByteBuffer,
@@ -45,7 +45,7 @@ package protocol PeerLink: Sendable {
 
     /// Sends a request to a node and hands over its replies; the next one comes when `receive` has returned.
     ///
-    /// What `receive` throws ends the call and is thrown as it is.
+    /// An error thrown by `receive` ends the call and is rethrown.
     func stream(
         _ method: MethodFacts,
         payload: ByteBuffer,
@@ -55,8 +55,9 @@ package protocol PeerLink: Sendable {
         receive: @escaping @Sendable (ByteBuffer) async throws -> Void
     ) async throws
 
-    /// Sends a request and the `further` ones to a node while its replies go to `sink`; each direction waits for its
-    /// reader.
+    /// Makes a bidirectional call: sends the request and then `further`, and passes the replies to `sink`.
+    ///
+    /// Both directions have backpressure.
     func exchange(
         _ method: MethodFacts,
         payload: ByteBuffer,
@@ -74,7 +75,7 @@ package protocol PeerLink: Sendable {
 }
 
 extension PeerLink {
-    /// Calls a method that answers once; without a `timeout` it waits as long as the method's declaration says.
+    /// Calls a unary method, by default with the timeout that the method declares.
     package func call<Request, Reply>(
         _ method: Method<Request, Reply>,
         _ request: Request,

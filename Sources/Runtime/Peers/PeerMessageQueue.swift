@@ -13,7 +13,7 @@ struct PeerMessageQueue: Sendable {
     var count: Int { messages.count - first }
     var isEmpty: Bool { count == 0 }
 
-    /// Appends messages; gives how many old ones were dropped for them.
+    /// Appends messages, and returns the number of old ones dropped to make room.
     mutating func append(_ new: [[UInt8]]) -> Int {
         for message in new { byteCount += message.count }
         messages += new
@@ -44,7 +44,7 @@ struct PeerMessageQueue: Sendable {
         return batch
     }
 
-    /// Empties the queue; gives how many messages were in it.
+    /// Empties the queue, and returns the number of messages removed.
     mutating func removeAll() -> Int {
         defer { (messages, first, byteCount) = ([], 0, 0) }
         return count

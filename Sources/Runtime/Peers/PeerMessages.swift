@@ -24,7 +24,7 @@ package struct JoinRequest: Sendable, Equatable {
     /// The limits on the number of labels and on the bytes of each.
     static let labelLimits = (count: 64, byteCount: 256)
 
-    /// Where the others reach it.
+    /// The joining agent's advertised address.
     package var address: PeerAddress
     package var member: RaftMemberID
     /// The CPU capacity for jobs.
@@ -34,9 +34,9 @@ package struct JoinRequest: Sendable, Equatable {
     package var deviceCount: Int
     /// The agent's release.
     package var version: String
-    /// The newest version of the state that it knows.
+    /// The newest state format that the agent supports.
     package var speaks = ClusterState.newestVersion
-    /// Within `labelLimits`.
+    /// The node's labels, within `labelLimits`.
     package var labels: [String: String] = [:]
 
     package init(
@@ -58,7 +58,7 @@ package struct JoinRequest: Sendable, Equatable {
     }
 }
 
-/// A member of the Raft group and where it is.
+/// A member of the Raft group, with its address.
 package struct PeerMember: Sendable, Equatable {
     package var node: NodeID
     package var member: RaftMemberID
@@ -79,11 +79,11 @@ package struct JoinAnswer: Sendable, Equatable {
     /// All members including the new one; at most `Raft.Membership.memberLimit`.
     package var members: [PeerMember]
     package var leader: NodeID?
-    /// Keys of the gossip, opaque.
+    /// The encoded gossip keyring.
     package var keyring: [UInt8]
-    /// Log index of the entry that made it a member.
+    /// The log index of the entry that added the new member.
     package var index: UInt64
-    /// The cluster lineage that it has joined; see `ClusterState.lineage`.
+    /// The lineage of the joined cluster; see `ClusterState.lineage`.
     package var lineage: UInt64 = 0
 
     package init(members: [PeerMember], leader: NodeID? = nil, keyring: [UInt8], index: UInt64, lineage: UInt64 = 0) {
@@ -97,22 +97,22 @@ package struct JoinAnswer: Sendable, Equatable {
 
 /// An agent's own report of its Raft status.
 package struct PeerRuntimeStatus: Sendable, Equatable {
-    /// Nil: it is in no Raft group yet.
+    /// The agent's Raft member ID; nil if it is not in a group yet.
     package var member: RaftMemberID?
-    /// The latest Raft term that it knows.
+    /// The latest Raft term that the agent knows.
     package var term: UInt64
-    /// Whether it believes that it leads; no quorum was asked.
+    /// Whether the agent believes that it leads, without having asked a quorum.
     package var leads: Bool
     package var leader: NodeID?
     /// Log index of the last entry applied.
     package var applied: UInt64
     /// The agent's release.
     package var version: String
-    /// Its wall clock.
+    /// The agent's wall-clock time.
     package var time: Timestamp
-    /// Whether it knows that the caller was permanently removed from the cluster.
+    /// Whether the agent knows that the caller was permanently removed from the cluster.
     package var callerLeft = false
-    /// The voters that it knows; empty if its release does not report them.
+    /// The voters that the agent knows; empty if its release does not report them.
     package var voters: [RaftMemberID] = []
 
     package init(

@@ -7,7 +7,7 @@ import Transport
 /// A replica's link over the connections between agents.
 package struct PeerRaftLink: RaftLink {
     let peers: any PeerLink
-    /// Which node a member is on.
+    /// Looks up the node of a Raft member.
     let node: @Sendable (RaftMemberID) -> NodeID?
     /// How long the leader may take to append proposals; it replies before they are replicated.
     let timeout: Duration = .seconds(5)

@@ -12,7 +12,7 @@ package enum PeerApproach: Sendable {
     case over(any Channel, place: String)
 }
 
-/// An agent's links with owned nodes, or as one.
+/// An agent's persistent links that have a user-owned node at either end.
 package struct OwnedLinks: Sendable {
     /// Whether this agent's node is owned, and so reaches others only over these links.
     package var isOwned: Bool

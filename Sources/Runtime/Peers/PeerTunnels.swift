@@ -8,8 +8,8 @@ import SwiftProtobuf
 import TLS
 import Transport
 
-// An owned node has one link, to its uplink, and is reached only through that. A tunnel carries a TLS connection
-// between two agents over those in between, which cannot read it.
+// A user-owned node keeps one link to another agent, its uplink, and is reachable only through that link. A tunnel
+// carries an end-to-end TLS connection through intermediate agents, which cannot read it.
 
 extension Method<WireTunnelPiece, WireTunnelPiece> {
     /// Carries the bytes of a connection to a node's server; the first reply confirms that the tunnel is open.
@@ -24,11 +24,13 @@ extension Method<WireTunnelPiece, WireTunnelPiece> {
 }
 
 extension PeerContext {
-    /// Agents that a tunnel passes at most; a pilot reaches another site's pilot over four.
+    /// The maximum number of agents that relay a tunnel.
+    ///
+    /// Two pilots (agents inside batch jobs) at different sites need four.
     fileprivate static let hopLimit = 6
     private static let openingTimeout = TimeAmount.seconds(15)
 
-    /// The agent to which this one connects in order to reach a node, which is that node if nobody need relay.
+    /// The next agent on the route to a node, or the node itself if no relay is needed.
     func nextHop(to node: NodeID) throws -> NodeID {
         let links = ways?.ownedLinks ?? OwnedLinks()
         let uplinks = directory.uplinks
@@ -52,7 +54,7 @@ extension PeerContext {
 
     /// Opens a raw connection to a node's server through another agent.
     func tunnel(to node: NodeID, through hop: NodeID) async throws -> any Channel {
-        // A connection for each tunnel, so that a checkpoint in one holds up no lease in another.
+        // Each tunnel has its own connection, so that a checkpoint transfer cannot delay a lease renewal.
         let client = try await connect(to: hop)
         let loop = group.next()
         let (channel, socket) = try await socketPair(on: loop) { $0.eventLoop.makeSucceededVoidFuture() }
@@ -88,7 +90,7 @@ extension PeerContext {
 }
 
 extension PeerConnections {
-    /// Passes tunnels on, and hands those that end here to `serve`, on the event loop of their channel.
+    /// The route that relays tunnels, and passes those that end here to `serve` on their channel's event loop.
     package func tunnelRoute(serve: @escaping @Sendable (any Channel) -> EventLoopFuture<Void>) -> Route {
         Route(exchanging: .tunnel) { [context, node] request, further, replies in
             guard request.node != node.rawValue else {
@@ -142,7 +144,7 @@ extension Route {
 /// The connection that a tunnel carries has ended, which ends both directions.
 private struct TunnelEnd: Error {}
 
-/// Two connected sockets: one for a client or the server, and one whose bytes a call carries.
+/// Creates two connected sockets: one for the RPC client or server, and one that the tunnel reads and writes.
 private func socketPair(
     on loop: any EventLoop,
     initializer: @escaping @Sendable (any Channel) -> EventLoopFuture<Void>

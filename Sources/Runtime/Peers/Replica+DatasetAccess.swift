@@ -8,7 +8,8 @@ package import Transport
 extension Replica {
     /// Refuses a user who may not read the data sets of a job, and so must get nothing that the job has written.
     ///
-    /// `owner` is whose grants count instead of the caller's. Administrators are exempt, as they are root on the nodes.
+    /// If `owner` is given, that user's grants are checked instead of the caller's. Administrators are exempt, as they
+    /// are root on the nodes.
     package func requireDatasetAccess(
         to job: JobRecord,
         for request: RPCRequest,
@@ -21,7 +22,9 @@ extension Replica {
         throw RPCFailure(.forbidden, refusal.message, reason: refusal.reason)
     }
 
-    /// The same for kept output, which can outlive its job; the provenance record then says what the job has read.
+    /// Checks data set access for a job's stored output.
+    ///
+    /// If the job's record is gone, its provenance record lists the data sets that it read.
     package func requireDatasetAccess(toOutputOf id: JobID, for request: RPCRequest, at time: Timestamp) async throws {
         guard case .user(_, let user, let right) = request.peer, right != .admin, !state.datasets.all.isEmpty else {
             return

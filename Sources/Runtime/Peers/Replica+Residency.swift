@@ -4,16 +4,18 @@ package import Replication
 import TLS
 package import Transport
 
-/// The agents that have passed on the call which this task answers.
+/// The agents that have forwarded the current task's call.
 enum CallPath {
-    /// First the one that the caller is connected to; the router sets it.
+    /// The agents in order, starting with the one that the caller is connected to.
+    ///
+    /// The router sets this.
     @TaskLocal static var nodes: [NodeID] = []
 }
 
 extension Replica {
     /// Refuses a call whose answer would bring a job's restricted data to an agent outside its sites.
     ///
-    /// Call it before anything is sent; `node` is this agent's.
+    /// Call it before sending any reply. `node` is the local node.
     package nonisolated func requireResidency(of job: JobRecord, on node: NodeID, for call: RPCCall) async throws {
         let sites = job.specification.allowedSites
         try await requireResidency(in: sites, of: job.specification.name, keptBy: job.node, on: node, for: call)

@@ -10,7 +10,7 @@ final class RequestLimiter: Sendable {
     static let burst = Duration.seconds(10)
     /// A request that would have to wait longer is refused.
     static let waitLimit = Duration.seconds(2)
-    /// Requests and streams of one user that are open at once.
+    /// The maximum number of concurrent requests and streams per user.
     static let openLimit = 1024
 
     private struct Use {

@@ -67,7 +67,7 @@ package struct RouteTable: RPCHandler {
         }
     }
 
-    /// Answers a request here, wherever the method is usually answered, for a user whom another listener let in.
+    /// Answers a read-only request locally, without routing, for a user whom another listener has authenticated.
     package func answer<Request, Reply>(
         _ method: Method<Request, Reply>,
         _ request: Request,
@@ -109,7 +109,7 @@ package struct RouteTable: RPCHandler {
         }
     }
 
-    /// Refuses a request from another cluster lineage.
+    /// Refuses a request from another cluster lineage, that is, from the other side of a `godwitd recover`.
     private func requireLineage(_ theirs: UInt64, of node: NodeID) throws {
         guard let ours = directory.lineage else {
             throw RPCFailure(.unavailable, "this agent has not joined a cluster yet; try again", wasNotBegun: true)

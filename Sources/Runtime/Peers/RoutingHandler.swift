@@ -20,27 +20,27 @@ package enum JobHolder: Sendable, Equatable {
     case at(NodeID)
     /// The job is known, and no node holds it that could answer for it.
     case nobody
-    /// This agent does not know the job, or not which one is meant.
+    /// This agent does not know the job, or the reference is ambiguous.
     case unknown
 }
 
 /// The cluster information that the router needs.
 package protocol CallRouting: Sendable {
-    /// Who leads now.
+    /// The current leader.
     func leader() async -> KnownLeader
 
     /// Whether this agent has confirmed its leadership and applied every acknowledged write (a linearizable read).
     func isUpToDate() async -> Bool
 
-    /// How long this agent has heard no leader; nil if it hears one, or only an election's time has passed.
+    /// The time since this agent last heard from a leader; nil unless that is longer than a normal election.
     func leaderlessTime() async -> Duration?
 
-    /// Throws an `RPCFailure` that names whom to upgrade, unless all nodes know this version of the state.
+    /// Throws an `RPCFailure` that names the nodes to upgrade, unless all nodes support this state format.
     func require(version: Int) async throws
 
-    /// Whether a node is at another site, which the leader has found cut off.
+    /// Whether a node is at another site that the leader has marked as partitioned.
     func isCutOff(_ node: NodeID) async -> Bool
-    /// Which node holds the job that this name or identity means to a viewer.
+    /// Resolves a job's name or ID for a viewer, and returns the node that holds the job.
     func holder(ofJob reference: String, for viewer: Viewer) async -> JobHolder
 
     /// The requests per second that a user without the admin role may make; nil when there is no limit.
@@ -60,7 +60,7 @@ package struct RoutingHandler: RPCHandler {
     private let auditor: (any CallAuditing)?
     private let leaderTimeout: Duration
     private let limiter = RequestLimiter()
-    /// Requests per second of one owned node.
+    /// The rate limit of each user-owned node, in requests per second.
     private static let ownedRate = 500
     /// Multiplies the leader timeout while a quorum is reachable, because busy voters may need several elections.
     private static let electionFactor = 4
@@ -153,7 +153,9 @@ package struct RoutingHandler: RPCHandler {
         }
     }
 
-    /// Follows one redirect, which a leader outside the sites of a job's data gives instead of carrying that data.
+    /// Routes a call, and follows at most one data-residency redirect.
+    ///
+    /// A leader outside a job's allowed sites redirects the call instead of relaying the job's data.
     private func bringWithinSites(_ call: DeclaredCall, _ arrival: Arrival) async throws {
         do {
             try await bringReviewed(call, arrival)
@@ -218,12 +220,12 @@ package struct RoutingHandler: RPCHandler {
     }
 
     private func askHolder(_ call: DeclaredCall, _ holder: NodeID, elseHere: Bool) async throws {
-        // A link that drops all packets would make the caller wait just when it wants to see the cause.
+        // Answer locally during a partition. Forwarding would hang just when the user is investigating the outage.
         if elseHere, call.method.scope != .output, await routing.isCutOff(holder) { return try await answer(call) }
         do {
             try await forward(call.forwarded(to: .holder), call.method, to: holder, answering: call.rpc.sink)
         } catch let failure as RPCFailure where elseHere && call.mayBeAnsweredElsewhere(after: failure) {
-            // The nodes that had the job before give its output to a voter, and maybe not to this one.
+            // Try the leader: the job's earlier nodes give their output to a voter, which this node may not be.
             if call.method.scope == .output, case .at(let leader) = await routing.leader(), leader != holder {
                 return try await askHolder(call, leader, elseHere: true)
             }
@@ -272,7 +274,8 @@ package struct RoutingHandler: RPCHandler {
                 {
                     refusal = failure
                 } catch let failure as RPCFailure where failure.code == .unavailable {
-                    // The leader may have died with the request. Only once, since it may also be the leader's answer.
+                    // The leader may have died during the call. Retry only once, since `unavailable` may also be its
+                    // actual reply.
                     guard repeatable != nil, interruption == nil else { throw failure }
                     interruption = failure
                     refusal = failure
@@ -393,7 +396,7 @@ package struct RoutingHandler: RPCHandler {
         let declared = DeclaredCall(rpc: inner, method: method, evidence: evidence)
         let arrival = Arrival.passedOn(forward.target == .holder ? .holder : .leader)
         try await CallPath.$nodes.withValue(path) {
-            // An owned node writes no audit entries.
+            // A user-owned node writes no audit entries, so the calls that it forwards are audited here.
             guard call.peer.owner != nil else { return try await route(declared, arrival) }
             try await audited(request, method) { try await route(declared, arrival) }
         }

@@ -3,11 +3,14 @@ import Synchronization
 
 /// The audited operation that a task runs for a user; the task's proposals are attributed to that user.
 ///
-/// It is task-local, so that no method can forget the audit, and travels with the command to avoid a second write.
+/// It is task-local, so that no method can forget the audit. It is stored in the command's log entry, which avoids a
+/// second write.
 package final class AuditedOperation: Sendable {
     @TaskLocal static var current: AuditedOperation?
 
-    /// Nil once the call has ended: tasks that it began may live on.
+    /// The user's request.
+    ///
+    /// It is cleared when the call ends, because tasks that the handler started may outlive it.
     private let act: Mutex<UserRequest?>
 
     private init(_ act: UserRequest) { self.act = Mutex(act) }
@@ -22,7 +25,7 @@ package final class AuditedOperation: Sendable {
     /// The current task's operation, for a handler that changes only the audit log.
     package static var present: UserRequest? { current?.act.withLock { $0 } }
 
-    /// The command as it enters the log.
+    /// Wraps a user's command with the audit information for the log.
     func attributed(_ command: Command) -> Command {
         act.withLock { act in
             guard let present = act, command.isUserRequest else { return command }

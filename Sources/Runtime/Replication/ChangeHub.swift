@@ -50,7 +50,7 @@ package final class ChangeHub: Sendable {
 
     fileprivate func remove(_ id: UInt64) { subscriptions.withLock { $0[id] = nil } }
 
-    /// One subscriber's view.
+    /// One subscriber's pending changes.
     package final class Subscription: Sendable {
         private let id: UInt64
         private let hub: ChangeHub
@@ -73,7 +73,7 @@ package final class ChangeHub: Sendable {
             wake()
         }
 
-        /// Lets `changes` yield.
+        /// Wakes the subscriber by yielding on `changes`.
         package func wake() { signal.yield() }
 
         /// The jobs that changed since the last call, sorted.

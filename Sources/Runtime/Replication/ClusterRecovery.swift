@@ -9,12 +9,12 @@ package import Transport
 /// All entries are applied, committed or not. An entry that a quorum accepted may have been acknowledged without this
 /// node's knowledge, and an entry that only this node has was never acknowledged.
 package struct ClusterRecovery: Sendable {
-    /// Why a log cannot be made a cluster of one: a sentence for the administrator.
+    /// Explains to the administrator why a log cannot be recovered.
     struct Refusal: Error, CustomStringConvertible {
         var description: String
     }
 
-    /// Whose log it is.
+    /// The node that the log belongs to.
     package let node: NodeID
     let membership: Raft.Membership
     let lastIndex: LogIndex
@@ -28,7 +28,9 @@ package struct ClusterRecovery: Sendable {
     private let decisions: [NumberedDecision]
     private let forgotten: [JobID]
     private var archived: [ArchivedJob] = []
-    /// What the log adds to the audit log and the usage records; to be stored before the log is replaced.
+    /// The audit and usage records that replaying the log produces.
+    ///
+    /// Store them before the log is replaced.
     package private(set) var records = RecordPage()
     /// Whether the state is that of a backup.
     private var isRestore = false
@@ -36,7 +38,7 @@ package struct ClusterRecovery: Sendable {
     /// Skips terms that the lost voters may have started, so that displayed terms keep rising; not needed for safety.
     private static let termGap: UInt64 = 1000
 
-    /// Reads what a store holds.
+    /// Replays the snapshot and the log of a store.
     ///
     /// - Throws: ``Refusal`` when there is nothing to recover, `StorageError` when the log cannot be read.
     package init(_ stored: StoredState) throws {
@@ -140,10 +142,10 @@ package struct ClusterRecovery: Sendable {
         state.nodes.filter { $0.node != node && $0.state != .left }.map { ($0.node, $0.address) }
     }
 
-    /// The longest that the jobs of any site may go on without a leader, as far as the log knows.
+    /// The longest partition timeout of any site, according to the log.
     package var siteTimeout: Duration { state.sites.longestPartitionTimeout }
 
-    /// Live jobs whose container the log knows to be on another node, oldest first.
+    /// The active jobs that may have a container on another node, oldest first.
     var jobsElsewhere: [JobRecord] {
         state.activeJobs.filter { $0.state.mayHaveContainer && $0.node != node }
     }

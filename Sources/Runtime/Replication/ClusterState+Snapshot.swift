@@ -2,11 +2,12 @@ import JobModel
 package import ClusterState
 import Storage
 
-// The bytes of a snapshot: one JSON text, or for a large state packed parts, the first with all but the jobs.
+// A snapshot is one JSON document. A large state is instead split into compressed parts: first everything except the
+// jobs, then the jobs in batches.
 extension ClusterState {
     private static let jobsPerPart = 256
 
-    /// Whether it has so many jobs that it is written in parts.
+    /// Whether the state has so many jobs that its snapshot is written in parts.
     var isLarge: Bool { has(.snapshotParts) && jobCount > Self.jobsPerPart }
 
     init(snapshot bytes: [UInt8]) throws {

@@ -9,9 +9,11 @@ struct ElectionBackoff {
     private var factor = 1
     private var raisedAt: ContinuousClock.Instant?
 
-    /// A leader whose term is shorter was deposed needlessly.
+    /// A term shorter than this suggests that its leader was deposed needlessly.
     private static let shortTerm = Duration.seconds(5)
-    /// Gives one second with the default timeout, which still allows many elections before a node's lease expires.
+    /// The maximum multiplier.
+    ///
+    /// It makes the default timeout one second, which still allows many elections before a node's lease expires.
     private static let factorLimit = 4
     /// How long the timeout stays raised after the last short term.
     private static let memory = Duration.seconds(60)

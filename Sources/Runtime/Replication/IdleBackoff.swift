@@ -6,7 +6,7 @@ import Synchronization
 /// Waking an agent costs more than its passes do. For `delay` after a change, and while no leader is known, each pass
 /// keeps its normal period, so reactions to a change are never delayed.
 package final class IdleBackoff: Sendable {
-    /// What a pass depends on.
+    /// The kinds of change that a pass must react to.
     package enum Concern: Sendable {
         /// The leader, and all state except jobs.
         case cluster
@@ -34,7 +34,7 @@ package final class IdleBackoff: Sendable {
     /// Whether a task is sleeping beyond its normal period.
     var hasSleepers: Bool { state.withLock { !$0.sleepers.isEmpty } }
 
-    /// Whether ``wait(_:minding:)`` would take longer now.
+    /// Whether ``wait(_:minding:)`` would currently use the idle period.
     package func isIdle(minding concern: Concern) -> Bool { state.withLock { isIdle($0, concern) } }
 
     private func isIdle(_ state: State, _ concern: Concern) -> Bool {
@@ -84,7 +84,7 @@ package final class IdleBackoff: Sendable {
 }
 
 extension Command {
-    /// Whether it changes nothing but jobs.
+    /// Whether the command changes only jobs.
     var isOfJobs: Bool {
         switch self {
         case .job(.prune): false

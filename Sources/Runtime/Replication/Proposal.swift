@@ -5,16 +5,18 @@ import Storage
 
 /// A command in the log, tagged so that its proposer recognises it when it is applied.
 ///
-/// Layout: version 1, proposer and number as 8 bytes each, most significant first, then the command as `StateCoding`
-/// has it. A command that is too long for an entry has version 2 and is compressed as `PackedParts` does; that takes
-/// version 10 of the state.
+/// Layout: the version byte 1, the proposer and the number as 8 big-endian bytes each, then the command encoded by
+/// `StateCoding`. A command that is too long for an entry has version byte 2 and is compressed by `PackedParts`, which
+/// requires state format 10.
 struct LoggedCommand {
     var proposer: RaftMemberID
-    /// Counts the commands of one proposer since its start, from a number that no earlier start has used.
+    /// The proposer's sequence number.
+    ///
+    /// Each run of the agent uses a different range.
     var number: UInt64
     var command: Command
 
-    /// Bytes of a command before it is compressed; every member decodes it while other entries wait.
+    /// The maximum uncompressed size of a command, because decoding it delays later entries on every member.
     static let commandByteLimit = 4 << 20
     private static let version: UInt8 = 1
     private static let packedVersion: UInt8 = 2
@@ -47,9 +49,11 @@ struct LoggedCommand {
         command = unpacked
     }
 
-    /// Compressed where `mayPack` and the command is longer than an entry; the result may still be too long.
+    /// Encodes the command, and compresses it if it exceeds an entry and `mayPack` is set.
     ///
-    /// `spare` bytes are kept free for what is added to the command later.
+    /// The result may still be too long.
+    ///
+    /// `spare` reserves bytes for data that is added to the command later.
     func encoded(mayPack: Bool = false, spare: Int = 0) throws -> [UInt8] {
         var bytes = [Self.version]
         var body = try StateCoding.encode(command)
@@ -108,7 +112,9 @@ struct ForwardQueue {
 
     /// Two calls, so that the next is in flight while the leader answers one.
     private static let callLimit = 2
-    /// Bytes and waiters of one call; a larger proposal goes alone.
+    /// The maximum bytes and waiters per call.
+    ///
+    /// A larger proposal is sent in a call of its own.
     private static let batchLimits = (byteCount: 256 << 10, count: 256)
 
     var isIdle: Bool { waiting.isEmpty && callsInFlight == 0 }
@@ -154,7 +160,7 @@ struct OpenProposals {
     private var forwards: [RaftMemberID: ForwardQueue] = [:]
     private var nextNumber: UInt64
 
-    /// `seed` is different at every start, so that a start uses no number of an earlier one.
+    /// `seed` must differ at every start of the agent, so that command numbers are not reused.
     init(seed: UInt64) { nextNumber = seed &* 0x9E37_79B9_7F4A_7C15 }
 
     var isEmpty: Bool { waiters.isEmpty }
@@ -180,7 +186,7 @@ struct OpenProposals {
         waiters = [:]
     }
 
-    /// Takes the outcome of a command of this agent.
+    /// Passes the outcome of one of this agent's commands to its waiter.
     mutating func applied(_ number: UInt64, _ outcome: Outcome) {
         guard let waiter = waiters[number] else { return }
         waiter.outcomes.append(outcome)
@@ -211,7 +217,9 @@ struct OpenProposals {
         forwards[leader, default: ForwardQueue()].append(forwarded)
     }
 
-    /// What to send to a leader now; `callEnded` follows unless it is empty.
+    /// Returns the next batch for a leader.
+    ///
+    /// Unless it is empty, the caller must call `callEnded` after sending it.
     mutating func takeBatch(for leader: RaftMemberID) -> [ForwardQueue.Forwarded] {
         forwards[leader]?.takeBatch() ?? []
     }
@@ -253,9 +261,11 @@ package struct ReplicaStatus: Sendable {
     package var lastIndex: LogIndex
     /// When a leader with a quorum was last known to exist.
     package var lastLeaderContact: ContinuousClock.Instant?
-    /// When the leader's silence starts to count; later than the last contact during an announced pause.
+    /// The time from which the leader counts as silent.
+    ///
+    /// It is later than the last contact if a pause was announced.
     var leaderHeardUntil: ContinuousClock.Instant?
-    /// What a leader knows about the others.
+    /// The replication status of the other members, if this one leads.
     package var peers: [PeerStatus]
     /// Why this member has stopped applying entries; nil if it has not.
     var haltReason: String?

@@ -11,7 +11,9 @@ package protocol RaftLink: Sendable {
     func propose(_ proposals: [[UInt8]], to leader: RaftMemberID) async throws(ForwardingError) -> LogPlace
 }
 
-/// The position of proposals in the log; they are committed if the entry applied there has this term, else lost.
+/// The position of proposals in the log.
+///
+/// They are committed if the entry applied at that index has this term, and lost otherwise.
 package struct LogPlace: Sendable, Equatable {
     /// The leader's term when it appended them.
     package var term: UInt64
@@ -32,7 +34,7 @@ package enum ForwardingError: Error, Sendable, Equatable {
     case unknown(String)
 }
 
-/// The link of a cluster of one, which never needs it.
+/// A placeholder link for a single-node cluster.
 package struct NoLink: RaftLink {
     package func send(_ messages: [Raft.Message]) {}
 

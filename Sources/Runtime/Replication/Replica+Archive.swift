@@ -3,7 +3,8 @@ package import ClusterState
 import FoundationEssentials
 package import Storage
 
-// Finding a job wherever it is. The state is asked first: jobs go from there to the archive, and never back.
+// Job lookup in the state and the archive. The state is searched first, because jobs move from it to the archive and
+// never back.
 extension Replica {
     /// Flushes pending history, if the disk allows, and returns the archive.
     package func archive() async -> any JobArchive {
@@ -14,7 +15,7 @@ extension Replica {
         return store.archive
     }
 
-    /// The record of a job; nil when it is forgotten.
+    /// The record of a job; nil if neither the state nor the archive has it.
     package func job(_ id: JobID) async throws -> JobRecord? {
         if let record = state.job(id) ?? state.implicitTask(id) { return record }
         if let record = try await archived(.id(id)).first { return record }
@@ -25,11 +26,11 @@ extension Replica {
         return task.id == id ? task : nil
     }
 
-    /// The job or task with a number; nil when it is forgotten.
+    /// The job or task with a number; nil if neither the state nor the archive has it.
     package func job(numbered number: JobNumber) async throws -> JobRecord? {
         var found = state.job(numbered: number)
         if found == nil { found = try await archived(.jobNumber(upTo: number.value)).first?.itselfOrTask(number) }
-        // An array knows less of an ended task than the archive does.
+        // Prefer the task's own record, because the array keeps only a summary of an ended task.
         guard let task = found, task.role.isSummarizedByParent else { return found }
         return try await job(task.id) ?? task
     }
@@ -45,7 +46,7 @@ extension Replica {
     /// A job that the present caller may not see is treated like a missing one.
     package func resolve(_ reference: String) async throws -> JobRecord {
         var reference = reference
-        // Through the parent: an older one of its name may have had the same index.
+        // Resolve the parent first, because an older job of the same name may have a child with the same index.
         if let (name, index) = splitIndex(reference) {
             let parent = try await resolve(name)
             if parent.service != nil {
@@ -105,7 +106,7 @@ extension Replica {
         try await Viewer.$present.withValue(viewer) { try await resolve(reference) }
     }
 
-    /// Archived jobs of any owner that are read to find one that the caller means.
+    /// The maximum number of archived jobs, of any owner, that are read to resolve a reference.
     private static let candidateLimit = 100
 
     /// The newest archived job of a name.
@@ -127,7 +128,7 @@ extension Replica {
         }
     }
 
-    /// The numbers of jobs that left the state in entries which a snapshot has replaced for this agent.
+    /// The archive sequence numbers that this agent lacks because it caught up from a snapshot instead of the log.
     package func archiveGaps() async throws -> RangeSet<UInt64> {
         guard state.lastArchived > 0 else { return RangeSet() }
         let all = RangeSet(1..<state.lastArchived + 1)

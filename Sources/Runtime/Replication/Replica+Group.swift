@@ -11,7 +11,9 @@ extension Replica {
     /// The cluster lineage of this log; nil while the log is empty.
     package var lineage: UInt64? { membership.isEmpty ? nil : state.lineage }
 
-    /// Who leads, as far as this member knows; cheap enough for every request, which ``status`` is not.
+    /// The leader, as far as this member knows.
+    ///
+    /// Unlike ``status``, this is cheap enough for every request.
     package var leader: RaftMemberID? { followed?.leader ?? node.leader }
 
     var membership: Raft.Membership { followed?.membership ?? node.membership }
@@ -19,7 +21,7 @@ extension Replica {
     /// The member to ask for the lease.
     ///
     /// A sole voter grants leases even while it cannot lead. A member that cannot write its log forgets the leader with
-    /// each failed write, and so asks the last one.
+    /// each failed write, so it asks the last known leader.
     package var leaseGrantor: RaftMemberID? { leader ?? soleVoter ?? (lastFailure == nil ? nil : lastLeader) }
 
     private var soleVoter: RaftMemberID? {
@@ -29,7 +31,7 @@ extension Replica {
 
     /// The end of the log, if this is the only voter and its last write has failed; else nil.
     ///
-    /// It elects itself again and again then, and loses each term when it cannot write it.
+    /// Such a voter keeps electing itself, and loses each new term because it cannot persist it.
     package var lastIndexOfStalledSoleVoter: LogIndex? {
         lastFailure != nil && soleVoter == member && haltReason == nil && !isClosed ? node.lastIndex : nil
     }
@@ -59,7 +61,7 @@ extension Replica {
         )
     }
 
-    /// Takes messages of other members.
+    /// Processes Raft messages from other members.
     package func receive(_ messages: [Raft.Message]) {
         guard haltReason == nil, !isClosed else { return }
         let now = clock()
@@ -84,7 +86,7 @@ extension Replica {
         let member = RaftMemberID(rawValue: record.member)
         if node.leader == member {
             electionBackoff.leaderEnded()
-            // A pause ends with the connection, so the leader has to be asked again.
+            // The disconnect cancels any announced pause in lease renewals, so wake the loop that asks the leader.
             idleBackoff.noteChange(.jobs)
         }
         node.lostConnection(to: member, now: clock())
@@ -93,7 +95,7 @@ extension Replica {
 
     /// Begins a change of the group's members; it is carried out when the entry of the returned index is committed.
     ///
-    /// `term` is that of the leader that decided on it; in another one nothing is changed.
+    /// If `term` is given, the change is made only while this member leads that term.
     package func changeMembership(_ change: MembershipChange, in term: Term? = nil) throws(MembershipError) -> LogIndex
     {
         if let term, leadingTerm != term { throw .notLeader(node.leader) }

@@ -60,7 +60,7 @@ extension Replica {
         return try await replicate(encoded, numbers: numbers, began: began, in: term)
     }
 
-    /// Throws the `Refusal` that a proposal would get for its length, also with a user's signature added.
+    /// Throws a `Refusal` if the command, with room for a user's signature, is too large for a log entry.
     package func requireRoom(for command: Command) throws { _ = try entry(of: command, number: 0, spare: 16 << 10) }
 
     private func entry(of command: Command, number: UInt64, spare: Int = 0) throws -> [UInt8] {
@@ -130,7 +130,7 @@ extension Replica {
         }
     }
 
-    /// Commands that reach the leader together share entries, once every member reads those.
+    /// Packs several commands into shared log entries, if every member supports that format.
     private func entries(of commands: [[UInt8]]) -> [[UInt8]] {
         commands.count > 1 && state.has(.sharedEntries) ? SharedEntry.pack(commands) : commands
     }
@@ -154,7 +154,7 @@ extension Replica {
         to leader: RaftMemberID,
         _ deadline: ContinuousClock.Instant
     ) async throws -> [Outcome] {
-        // Waits from before the leader is asked: the entries may be applied here before its answer comes.
+        // Register the waiter first, because the entries may be applied here before the leader's reply arrives.
         try await applied(numbers, deadline) { waiter in
             proposals.enqueue((encoded, waiter), for: leader)
             passOn(to: leader)

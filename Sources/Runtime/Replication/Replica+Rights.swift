@@ -10,13 +10,15 @@ extension Replica {
         return membership.isVoter(RaftMemberID(rawValue: record.member))
     }
 
-    /// Asks the state in place, because a caller's copy of the state would make the next change copy its tables.
+    /// Whether a feature may be used, checked without copying the state.
+    ///
+    /// A caller that held a copy would force copy-on-write of the tables at the next change.
     package func mayUse(_ feature: StateFeature) -> Bool { state.mayUse(feature) }
 
-    /// Refuses an operation whose signature was already used; it also avoids copying the state.
+    /// Refuses an operation whose signature was already used, without copying the state.
     package func requireNotReplayed(_ act: UserRequest) throws(Refusal) { try state.requireNotReplayed(act) }
 
-    /// Appends what another node proposes; `site` and `role` are those of its certificate.
+    /// Appends another node's proposals, given the `site` and `role` from its certificate.
     ///
     /// - Returns: nil when this member does not lead.
     /// - Throws: why that node may not propose one of them; none is taken then.
@@ -74,7 +76,7 @@ extension Replica {
 
     /// Receives one member's messages, but accepts those of a leader or candidate only from a voter.
     ///
-    /// `isVouchedFor` means that other nodes confirm it as a voter, which a lagging log may not show.
+    /// `isVouchedFor` means that other nodes confirm the sender as a voter, which a lagging log may not show.
     ///
     /// - Returns: whether all were accepted.
     package func receive(_ messages: [Raft.Message], isVouchedFor: Bool) -> Bool {

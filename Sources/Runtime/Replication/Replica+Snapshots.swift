@@ -17,9 +17,9 @@ extension Replica {
         }
     }
 
-    /// The decisions about a job, or about all, that were made here so far; oldest first.
+    /// The decisions applied on this node, oldest first, for one job or for all jobs if `job` is nil.
     package func decisions(of job: JobID?, after sequence: UInt64 = 0, limit: Int) async throws -> [NumberedDecision] {
-        // `write` logs its failure. A full disk can still be read.
+        // `write` logs its own failure. Ignore it here, so that reads still work when the disk is full.
         try? await history.write()
         await history.settled()
         return try await store.decisions(of: job, after: sequence, limit: limit)
@@ -61,7 +61,7 @@ extension Replica {
         try await store.erase(noting: number)
     }
 
-    /// Begins a snapshot of the state as it is; the log goes on meanwhile.
+    /// Starts saving a snapshot of the current state in the background, while the log keeps growing.
     func takeSnapshot() {
         wantsSnapshot = false
         let forgotten = forgetsThrough
