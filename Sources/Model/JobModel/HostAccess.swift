@@ -1,12 +1,16 @@
-/// The devices and the network of a node that its administrators open to jobs.
+/// The host devices and host network access that a node's administrators allow jobs to use.
 package struct HostAccess: Sendable, Equatable {
     /// The key of the node label that publishes these settings.
     package static let labelKey = "godwit-host-access"
     private static let networkEntry = "network"
 
-    /// CDI names, and CDI kinds for all their devices.
+    /// The allowed devices, by CDI (Container Device Interface) name.
+    ///
+    /// A CDI kind allows all devices of that kind.
     package var devices: [String]
-    /// Whether isolated jobs may use the node's network, as all others may.
+    /// Whether isolated jobs may use the host network.
+    ///
+    /// Jobs that are not isolated always may.
     package var allowsNetwork: Bool
 
     package init(devices: [String] = [], allowsNetwork: Bool = false) {
@@ -29,7 +33,7 @@ package struct HostAccess: Sendable, Equatable {
         return entries.isEmpty ? [] : [Label(key: Self.labelKey, value: entries.joined(separator: ","))]
     }
 
-    /// The first thing that a job asks for and does not get, with the setting that would allow it.
+    /// Describes the first of the job's requests that the node denies, and the setting that would allow it.
     package func denial(of job: JobSpecification) -> String? {
         for name in job.container.devices ?? []
         where !devices.contains(where: { $0 == name || name.hasPrefix($0 + "=") }) {
@@ -41,13 +45,13 @@ package struct HostAccess: Sendable, Equatable {
 }
 
 extension JobSpecification {
-    /// Whether it asks for its node's network even as a gang, or when it is isolated.
+    /// Whether the job asks for the host network even if it is a gang (multi-node job) or is isolated.
     package var usesHostNetwork: Bool { givenContainer?.usesHostNetwork == true }
 
     /// Whether the job asks for devices or the host network, which ``HostAccess`` controls.
     package var needsHostAccess: Bool { usesHostNetwork || givenContainer?.devices != nil }
 
-    /// Why its keys rule out checkpoints and migration; nil if they do not.
+    /// The reason why the job's settings rule out checkpoints and migration, or nil if they do not.
     package var checkpointObstacle: String? {
         if reusesContainer { return "it shares its container with other tasks (`array.reuse`)" }
         if givenContainer?.devices != nil { return "the state of its `devices` cannot be saved" }

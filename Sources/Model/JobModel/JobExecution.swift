@@ -1,6 +1,6 @@
-/// What executes a job's program; a node chooses the job's driver by it.
+/// The way in which a job's program is run, which determines the driver that the node uses.
 ///
-/// The switches have no default, so the compiler lists what a new way of running must answer.
+/// The switches have no default, so that the compiler flags each one when a case is added.
 package enum JobExecution: Sendable {
     /// A container on the job's node.
     case container
@@ -43,7 +43,7 @@ package enum JobExecution: Sendable {
         }
     }
 
-    /// Whether only an agent on a login node can start it, which acts with its own Unix user's rights.
+    /// Whether the job must be started by an agent on a login node, with the permissions of that agent's Unix user.
     package var needsLoginNode: Bool {
         switch self {
         case .mirrored: true
@@ -51,7 +51,7 @@ package enum JobExecution: Sendable {
         }
     }
 
-    /// Whether the paths of its files start at a root folder of its own, and not at its working folder.
+    /// Whether the job's file paths are relative to its own root file system, rather than to its working folder.
     package var hasRootFolder: Bool {
         switch self {
         case .mirrored: false
@@ -68,7 +68,9 @@ package enum JobExecution: Sendable {
         }
     }
 
-    /// The first words of the message about a failed start; a warm call is starting until it has its result.
+    /// The first words of the message about a failed start.
+    ///
+    /// A warm call counts as starting until its result arrives.
     package var startFailureSummary: String {
         switch self {
         case .container, .mirrored: "It could not be started"
@@ -78,7 +80,7 @@ package enum JobExecution: Sendable {
 }
 
 extension JobSpecification {
-    /// What executes the program.
+    /// The way in which the job's program is run.
     package var execution: JobExecution {
         if isMirrored { return .mirrored }
         return isWarm ? .warmCall : .container

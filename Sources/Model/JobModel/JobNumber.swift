@@ -1,6 +1,6 @@
-/// A job as users name it by number: `123`, or `123_4` for the task with index 4 of an array.
+/// A numeric reference to a job: `123`, or `123_4` for task 4 of an array.
 ///
-/// A job may also have digits as its name. With `#` in front, only the number is meant.
+/// A job's name may also consist of digits. A leading `#` marks the text as a number.
 package struct JobNumber: Sendable, Hashable, CustomStringConvertible {
     /// The number of the job or array.
     package let value: Int
@@ -9,7 +9,9 @@ package struct JobNumber: Sendable, Hashable, CustomStringConvertible {
     /// Whether the text cannot be a name or the beginning of an ID.
     package let isUnambiguous: Bool
 
-    /// Reads a job number, or fails for any other text; a number has fewer than the twelve characters of an ID.
+    /// Parses a job number, or fails for any other text.
+    ///
+    /// A number has at most 11 digits, because 12 could be a job ID.
     package init?(_ text: String) {
         let parts = text.trimmingPrefix("#").split(separator: "_", omittingEmptySubsequences: false)
         let numbers = parts.compactMap { $0.utf8.count < 12 && $0.allSatisfy(\.isNumber) ? Int($0) : nil }

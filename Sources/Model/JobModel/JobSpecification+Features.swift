@@ -1,23 +1,26 @@
 extension JobSpecification {
-    /// Whether it runs without a seccomp filter, so that it can be checkpointed and restored without root.
+    /// Whether the job runs without a seccomp filter, so that it can be checkpointed and restored without root.
     package var isPortable: Bool { givenContainer?.isPortable == true }
 
-    /// Whether it runs only on the nodes of one user, where that user's jobs are not isolated.
+    /// Whether the job runs only on nodes that belong to one user.
+    ///
+    /// That user's jobs are not isolated there.
     var asksForOwnedNode: Bool { constraints.labels.contains { $0.key == NodeOwner.labelKey } }
 
-    /// What a node needs to checkpoint or restore it.
+    /// The feature that a node needs to checkpoint or restore the job.
     package var checkpointFeature: NodeFeature { isPortable ? .portableCheckpoints : .checkpoints }
 
     /// The first of a node's missing features that keeps the job from starting there.
     package func feature(among missing: [NodeFeature]) -> NodeFeature? { missing.first(where: needs) }
 
-    /// Whether it cannot start on a node that lacks a feature.
+    /// Whether the job can start only on a node that has this feature.
     package func needs(_ feature: NodeFeature) -> Bool {
         guard execution.usesClusterResources else { return false }
         return switch feature {
         case .containers: true
         case .cgroups: false
-        // On the node's own root file system, `user` names the submitter, who also runs such a node's agent.
+        // A job on the host's root file system needs no other user ID: its `user` is the submitter, who also runs that
+        // node's agent.
         case .userIDs: !runsOnNodeFiles && !isPortable && !["0", "root"].contains(user?.prefix { $0 != ":" } ?? "0")
         case .isolation: isIsolated && !asksForOwnedNode
         case .checkpoints: !isPortable && checkpoint.interval != nil

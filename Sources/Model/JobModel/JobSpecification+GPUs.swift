@@ -1,6 +1,8 @@
-/// How a job uses its GPUs; version 10.
+/// Options for a job's use of GPUs.
+///
+/// Stored since state format 10.
 package struct GPUOptions: Sendable, Codable, Equatable {
-    /// Whether it takes only the memory that it names.
+    /// Whether the job shares a device with other jobs, and reserves only the GPU memory that it requests.
     package var isShared = false
     /// Whether checkpoints include the state of the devices.
     package var checkpoints = false
@@ -17,7 +19,7 @@ extension JobSpecification.Resources {
         set { givenGPUOptions = newValue == GPUOptions() ? nil : newValue }
     }
 
-    /// The memory that the job takes of a shared device; nil for whole devices.
+    /// The memory that the job reserves on a shared GPU, or nil if it uses whole GPUs.
     package var gpuShare: ByteCount? { gpuOptions.isShared ? gpuKind?.memory : nil }
 
     /// Asks for a share of one device.
@@ -30,7 +32,7 @@ extension JobSpecification.Resources {
     /// Whether the job has opted in to checkpoints of its GPUs.
     package var checkpointsGPUs: Bool { gpuOptions.checkpoints }
 
-    /// Whether its GPUs keep it from being checkpointed.
+    /// Whether the job uses GPUs without GPU checkpoints, and so cannot be checkpointed.
     package var hasUnsavableGPUs: Bool { gpus > 0 && !checkpointsGPUs }
 
     /// The request for the scheduler; nil for a job without GPUs.
@@ -43,9 +45,11 @@ extension JobSpecification.Resources {
 }
 
 extension JobSpecification {
-    /// `objective.runTime`, by which the deadline of a gang or a GPU job is admitted.
+    /// The run time in `objective.runTime`, which admission uses to check the deadline of a gang or GPU job.
     package var declaredRunTime: Duration? { gang?.runTime ?? resources.gpuOptions.runTime }
 
-    /// Whether it waits for its vCPUs and keeps them all, since CPU time does not measure its progress.
+    /// Whether the job waits until all its vCPUs are free and then keeps them.
+    ///
+    /// Such a job's progress cannot be measured in CPU time.
     package var hasFixedCPUs: Bool { type.requiresAllCPUs || resources.gpuOptions.runTime != nil }
 }

@@ -2,12 +2,14 @@
 extension JobSpecification {
     /// The job key that makes a job a mirrored one.
     package static let batchScriptKey = "batchScript"
-    /// The target of the script among the job's input files.
+    /// The target path of the input file that holds the script.
     package static let batchScriptPath = "/.godwit-script"
 
-    /// Whether a batch system runs it; the paths of its files then start at its working folder.
+    /// Whether a batch system runs the job.
+    ///
+    /// Its file paths are then relative to its working folder.
     package var isMirrored: Bool { givenExtraKeys?[Self.batchScriptKey] != nil }
 
-    /// Whether it runs in a container of its own, and so has an image.
+    /// Whether the job runs in its own container, and so has an image.
     package var hasContainer: Bool { execution.hasContainer }
 }

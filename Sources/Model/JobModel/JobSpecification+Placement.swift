@@ -1,8 +1,8 @@
-// Where a job may run, and what it does on a node that is cut off.
+// A job's placement constraints, and its behaviour during a network partition.
 extension JobSpecification {
-    /// What happens to the container on a node that hears from no leader for `cluster.partitionTimeout`.
+    /// The action on a container whose node has had no contact with a leader for `cluster.partitionTimeout`.
     package enum PartitionRule: String, Sendable, Codable, CaseIterable {
-        /// It is frozen until the node hears from a leader again: two containers of the job never run at once.
+        /// The container is frozen until the node reaches a leader again, so the job never runs twice at once.
         case stop
         /// The container keeps running.
         ///
@@ -18,7 +18,9 @@ extension JobSpecification {
     package struct Constraints: Sendable, Codable, Hashable {
         /// The allowed sites, sorted.
         package var sites: [SiteID] = []
-        /// The allowed roles, sorted; if empty, a gateway takes the job only with `limits.schedulesJobs`.
+        /// The allowed node roles, sorted.
+        ///
+        /// If the list is empty, a gateway node is allowed only if it sets `limits.schedulesJobs`.
         package var roles: [NodeRole] = []
         /// The allowed nodes, sorted.
         package var nodes: [NodeID] = []
@@ -27,17 +29,19 @@ extension JobSpecification {
         package init() {}
     }
 
-    /// How a job's node is chosen among those that it may run on.
+    /// The strategy for choosing among the eligible nodes.
     package enum Spread: String, Sendable, Codable, CaseIterable {
         /// The least allocated node, away from jobs with the same labels.
         case nodes
-        /// The site with the fewest jobs that have the same labels, and within it as for `nodes`.
+        /// The site with the fewest jobs that have the same labels.
+        ///
+        /// Within the site, the `nodes` strategy applies.
         case sites
-        /// The fullest node that keeps the deadline, so that others stay empty.
+        /// The fullest node that can meet the deadline, so that other nodes stay empty.
         case pack
     }
 
-    /// An IPv4 address that the job has for its life, wherever it runs.
+    /// A request for an IPv4 address that the job keeps until it ends, even if it changes nodes.
     package struct Network: Sendable, Codable, Equatable {
         /// The requested address; nil takes the lowest free one in the range of the node where the job first starts.
         package var address: IPv4Address?
@@ -55,7 +59,7 @@ extension JobSpecification {
         }
     }
 
-    /// What happens to the container on a node that is cut off; default `stop`.
+    /// The action on the container during a network partition; default `stop`.
     package var onPartition: PartitionRule {
         get { partitionRule ?? .stop }
         set { partitionRule = newValue == .stop ? nil : newValue }
@@ -67,7 +71,7 @@ extension JobSpecification {
         set { givenConstraints = newValue == Constraints() ? nil : newValue }
     }
 
-    /// How its node is chosen; default `nodes`.
+    /// The strategy for choosing the job's node; default `nodes`.
     package var spread: Spread {
         get { givenSpread ?? .nodes }
         set { givenSpread = newValue == .nodes ? nil : newValue }

@@ -1,6 +1,6 @@
 import ClusterModel
 
-// What only a job's owner, administrators and the node that runs it may read.
+// The parts of a job that only its owner, administrators and its node may read.
 extension JobSpecification {
     /// The texts that are encrypted together with the environment's values.
     ///
@@ -8,7 +8,7 @@ extension JobSpecification {
     /// the names of a call's files. Their number and order never change, so they can be taken out and put back.
     package var privateParts: [String] {
         get {
-            // This is read whenever a record is stored.
+            // A fast path, because this getter runs whenever a job record is stored.
             guard hasFiles || notify != nil || givenExtraKeys != nil else { return [] }
             let ofFiles =
                 (files.inputs ?? []).compactMap(\.privatePart) + (files.stageOut ?? []).compactMap(\.privatePart)
@@ -42,7 +42,9 @@ extension JobSpecification {
         URLParts(url).flatMap { $0.afterScheme.firstIndex(where: "/?".contains) }.map(url.cut)
     }
 
-    /// Takes the private parts of a job file that has the same files; false, and no change, when it has others.
+    /// Copies the private parts from another specification.
+    ///
+    /// Returns false and changes nothing if the two have different files or private keys.
     package mutating func takePrivateParts(of other: JobSpecification) -> Bool {
         func targets(_ job: JobSpecification) -> [String] {
             (job.files.inputs ?? []).filter { $0.privatePart != nil }.map(\.target) + job.privateExtraPaths
@@ -52,7 +54,7 @@ extension JobSpecification {
         return true
     }
 
-    /// Takes the environment that the container gets, and fills it into the command if the job asks for that.
+    /// Sets the container's environment, and expands its variables in the command if the job asks for that.
     package mutating func start(with variables: [EnvironmentVariable]) throws(UnsetVariable) {
         environment = variables
         guard files.expandsCommand == true else { return }
@@ -71,7 +73,9 @@ extension JobSpecification {
 }
 
 extension InputFile {
-    /// Its text, or the query of its URL; setting it changes nothing of a file that has neither.
+    /// The file's inline text, or the query of its URL.
+    ///
+    /// The setter does nothing if the file has neither.
     package var privatePart: String? {
         get {
             switch source {

@@ -1,10 +1,12 @@
 extension JobSpecification {
-    /// The keys that say when a job may start; version 10.
+    /// The job file keys that control when a job may start.
+    ///
+    /// Stored since state format 10.
     package enum StartKey: String, CaseIterable {
         case hold, notBefore, notAfter
     }
 
-    /// Whether the job is held from its submission on.
+    /// Whether the job is submitted on hold.
     package var startsHeld: Bool { text(of: .hold) != nil }
     /// The earliest start.
     package var notBefore: Timestamp? { text(of: .notBefore).flatMap(Timestamp.init(text:)) }

@@ -1,12 +1,13 @@
 /// The value of a job key that has no field of its own.
 ///
-/// It carries what the key's declaration says, so the state rules need neither the parser nor a change for a new key.
+/// The value carries the key's version and privacy. The replicated state machine therefore does not depend on the
+/// parser, and needs no change for a new key.
 package struct ExtraKey: Sendable, Codable, Equatable {
-    /// The value, as its reader has checked it.
+    /// The value, already validated by the parser.
     package var text: String
     /// The state version that introduced the key.
     package var version: Int
-    /// Whether the text is one of the job's private parts.
+    /// Whether the text is encrypted as one of the job's `privateParts`.
     package var isPrivate: Bool
 
     package init(_ text: String, version: Int, isPrivate: Bool) {
@@ -23,10 +24,12 @@ extension JobSpecification {
         set { givenExtraKeys = newValue.isEmpty ? nil : newValue }
     }
 
-    /// The state version below which a submission of this job is refused; older agents would ignore one of its keys.
+    /// The lowest state version at which this job can be submitted.
+    ///
+    /// Older agents would ignore one of its keys.
     package var requiredVersion: Int { extraKeys.values.reduce(versionOfFields) { max($0, $1.version) } }
 
-    /// The state version from which all agents run this job alike; at least ``requiredVersion``.
+    /// The lowest state version at which all agents run this job in the same way; at least ``requiredVersion``.
     package var safeVersion: Int {
         if image.isSIF { return max(10, requiredVersion) }
         // Version 9 accepted a pattern as a plain path, and stored nothing for it.
@@ -36,7 +39,9 @@ extension JobSpecification {
         return max(checkpoint.spaceLimit == nil ? 1 : 6, requiredVersion)
     }
 
-    /// Replicas of all releases must agree on this; `JobKeyTests` compares it with the declarations of the keys.
+    /// The state version that the job's fields require, not counting extra keys.
+    ///
+    /// Replicas of all releases must compute the same value. `JobKeyTests` checks it against the key declarations.
     private var versionOfFields: Int {
         if volumes.contains(where: { $0.isShared != nil || $0.isExclusive != nil }) { return 11 }
         if checkpoint.onConflict != nil { return 11 }
@@ -55,7 +60,8 @@ extension JobSpecification {
         if hasFlow || hasSchedulingKeys || hasFiles || givenContainer != nil || notify != nil { return 9 }
         if retries.finalExitCodes != nil { return 9 }
         if !arguments.isEmpty { return 7 }
-        // The order of these two checks must match version 6, whose logs may have a job with both keys at version 5.
+        // Keep these two checks in the order that version 6 used: its logs may contain a job with both keys that was
+        // accepted at version 5.
         if network != nil { return 5 }
         return checkpoint.spaceLimit == nil ? 1 : 6
     }

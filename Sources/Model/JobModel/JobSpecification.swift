@@ -1,7 +1,7 @@
-/// What a user asks for: one container with an image, resources, and possibly a deadline.
+/// A job as the user submits it: one container with an image, resources, and possibly a deadline.
 ///
-/// Values of this type are valid: `JobSpecificationParser` is the only way in from a document, and refuses what is
-/// impossible with the place and the remedy.
+/// Job files are read only through `JobSpecificationParser`, so values of this type are valid. The parser reports each
+/// invalid setting with its location and a remedy.
 package struct JobSpecification: Sendable, Codable, Equatable {
     /// How a job ends.
     package enum Kind: String, Sendable, Codable, CaseIterable {
@@ -15,20 +15,24 @@ package struct JobSpecification: Sendable, Codable, Equatable {
     package var name: String
     package var kind: Kind
     package var image: ImageSource
-    /// Program and arguments; empty means the image's own entry point, and its command unless there are ``arguments``.
+    /// The program and its arguments.
+    ///
+    /// If empty, the image's entry point runs with ``arguments``, or with the image's command if there are none.
     package var command: [String]
     /// Added to the image's environment, sorted by name; a name occurs once.
     package var environment: [EnvironmentVariable]
-    /// Absolute path inside the container; nil means the image's.
+    /// An absolute path inside the container; nil uses the image's working directory.
     package var workingDirectory: String?
-    /// `uid`, `uid:gid` or a name that the image's /etc/passwd knows; nil means the image's.
+    /// `uid`, `uid:gid` or a name from the image's /etc/passwd; nil uses the image's user.
     package var user: String?
     package var mounts: [Mount]
     package var resources: Resources
-    /// The job's deadline and work; nil means best effort, with the CPU that jobs with deadlines leave.
+    /// The job's deadline and amount of work.
+    ///
+    /// A job without them is best-effort, and gets the CPU that deadline jobs leave unused.
     package var objective: Objective?
     package var policy: Policy
-    /// Fraction of its plan that a job may be ahead before it counts as overprogress; 0.2 is 20 %.
+    /// How far the job may get ahead of its planned progress before it counts as overprogress; 0.2 is 20 %.
     package var maxOverprogress: Double
     /// Decides which deadlines are missed first when not all can be met, and how spare CPU is divided; 0.01...100,
     /// default 1.
@@ -54,13 +58,21 @@ package struct JobSpecification: Sendable, Codable, Equatable {
     var givenExtraKeys: [String: ExtraKey]?
     /// The notifications about the job's end, if any.
     @Rare package var notify: Notify?
-    /// Set for a service, its versions and its instances; version 10.
+    /// The settings of a service, which its versions and instances also carry.
+    ///
+    /// Stored since state format 10.
     @Rare package var service: ServiceSettings?
-    /// Set for a function and its calls; version 10.
+    /// The settings of a function, which its calls also carry.
+    ///
+    /// Stored since state format 10.
     @Rare package var function: FunctionSettings?
-    /// Set for a job on several nodes and for its members; version 10.
+    /// The settings of a gang (multi-node job), which its members also carry.
+    ///
+    /// Stored since state format 10.
     @Rare package var gang: GangSettings?
-    /// The data sets that the job reads; nil rather than empty; version 10.
+    /// The data sets that the job reads, or nil if there are none.
+    ///
+    /// Stored since state format 10.
     package var datasets: [DatasetUse]?
     /// The only sites that may have any data of this job, sorted; nil means all.
     ///
@@ -69,7 +81,7 @@ package struct JobSpecification: Sendable, Codable, Equatable {
     /// The container's own IP address; nil means that it shares the node's network.
     @Rare package var network: Network?
 
-    // The names of the stored form.
+    // The field names in stored records.
     private enum CodingKeys: String, CodingKey {
         case name, kind, image, command, environment, workingDirectory, user, mounts, resources, objective, policy
         case maxOverprogress, weight, retries, checkpoint, labels, network
@@ -150,7 +162,7 @@ extension JobSpecification {
         }
     }
 
-    /// What a container may use.
+    /// A container's resource requests and limits.
     package struct Resources: Sendable, Codable, Equatable {
         /// The most vCPUs the job can use at once (its threads); 0.01...4096, default 1.
         package var cpus: VCPUCount = 1
@@ -158,7 +170,7 @@ extension JobSpecification {
         package var cpuLimit: VCPUCount?
         /// Memory limit; nil means none.
         ///
-        /// A container over it is ended by the kernel.
+        /// The kernel kills a container that exceeds the limit.
         package var memory: ByteCount?
         /// GPU devices, whole or shared.
         package var gpus: Int = 0
@@ -174,32 +186,34 @@ extension JobSpecification {
     package enum Objective: Sendable, Codable, Equatable {
         /// Grant `amount` of CPU time (user + system) within `frame` of the submission.
         case cpuTime(amount: Duration, frame: Duration)
-        /// Complete `count` iterations within `deadline` of the submission. `expected` is the user's guess for one
-        /// iteration on one vCPU, `startOverhead` an upper bound of what each start costs on top.
+        /// Complete `count` iterations within `deadline` of the submission.
+        ///
+        /// `expected` is the user's estimate for one iteration on one vCPU. `startOverhead` bounds the extra time that
+        /// each start takes.
         case iterations(count: Int, expected: Duration, startOverhead: Duration, deadline: Duration)
     }
 
-    /// Which rules set the job's allocation.
+    /// The algorithm that sets the job's CPU allocation.
     package enum Policy: String, Sendable, Codable, CaseIterable {
-        /// Predicts from measured speed, keeps every deadline that can be kept.
+        /// Predicts the finish time from the measured speed, and meets every deadline that can be met.
         case deadline
         /// The published fixed-step method, for comparison (qos.docc says where it is published).
         case paper
     }
 
-    /// What happens after a container failed.
+    /// The retry policy for a failed container.
     package struct Retries: Sendable, Codable, Equatable {
         /// The maximum number of retries; 0...100.
         package var limit: Int = 0
         /// Wait before the first retry; doubles each time.
         package var backoff: Duration = .seconds(1)
         package var maximumBackoff: Duration = .seconds(300)
-        /// Exit codes that no retry follows; nil rather than empty.
+        /// The exit codes that fail the job without a retry, or nil if there are none.
         package var finalExitCodes: [Int]?
         package init() {}
     }
 
-    /// When checkpoints are taken and what they are for.
+    /// The job's checkpoint and recovery settings.
     package struct CheckpointRules: Sendable, Codable, Equatable {
         /// What a job does when its container is lost in a crash, or killed from outside.
         package enum Recovery: String, Sendable, Codable, CaseIterable {
@@ -230,11 +244,14 @@ extension JobSpecification {
         package var tcpEstablished: Bool = false
         // In these fields nil stands for the default, so that older rules are read and written unchanged.
         var givenReplicas: Int?
-        /// Whether one copy is to be at another site; nil leaves it to the cluster.
+        /// Whether one copy must be at another site; nil uses the cluster's setting.
         package var otherSite: Bool?
         /// The disk space for the job's checkpoints on each node, at least 1 MiB; nil means no limit of its own.
         package var spaceLimit: ByteCount?
-        /// Nil restarts if the job's own changes cannot be undone, and continues otherwise; version 11.
+        /// The action when files outside the container have changed since the checkpoint.
+        ///
+        /// If nil, the job restarts if its own changes cannot be undone, and continues otherwise. Stored since state
+        /// format 11.
         package var onConflict: OnConflict?
         package init() {}
 
@@ -247,7 +264,7 @@ extension JobSpecification {
             set { givenReplicas = newValue == 1 ? nil : newValue }
         }
 
-        // The names of the stored form.
+        // The field names in stored records.
         private enum CodingKeys: String, CodingKey {
             case interval, generations, recovery, tcpEstablished, spaceLimit
             case givenReplicas = "replicas"

@@ -1,12 +1,12 @@
 /// The type of work that a job file describes.
 ///
-/// A service has the same type as its versions and instances, a function as its calls, and a gang as its members.
-/// `JobRole` tells those records apart. The switches have no default, so the compiler lists what a new type must
-/// answer.
+/// A service shares its type with its versions and instances, a function with its calls, and a gang with its members.
+/// `JobRole` tells those records apart. The switches have no default, so that the compiler flags each one when a case
+/// is added.
 package enum JobType: Sendable {
     /// Runs to completion on one node: once, as an array or on a schedule.
     case batch
-    /// The same on several nodes at once.
+    /// Runs to completion on several nodes at once.
     case gang
     case service
     /// A service with one instance, for one user's interactive work.
@@ -22,7 +22,7 @@ package enum JobType: Sendable {
         }
     }
 
-    /// Whether users apply and update it under a lasting name, instead of submitting it.
+    /// Whether users create and update the workload by name, as with `kubectl apply`, instead of submitting it.
     package var isApplied: Bool {
         switch self {
         case .service, .workspace, .function: true
@@ -38,7 +38,7 @@ package enum JobType: Sendable {
         }
     }
 
-    /// Whether only its owner may connect to it, through the agent and never over the cluster network.
+    /// Whether only the owner may connect to the workload, through the agent and never over the cluster network.
     package var isOwnerOnly: Bool {
         switch self {
         case .workspace: true
@@ -46,7 +46,7 @@ package enum JobType: Sendable {
         }
     }
 
-    /// Whether it can be scaled to several interchangeable instances.
+    /// Whether the workload can be scaled to several interchangeable instances.
     package var isReplicated: Bool {
         switch self {
         case .service: true
@@ -70,7 +70,7 @@ package enum JobType: Sendable {
         }
     }
 
-    /// Whether the files of one checkpoint are enough to resume it, without the state of other records.
+    /// Whether one checkpoint's files are enough to resume the job, without the state of related job records.
     package var hasSelfContainedCheckpoints: Bool {
         switch self {
         case .batch, .function: true

@@ -1,8 +1,8 @@
 package import ClusterModel
 
-/// A path or volume that jobs need on their node, in the form in which a node reports that it is unavailable.
+/// Identifies a path or volume in the node label that lists unavailable mounts.
 ///
-/// It is a hash, because a label is short and all users can read it.
+/// The key is a hash, because labels are limited in length and all users can read them.
 package struct MountKey: Sendable, Hashable {
     /// How many keys fit into the label.
     package static let limit = 75
@@ -19,7 +19,7 @@ package struct MountKey: Sendable, Hashable {
     /// A user's volume.
     package static func volume(_ name: String, of user: UserID) -> Self { Self(hashing: "volume \(user)/\(name)") }
 
-    /// The folders that a user's scripts get without naming them.
+    /// The folders that are mounted automatically for a user's scripts.
     package static func openFolders(of user: UserID) -> Self { Self(hashing: "folders \(user)") }
 
     fileprivate init(names: ArraySlice<Substring>) { self.init(hashing: "/" + names.joined(separator: "/")) }
@@ -29,7 +29,7 @@ package struct MountKey: Sendable, Hashable {
         keys.isEmpty ? [] : [Label(key: labelKey, value: keys.map(\.digits).sorted().joined(separator: ","))]
     }
 
-    /// What is unavailable on a node with these labels.
+    /// The keys that a node's labels report as unavailable.
     package static func unavailable(by labels: [Label]) -> Set<Self> {
         guard let label = labels.first(where: { $0.key == labelKey }) else { return [] }
         return Set(label.value.split(separator: ",").map { Self(digits: String($0)) })
@@ -37,7 +37,7 @@ package struct MountKey: Sendable, Hashable {
 }
 
 extension JobSpecification {
-    /// The paths of its node that are read or written for it.
+    /// The host paths that are read or written for the job.
     package var usedNodePaths: [String] {
         pathsOnNode + files.stagedNodePaths.map(\.path) + [outputFolder, files.trigger?.folder].compactMap(\.self)
     }

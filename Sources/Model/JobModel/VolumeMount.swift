@@ -3,17 +3,23 @@ package struct VolumeMount: Sendable, Codable, Equatable {
     /// The name of the volume that each user can get automatically.
     package static let home = "home"
 
-    /// The volume's name, of 1 to 63 of `[a-z0-9-]`.
+    /// The volume's name: 1 to 63 characters of `[a-z0-9-]`.
     package var name: String
     /// An absolute path in the container.
     package var target: String
     /// Whether the container may only read it.
     package var isReadOnly: Bool
-    /// True if the file of a service allows further writers; version 11.
+    /// True if the service's file allows several writers at once.
+    ///
+    /// Stored since state format 11.
     package var isShared: Bool?
-    /// True if the instance of a service must be the only writer; set by admission, from version 11.
+    /// True if the service's instance must be the only writer.
+    ///
+    /// Set at admission, and stored since state format 11.
     package var isExclusive: Bool?
-    /// The nodes that have the volume's storage; set by admission, so that placement needs only the job.
+    /// The nodes that can reach the volume's storage.
+    ///
+    /// Admission copies them here, so that placement need not look up the volume.
     package var nodes: JobSpecification.Constraints?
 
     package init(name: String, target: String, isReadOnly: Bool = false) {
@@ -24,21 +30,21 @@ package struct VolumeMount: Sendable, Codable, Equatable {
 }
 
 extension JobSpecification {
-    /// The volumes that it mounts.
+    /// The volumes that the job mounts.
     package var volumes: [VolumeMount] {
         get { givenContainer?.volumes ?? [] }
         set { container.volumes = newValue.isEmpty ? nil : newValue }
     }
 
-    /// Whether it must be the only writer of one of its volumes.
+    /// Whether the job must be the only writer of one of its volumes.
     package var hasExclusiveVolume: Bool { volumes.contains { $0.isExclusive == true } }
 
-    /// Whether it can write files that outlive its container.
+    /// Whether the job can write files that outlive its container.
     package var hasWritableStorage: Bool {
         volumes.contains { !$0.isReadOnly } || mounts.contains { !$0.isReadOnly }
     }
 
-    /// The writable volumes of a service that its file does not call shared.
+    /// A service's writable volumes that are not marked as shared.
     package var unsharedVolumes: [VolumeMount] {
         type.isReplicated ? volumes.filter { !$0.isReadOnly && $0.isShared != true } : []
     }

@@ -2,7 +2,9 @@ package import ClusterModel
 
 /// CPU statistics of a cgroup: `cpu.stat` of either version.
 package struct CgroupCPUStatistics: Sendable, Equatable, Codable {
-    /// v2 only; on v1 it is in `cpuacct.usage`.
+    /// The total CPU time, on v2 only.
+    ///
+    /// Cgroup v1 reports it in `cpuacct.usage`.
     package var usage: Duration?
     /// v2 only.
     package var userTime: Duration?
@@ -10,9 +12,9 @@ package struct CgroupCPUStatistics: Sendable, Equatable, Codable {
     package var systemTime: Duration?
     /// Enforcement periods in which the cgroup had work.
     package var periods: UInt64 = 0
-    /// Of those, how many ended with the quota used up.
+    /// Enforcement periods in which the quota ran out.
     package var throttledPeriods: UInt64 = 0
-    /// The time for which the quota throttled it, summed over all CPUs.
+    /// The time for which the cgroup was throttled, summed over all CPUs.
     package var throttledTime = Duration.zero
 
     /// Reads `cpu.stat`; unknown keys are skipped, since kernels add some.
@@ -38,7 +40,7 @@ package struct CgroupCPUStatistics: Sendable, Equatable, Codable {
     }
 }
 
-/// What the memory of a cgroup consists of: `memory.stat` of either version.
+/// The breakdown of a cgroup's memory: `memory.stat` of either version.
 package struct CgroupMemoryStatistics: Sendable, Equatable, Codable {
     /// Memory that belongs to no file: `anon` on v2, `total_rss` on v1.
     package var anonymous = ByteCount.zero
@@ -49,7 +51,9 @@ package struct CgroupMemoryStatistics: Sendable, Equatable, Codable {
     /// Shared memory, tmpfs included.
     package var shared = ByteCount.zero
 
-    /// Reads `memory.stat`; on v1 the `total_` lines, which count descendants, as v2 does.
+    /// Parses `memory.stat`.
+    ///
+    /// On v1 it uses the `total_` lines, which include descendant cgroups as the v2 lines do.
     package init(parsing text: Span<UInt8>) throws(SampleError) {
         var lines = KeyValueLines("memory.stat")
         while let (key, value) = try lines.next(in: text) {
@@ -59,7 +63,7 @@ package struct CgroupMemoryStatistics: Sendable, Equatable, Codable {
             } else if text.equals(key, "file") || text.equals(key, "total_cache") {
                 file = amount
             } else if text.equals(key, "inactive_file") {
-                // v1 has this line too, without descendants, before the total that then replaces it.
+                // On v1 this value excludes descendants, and the later `total_inactive_file` line overwrites it.
                 inactiveFile = amount
             } else if text.equals(key, "total_inactive_file") {
                 inactiveFile = amount
@@ -174,7 +178,7 @@ package enum CgroupValue {
         return (.counted(microseconds: quota), .counted(microseconds: period))
     }
 
-    /// Process numbers, one a line: `cgroup.procs`.
+    /// Parses `cgroup.procs`, which has one PID per line.
     package static func processes(parsing text: Span<UInt8>) throws(SampleError) -> [Int32] {
         var cursor = LineCursor()
         var numbers: [Int32] = []
@@ -182,13 +186,13 @@ package enum CgroupValue {
             guard let number = text.unsigned(line), number <= UInt64(Int32.max) else {
                 throw text.failure("cgroup.procs", cursor, line, "a process number")
             }
-            // 0 stands for a process of another pid namespace: nothing here can name it.
+            // The kernel prints 0 for a process outside this PID namespace, which cannot be addressed from here.
             if number != 0 { numbers.append(Int32(number)) }
         }
         return numbers
     }
 
-    /// Words that blanks separate: `cgroup.controllers`, `cgroup.subtree_control`.
+    /// Parses a space-separated list, such as `cgroup.controllers` or `cgroup.subtree_control`.
     package static func words(parsing text: Span<UInt8>) -> [String] {
         var words = WordCursor(text.trimmedBounds)
         var result: [String] = []

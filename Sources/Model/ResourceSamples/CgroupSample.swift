@@ -1,19 +1,19 @@
 package import ClusterModel
 
-/// What one container consumed up to a moment: the kernel's counters of its cgroup.
+/// A snapshot of the resource counters of one container's cgroup.
 ///
-/// The counters start at zero with every new cgroup; a job's ledger adds them up over its incarnations.
+/// The counters start at zero in each new cgroup. A job's accounting sums them over all its runs (incarnations).
 package struct CgroupSample: Sendable, Equatable, Codable {
     package var time: Timestamp
     /// CPU time of all its processes, ended ones included.
     package var cpuTime: Duration
-    /// The time for which the quota throttled it, summed over all CPUs.
+    /// The time for which the cgroup was throttled, summed over all CPUs.
     package var throttledTime: Duration
-    /// Enforcement periods of the quota in which it had work; 0 without a quota.
+    /// The quota periods in which the cgroup had work; 0 without a quota.
     package var periods: UInt64
     /// Those of `periods` in which the quota ran out.
     package var throttledPeriods: UInt64
-    /// Memory that is charged to it, caches included.
+    /// The memory charged to the cgroup, including caches.
     package var memory: ByteCount
     /// The peak memory usage; nil on v2 before Linux 5.19.
     package var memoryPeak: ByteCount?
@@ -23,7 +23,7 @@ package struct CgroupSample: Sendable, Equatable, Codable {
     package var isMachineOutOfMemory: Bool
     /// Processes and threads; nil where the pids controller is missing.
     package var processes: UInt64?
-    /// Waiting for CPU; nil where the kernel does not report it (PSI off, or cgroup v1).
+    /// The time spent waiting for a CPU; nil if the kernel does not report it (PSI off, or cgroup v1).
     package var cpuPressure: PressureSample?
 
     package init(
@@ -52,7 +52,7 @@ package struct CgroupSample: Sendable, Equatable, Codable {
         self.cpuPressure = cpuPressure
     }
 
-    /// CPU use between an earlier sample and this one; nil when no time passed or the counters began again.
+    /// The CPU use since an earlier sample, or nil if no time passed or the counters were reset.
     package func usage(since earlier: CgroupSample) -> VCPUCount? {
         let passed = (time - earlier.time).inSeconds
         guard passed > 0, cpuTime >= earlier.cpuTime else { return nil }

@@ -1,6 +1,6 @@
 package import ClusterModel
 
-/// One GPU and what it is doing.
+/// The identity and current usage of one GPU.
 package struct DeviceSample: Sendable, Equatable, Codable {
     /// The manufacturer of a GPU.
     package enum Vendor: String, Sendable, Codable { case nvidia, amd }
@@ -11,9 +11,9 @@ package struct DeviceSample: Sendable, Equatable, Codable {
         package var id: Int32
         /// nil when the driver does not report it.
         package var memory: ByteCount?
-        /// Part of the last seconds in which it computed, 0...1; nil when the driver does not report it.
+        /// The process's recent GPU utilization, 0...1; nil if the driver does not report it.
         package var utilization: Double?
-        /// Whether an MPS server computes for it.
+        /// Whether the process is a client of NVIDIA's Multi-Process Service (MPS).
         package var isMPSClient = false
 
         package init(id: Int32, memory: ByteCount?) {
@@ -22,7 +22,7 @@ package struct DeviceSample: Sendable, Equatable, Codable {
         }
     }
 
-    /// Where a MIG slice is.
+    /// The location of a MIG slice on its card.
     package struct Slice: Sendable, Equatable, Codable {
         /// The index of its card.
         package var card: Int
@@ -30,7 +30,7 @@ package struct DeviceSample: Sendable, Equatable, Codable {
         package var cardUUID: String
         /// Its position on the card, from 0.
         package var slot: Int
-        /// The GPU instance, by which errors name it.
+        /// The GPU instance ID, which identifies the slice in the driver's error events.
         package var instance: UInt32?
 
         package init(card: Int, cardUUID: String, slot: Int, instance: UInt32?) {
@@ -41,7 +41,7 @@ package struct DeviceSample: Sendable, Equatable, Codable {
         }
     }
 
-    /// What the driver says that a device needs.
+    /// The recovery action that the driver recommends for a device.
     package enum Recovery: String, Sendable, Codable {
         case nothing, reset, reboot
         /// A reset, but running work may finish first.
@@ -51,15 +51,15 @@ package struct DeviceSample: Sendable, Equatable, Codable {
     package var vendor: Vendor
     /// The device's index on its machine: NVIDIA's devices in the driver's order, then AMD's.
     ///
-    /// The MIG slices of card 0 are 100, 101 and so on, so that recutting one card renumbers no other.
+    /// The MIG slices of card 0 are 100, 101 and so on, so that repartitioning one card renumbers no other device.
     package var index: Int
     /// Stays the same over reboots: `GPU-...` for NVIDIA, the `unique_id` or the PCI address for AMD.
     package var uuid: String
-    /// The product as the driver calls it, for people; not unique.
+    /// The product name from the driver, for display; not unique.
     package var name: String
     /// The number in `/dev/nvidiaN` or `/dev/dri/cardN`.
     package var minor: Int?
-    /// The number in `/dev/dri/renderDN`, which programs compute with on AMD's devices; nil for NVIDIA's.
+    /// The number in `/dev/dri/renderDN`, the compute device of an AMD GPU; nil for NVIDIA GPUs.
     package var renderMinor: Int?
     /// The recent utilization, 0...1; nil if the driver does not report it, as on MIG.
     package var utilization: Double?
@@ -67,22 +67,23 @@ package struct DeviceSample: Sendable, Equatable, Codable {
     package var memoryUsed: ByteCount
     /// The chip's temperature; nil if the driver does not report it.
     package var temperatureCelsius: Double?
-    /// What the board draws, as the driver averages it; nil when it does not report it.
+    /// The board's average power draw; nil if the driver does not report it.
     package var powerWatts: Double?
     package var processes: [Process]
-    /// A sentence with the remedy when the device cannot be used, such as one that fell off the bus; jobs must not get
-    /// it.
+    /// The reason and remedy if the device is unusable, for example after it fell off the bus.
+    ///
+    /// Such a device must not be assigned to jobs.
     package var problem: String?
     /// Set for a MIG slice.
     package var slice: Slice?
     /// nil when the driver does not report it.
     package var recovery: Recovery?
-    /// Whether the driver can limit the memory of a cgroup on it.
+    /// Whether the driver can limit a cgroup's memory on this device.
     package var hasMemoryLimits = false
     /// Whether the driver reports its errors (XID events).
     package var reportsErrors = false
 
-    /// The index of the card that it is, or is a slice of.
+    /// The index of the physical card, which for a MIG slice is its parent.
     package var card: Int { slice?.card ?? index }
 
     package init(

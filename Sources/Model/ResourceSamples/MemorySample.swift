@@ -1,17 +1,19 @@
 package import ClusterModel
 
-/// /proc/meminfo, as far as capacity is concerned.
+/// The fields of /proc/meminfo that describe capacity.
 package struct MemorySample: Sendable, Equatable, Codable {
     package var total = ByteCount.zero
     package var free = ByteCount.zero
-    /// What can be used without swapping, caches counted as far as they can be dropped; Linux 3.14.
+    /// The memory that can be allocated without swapping, including reclaimable caches.
+    ///
+    /// Linux reports it since 3.14.
     package var available = ByteCount.zero
     package var buffers = ByteCount.zero
     package var cached = ByteCount.zero
     package var swapTotal = ByteCount.zero
     package var swapFree = ByteCount.zero
 
-    /// What is in use and cannot be had without swapping.
+    /// The memory that cannot be freed without swapping.
     package var used: ByteCount { total - available }
 
     /// Reads the text of /proc/meminfo; unknown lines are skipped.

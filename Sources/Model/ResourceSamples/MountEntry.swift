@@ -1,7 +1,9 @@
 /// One line of /proc/PID/mountinfo (proc_pid_mountinfo(5)).
 package struct MountEntry: Sendable, Equatable {
     package var id: UInt64
-    /// `id` of the mount on which it is mounted; for the topmost one that of no mount in the list.
+    /// The `id` of the parent mount.
+    ///
+    /// The parent of the topmost mount is not in the list.
     package var parent: UInt64
     /// `MAJOR:MINOR`; the same for all mounts of one file system.
     package var device: String
@@ -13,7 +15,7 @@ package struct MountEntry: Sendable, Equatable {
     package var options: [String]
     /// `cgroup`, `cgroup2`, `overlay`, `tmpfs`, ...
     package var fileSystem: String
-    /// What was mounted, as the file system understands it: a device, or any word, often `none`.
+    /// The mount source, whose meaning depends on the file system: a device, or any word, often `none`.
     package var source: String
     /// Options of the file system itself; for cgroup v1 the controllers are among them.
     package var superOptions: [String]
@@ -64,7 +66,7 @@ package struct MountEntry: Sendable, Equatable {
         Array(text.utf8).split(separator: UInt8(ascii: ",")).map { String(decoding: $0, as: UTF8.self) }
     }
 
-    /// Blank, tab, line end and backslash are written as three octal digits after a backslash.
+    /// Decodes the octal escapes that the kernel writes for space, tab, newline and backslash.
     private static func unescape(_ text: String) -> String {
         guard text.utf8.contains(UInt8(ascii: "\\")) else { return text }
         let bytes = Array(text.utf8)
@@ -91,7 +93,7 @@ package struct CgroupMembership: Sendable, Equatable {
     package var hierarchy: UInt64
     /// Empty for the unified hierarchy; `name=systemd` for a named one without controllers.
     package var controllers: [String]
-    /// Begins with `/`, counted from the root of the hierarchy as this process's cgroup namespace shows it.
+    /// The cgroup's path, which begins with `/` and is relative to the root of this process's cgroup namespace.
     package var path: String
 
     /// Whether this is cgroup v2.

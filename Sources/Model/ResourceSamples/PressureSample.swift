@@ -13,7 +13,9 @@ package struct PressureSample: Sendable, Equatable, Codable {
 
     /// At least one task waited.
     package var some: Line
-    /// All tasks waited at once; for a machine's CPU the kernel gives zero, older ones no line at all.
+    /// All tasks waited at once.
+    ///
+    /// For system-wide CPU pressure, the kernel reports zero, and older kernels omit the line.
     package var full: Line?
 
     /// Reads the text of /proc/pressure/X or of a cgroup's X.pressure.

@@ -1,4 +1,4 @@
-/// One process as /proc/PID/stat tells it.
+/// The fields of /proc/PID/stat for one process.
 package struct ProcessSample: Sendable, Equatable, Codable {
     package var id: Int32
     /// The name of the executable, at most 15 characters; may hold blanks and parentheses.
@@ -15,18 +15,19 @@ package struct ProcessSample: Sendable, Equatable, Codable {
     package var systemTime: Duration
     /// The number of threads, including the main thread.
     package var threads: Int
-    /// Ticks after boot at which it started: with the number, this identifies a process within one boot.
+    /// The start time in ticks since boot.
+    ///
+    /// Together with the PID, it identifies a process until the next reboot.
     package var startTicks: UInt64
     /// Pages of memory that are resident.
     package var residentPages: Int64
 
-    /// Whether it can still run: neither ended nor gone.
+    /// Whether the process is neither a zombie nor dead.
     package var isAlive: Bool { state != "Z" && state != "X" && state != "x" }
 
     /// Reads the text of /proc/PID/stat.
     ///
-    /// The command stands in parentheses and may hold parentheses itself, so the last one in the line closes it
-    /// (proc(5)).
+    /// The command is in parentheses and may itself contain some, so it ends at the line's last `)` (proc(5)).
     package init(parsing text: Span<UInt8>) throws(SampleError) {
         let line = text.trimmedBounds
         func failure(_ expected: String) -> SampleError {

@@ -1,6 +1,6 @@
 package import ClusterModel
 
-/// Where the time of one processor, or of all together, has gone since boot; from a `cpu` line of /proc/stat.
+/// The CPU times since boot from one `cpu` line of /proc/stat, for one processor or for all together.
 ///
 /// The kernel counts in ticks of 10 ms (USER_HZ is 100 on every Linux port that matters here, see proc(5)).
 package struct ProcessorTimes: Sendable, Equatable, Codable {
@@ -21,7 +21,7 @@ package struct ProcessorTimes: Sendable, Equatable, Codable {
     /// All time that passed.
     package var total: Duration { busy + idle + ioWait + stolen }
 
-    /// The part of the time since an earlier reading in which work was done, 0...1; 0 when no time passed.
+    /// The fraction of time that was busy since an earlier sample, or 0 if no time passed.
     package func utilization(since earlier: ProcessorTimes) -> Double {
         let passed = (total - earlier.total).inSeconds
         guard passed > 0 else { return 0 }
@@ -40,7 +40,7 @@ package struct ProcessorSample: Sendable, Equatable, Codable {
     package var booted = Timestamp.epoch
     /// Processes and threads created since boot.
     package var forks: UInt64 = 0
-    /// Threads that run or want to.
+    /// The number of running or runnable threads.
     package var running: UInt64 = 0
     /// Threads that wait for storage.
     package var blocked: UInt64 = 0
@@ -107,13 +107,13 @@ package struct ProcessorSample: Sendable, Equatable, Codable {
 
 /// /proc/loadavg.
 package struct LoadAverage: Sendable, Equatable, Codable {
-    /// Threads that run, want to run or wait for storage: a decaying average over one minute.
+    /// The one-minute decaying average of threads that are runnable or waiting for I/O.
     package var oneMinute: Double
     /// The same over 5 minutes.
     package var fiveMinutes: Double
     /// The same over 15 minutes.
     package var fifteenMinutes: Double
-    /// Threads that run or want to, at the moment of reading; the reader itself is one.
+    /// The number of currently runnable threads, including the one that reads the file.
     package var runnableThreads: UInt64
     /// All threads of the machine.
     package var threads: UInt64

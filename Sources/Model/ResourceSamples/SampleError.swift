@@ -1,12 +1,12 @@
 /// A kernel file that does not have its documented format.
 package struct SampleError: Error, Equatable, Sendable, CustomStringConvertible {
-    /// The file's name as people know it: `/proc/stat`, `cpu.stat`.
+    /// The file's name for messages, such as `/proc/stat` or `cpu.stat`.
     package var file: String
-    /// Counted from 1; 0 when the file as a whole is meant.
+    /// The line number from 1, or 0 if the error concerns the whole file.
     package var line: Int
     /// The line as it was read, at most 120 characters of it.
     package var text: String
-    /// What was expected there.
+    /// A description of the expected content.
     package var expected: String
 
     /// Describes a line that could not be understood.

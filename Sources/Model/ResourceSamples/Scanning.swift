@@ -1,15 +1,17 @@
 /// Walks the lines of a text without copying them; the text itself is passed to every call.
 ///
-/// A struct that held the span would have to be non-escapable, which a cursor next to it need not be.
+/// Storing the span in the cursor would force the type to be non-escapable.
 package struct LineCursor: Sendable {
     private var offset = 0
-    /// The number of the line that was given out last, from 1.
+    /// The number of the line last returned, counted from 1.
     package private(set) var number = 0
 
     /// Starts before the first line.
     package init() {}
 
-    /// The bytes of the next line without its end, or nil after the last; empty lines count.
+    /// The range of the next line without its newline, or nil at the end of the text.
+    ///
+    /// Empty lines are returned too.
     package mutating func next(in text: Span<UInt8>) -> Range<Int>? {
         guard offset < text.count else { return nil }
         let start = offset
@@ -41,7 +43,7 @@ package struct WordCursor: Sendable {
         return start..<offset
     }
 
-    /// The next word as a whole number without a sign; nil when there is none, or it is something else or too large.
+    /// Parses the next word as an unsigned integer; nil if it is missing, malformed or too large.
     package mutating func unsigned(in text: Span<UInt8>) -> UInt64? {
         next(in: text).flatMap { text.unsigned($0) }
     }
@@ -53,7 +55,7 @@ package struct WordCursor: Sendable {
 }
 
 extension Span<UInt8> {
-    /// The range as a whole number without a sign; nil for anything else, the empty range and overflow.
+    /// Parses the range as an unsigned integer; nil if it is empty, malformed or too large.
     package func unsigned(_ range: Range<Int>) -> UInt64? {
         guard !range.isEmpty else { return nil }
         var value: UInt64 = 0
@@ -71,7 +73,7 @@ extension Span<UInt8> {
     /// The range as a decimal fraction such as `12.34` or `-1`; nil for anything else.
     package func decimal(_ range: Range<Int>) -> Double? { Double(string(range)) }
 
-    /// Whether the range spells this text.
+    /// Whether the bytes in the range equal `word`.
     package func equals(_ range: Range<Int>, _ word: String) -> Bool {
         var index = range.lowerBound
         for byte in word.utf8 {
@@ -89,7 +91,7 @@ extension Span<UInt8> {
         return String(decoding: bytes, as: UTF8.self)
     }
 
-    /// The whole text without blanks and line ends at its ends.
+    /// The range of the text without leading and trailing whitespace.
     var trimmedBounds: Range<Int> {
         var start = 0
         var end = count

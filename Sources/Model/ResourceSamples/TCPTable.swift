@@ -6,7 +6,7 @@ package enum TCPTable {
     private static let openStates: Set<Substring> = ["01", "03", "08"]
     private static let listenState: Substring = "0A"
 
-    /// How many connections to a local port are open, apart from those of some peers.
+    /// The number of open connections to a local port, excluding those from `peers`.
     package static func connectionCount(to port: Int, in table: String, ignoring peers: Set<IPv4Address>) -> Int {
         table.split(separator: "\n").count { line in
             let fields = line.split(separator: " ", maxSplits: 4)
@@ -28,7 +28,9 @@ package enum TCPTable {
         }
     }
 
-    /// The IPv4 address of `ADDRESS:PORT`, also if mapped into IPv6; the kernel prints words as they are stored.
+    /// Parses the IPv4 or IPv4-mapped address in an `ADDRESS:PORT` field.
+    ///
+    /// The kernel prints each 32-bit word without converting it from network byte order.
     private static func address(in field: Substring) -> IPv4Address? {
         let whole = field.prefix { $0 != ":" }
         let digits = whole.hasPrefix("0000000000000000FFFF0000") ? whole.suffix(8) : whole

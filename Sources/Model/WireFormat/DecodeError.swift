@@ -1,14 +1,13 @@
 /// An error in decoding binary data.
 ///
-/// Every decoder of the cluster throws this and nothing else, so that a caller can count and refuse without looking
-/// further.
+/// All of the cluster's decoders throw only this type, so that callers can count and reject bad input in one way.
 @usableFromInline
 package enum DecodeError: Error, Sendable, Equatable, CustomStringConvertible {
     /// `wanted` more bytes were needed at `offset`; only `available` were left.
     case truncated(offset: Int, wanted: Int, available: Int)
-    /// A length says more than its bound allows.
+    /// A length field exceeds its limit.
     case tooLong(field: String, count: Int, limit: Int)
-    /// A field holds a value that its definition does not know.
+    /// A field has an undefined value.
     case invalid(field: String, value: UInt64)
     /// Text that is not UTF-8.
     case notText(field: String)

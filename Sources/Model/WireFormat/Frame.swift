@@ -1,4 +1,4 @@
-/// What a frame of a control connection means.
+/// The type of a frame on a control connection.
 ///
 /// `proto/wire.md` holds the layouts as tables.
 package enum FrameKind: UInt8, Sendable, CaseIterable {
@@ -8,13 +8,17 @@ package enum FrameKind: UInt8, Sendable, CaseIterable {
     case request = 2
     /// One message of an answer, or one that a caller sends after its request.
     case message = 3
-    /// Ends a stream, or the caller's side of it; the payload says why it failed, and is empty when it did not.
+    /// Ends a stream, or the caller's side of it.
+    ///
+    /// The payload holds the error, and is empty on success.
     case trailer = 4
     /// The caller no longer wants the answer.
     case cancel = 5
     /// Flow control: the sender of this frame accepts that many more bytes on a stream.
     case credit = 6
-    /// The connection takes no new streams; the payload says why when that is a refusal.
+    /// The connection accepts no new streams.
+    ///
+    /// If the peer is being refused, the payload gives the reason.
     case goodbye = 7
     /// Asks for a `pong` with the same eight bytes.
     case ping = 8
@@ -31,10 +35,14 @@ package struct FrameHeader: Sendable, Equatable {
 
     /// Marks the last message of a stream, which then needs no trailer.
     package static let endFlag: UInt8 = 1
-    /// Marks a request after which the caller goes on sending; from `ProtocolVersion.bothWays` on.
+    /// Marks a request that opens a bidirectional stream.
+    ///
+    /// Requires `ProtocolVersion.bothWays`.
     package static let bothWaysFlag: UInt8 = 2
 
-    /// The credit that a caller's message takes: more than its length, or empty ones could fill the callee's memory.
+    /// The flow control credit that a caller's message consumes.
+    ///
+    /// The fixed overhead keeps empty messages from filling the receiver's memory.
     package static func callerCredit(for payloadByteCount: Int) -> Int { payloadByteCount + 128 }
 
     /// Bytes that follow the header.
@@ -42,7 +50,9 @@ package struct FrameHeader: Sendable, Equatable {
     package var kind: FrameKind
     /// `endFlag`, `bothWaysFlag` or nothing; other bits are refused, so that a later version can give them a meaning.
     package var flags: UInt8
-    /// Zero for frames of the connection; else a number that the caller chose and used once, counting up from 1.
+    /// The stream ID, or 0 for connection-level frames.
+    ///
+    /// The caller assigns IDs from 1 upwards and never reuses one.
     package var stream: UInt32
 
     package init(kind: FrameKind, flags: UInt8 = 0, stream: UInt32 = 0, payloadByteCount: Int) {
@@ -104,7 +114,7 @@ extension FrameKind {
         }
     }
 
-    /// The payload's length where it is always the same.
+    /// The payload length, or nil if it varies for this kind of frame.
     package var fixedPayloadByteCount: Int? {
         switch self {
         case .cancel: 0

@@ -5,9 +5,9 @@ package struct ProtocolVersion: RawRepresentable, Hashable, Comparable, Sendable
     package let rawValue: UInt32
     package init(rawValue: UInt32) { self.rawValue = rawValue }
 
-    /// What this program speaks.
+    /// The versions that this program supports.
     package static let supported = ProtocolVersion(rawValue: 1)...bothWays
-    /// The first in which a caller may send messages after its request.
+    /// The first version in which a caller may send messages after its request.
     package static let bothWays = ProtocolVersion(rawValue: 2)
 
     package static func < (left: Self, right: Self) -> Bool { left.rawValue < right.rawValue }

@@ -1,7 +1,7 @@
 /// Reads fields from bytes in network order, one after the other.
 ///
-/// The place is an `inout` offset beside the span instead of a reader that holds the span, because a type that stores a
-/// `Span` needs language features that are still experimental. A throwing read leaves the offset where it was.
+/// The caller passes the position as an `inout` offset, because a reader type that stores a `Span` would need
+/// experimental language features. A read that throws leaves the offset unchanged.
 extension Span<UInt8> {
     /// Reads an unsigned integer, most significant byte first.
     @inlinable

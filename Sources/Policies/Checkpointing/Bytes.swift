@@ -48,7 +48,9 @@ struct ByteReader {
     private(set) var position = 0
     private let what: String
 
-    /// Reads from a copy of `bytes`; errors call it `what`.
+    /// Reads from a copy of `bytes`.
+    ///
+    /// `what` names the input in error messages.
     init(_ bytes: Span<UInt8>, what: String) {
         content = [UInt8](capacity: bytes.count) { output in
             for index in bytes.indices { output.append(bytes[index]) }

@@ -25,14 +25,14 @@ enum ProtobufWireType: UInt64 {
 ///
 /// Only varint fields are decoded, since page maps and the inventory need no others.
 struct CRIUImage: Sendable {
-    /// `IMG_COMMON_MAGIC`: what every image but the inventory begins with since format 1.1.
+    /// `IMG_COMMON_MAGIC`, which starts every image except the inventory since format 1.1.
     static let commonMagic: UInt32 = 0x5456_4319
     static let pageMapMagic: UInt32 = 0x5608_4025
     static let inventoryMagic: UInt32 = 0x5831_3116
 
     /// The largest accepted file; at about 20 bytes per entry it describes 50 GiB of fully fragmented memory.
     static let byteLimit = 256 << 20
-    /// The largest accepted entry, far above those of a page map or an inventory.
+    /// The largest accepted entry size, far above the entry sizes in a page map or an inventory.
     private static let entryLimit: UInt32 = 1 << 20
 
     /// The varint fields of one message, by field number; the last value of a repeated field wins.

@@ -18,7 +18,7 @@ package struct CheckpointRecord: Sendable, Codable, Equatable {
     package var taken: Timestamp
     /// How long the container was frozen.
     package var frozen: Duration
-    /// From the request until images and index were durable.
+    /// The time from the request until the images and the index were durable.
     package var total: Duration
     /// The uncompressed size of the images and the writable layer, including holes.
     package var rawBytes: ByteCount
@@ -61,7 +61,7 @@ package struct CheckpointRecord: Sendable, Codable, Equatable {
         self.seal = seal
     }
 
-    /// Whether the job can be restored from it, as far as is known.
+    /// Whether the job can be restored from this checkpoint, as far as is known.
     package var state: State { damage == nil ? .complete : .damaged }
 
     /// The freeze time in seconds.

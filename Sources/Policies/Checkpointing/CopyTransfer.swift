@@ -39,7 +39,7 @@ package enum CopyTransferOutcome: Sendable, Equatable {
     case failed(CopyTransferFailure)
 }
 
-/// Why there is no copy.
+/// The reason why a transfer failed.
 package enum CopyTransferFailure: Sendable, Equatable {
     /// Every source's copy is corrupt.
     case damaged(reason: String)

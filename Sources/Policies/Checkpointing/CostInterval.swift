@@ -2,8 +2,8 @@ package import ClusterModel
 
 /// Chooses the checkpoint interval of a job that sets none, with the Young/Daly formula.
 ///
-/// The cost comes from the job's latest checkpoint, or is estimated from its memory. The failure rate blends the job's
-/// own losses with a prior, so that the first hours do not depend on chance.
+/// The cost comes from the job's latest checkpoint, or is estimated from its memory. The failure rate combines the
+/// job's own container losses with a prior, so that one early failure does not dominate the estimate.
 package struct CostInterval: Sendable, Equatable {
     /// The time between the ends of two checkpoints, within `bounds`.
     package var interval: Duration
@@ -49,7 +49,7 @@ package struct CostInterval: Sendable, Equatable {
         }
         cost = max(cost, .milliseconds(1))
         self.losses = max(0, losses)
-        // As if one loss had been seen in the expected time before the job began: a Gamma prior with one event.
+        // A Gamma prior with one event: assume one loss during `expectedTimeBetweenLosses` before the job began.
         let seen = Self.expectedTimeBetweenLosses + max(.zero, running)
         meanTimeBetweenLosses = seen / (1 + self.losses)
         let best = Self.dalyInterval(cost: cost, meanTimeBetweenFailures: meanTimeBetweenLosses)

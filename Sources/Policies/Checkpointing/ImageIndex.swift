@@ -34,11 +34,11 @@ package struct ImageIndex: Sendable, Equatable {
     package var ledger: Duration
     /// How long the container was frozen.
     package var frozen: Duration
-    /// From the request until the data was durable.
+    /// The time from the request until the data was durable.
     package var total: Duration
     /// The exact length of the data file, its header included.
     package var dataLength: UInt64
-    /// Earlier generations of the same job whose data some regions lie in, by rising generation; at most `sourceLimit`.
+    /// The job's earlier generations whose data files this index refers to, oldest first; at most `sourceLimit`.
     package var sources: [DataSource] = []
     /// Sorted by the bytes of their names.
     package var files: [ImageFile]
@@ -166,25 +166,29 @@ package struct ImageRegion: Sendable, Equatable {
         case composed = 3
     }
 
-    /// Where it begins in the file; a multiple of `ImageIndex.regionBytes`.
+    /// The region's offset in the original file; a multiple of `ImageIndex.regionBytes`.
     package var rawOffset: UInt64
-    /// At most `ImageIndex.regionBytes`, except for zeros.
+    /// The uncompressed length, which only a run of zeros may extend beyond `ImageIndex.regionBytes`.
     package var rawLength: UInt64
     /// The data file that holds the region: 0 for the image's own, and otherwise `sources[source - 1]` of the index.
     package var source: UInt16 = 0
     /// Where its stored bytes begin in that data file.
     package var storedOffset: UInt64
-    /// How many bytes are stored: 0 for zeros and where there are parts, else 1 to `ImageIndex.regionBytes`.
+    /// The stored length: 0 for zeros and composed regions, and otherwise 1 to `ImageIndex.regionBytes`.
     package var storedLength: UInt32
     package var encoding: Encoding
-    /// Bit n: page n is present; the others hold only zeros.
+    /// A bitmap of the pages that are present.
+    ///
+    /// The other pages contain only zeros.
     package var pages: UInt64
     /// XXH64 of the stored bytes.
     package var checksum: UInt64
     /// SHA-256 over `pages`, `rawLength` and the present pages, for finding equal regions; nil where it was not
     /// computed.
     package var contentHash: ContentHash?
-    /// Where the present pages of a composed region lie; empty for all others, at most `RegionPart.limit`.
+    /// The locations of a composed region's pages, in at most `RegionPart.limit` parts.
+    ///
+    /// Empty for other encodings.
     package var parts: [RegionPart] = []
 
     package init(
@@ -220,7 +224,7 @@ package struct ImageRegion: Sendable, Equatable {
 
 /// A range of a data file that is read, decrypted and decompressed as a unit.
 package struct StoredExtent: Sendable, Hashable {
-    /// As `ImageRegion.source`.
+    /// The data file that holds the extent, numbered as in `ImageRegion.source`.
     package var source: UInt16
     /// The offset in that data file.
     package var offset: UInt64

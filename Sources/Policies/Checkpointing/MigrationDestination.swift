@@ -6,7 +6,7 @@ package struct MigrationDestinationLimits: Sendable, Equatable {
     package var stall: Duration = .seconds(20)
     /// The delay before an unreachable source is retried.
     package var fetchPause: Duration = .milliseconds(200)
-    /// The part of CRIU's restore that does not depend on size; default 30 s.
+    /// The fixed part of the timeout for CRIU's restore.
     package var restore: Duration = .seconds(30)
     /// Added to `restore` for each GiB; default 20 s.
     package var restorePerGibibyte: Duration = .seconds(20)
@@ -51,7 +51,9 @@ package enum MigrationDestinationEffect: Sendable, Equatable {
     ///
     /// With post-copy, memory is fetched when it is first touched.
     case restore
-    /// Deliver the packets that the source buffered, which ends its role for the address; answered by `framesTaken`.
+    /// Fetch and deliver the packets that the source buffered; answered by `framesTaken`.
+    ///
+    /// The source then stops handling the container's IP address.
     case takeFrames
     /// Announce the address, deliver the packets buffered here and stop buffering; answered by `connected`.
     case connect

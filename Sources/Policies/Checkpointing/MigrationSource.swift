@@ -64,7 +64,9 @@ package enum MigrationSourceEffect: Sendable, Equatable {
     case mark
     /// Serve the image files to the destination, and with post-copy also memory pages.
     case serve
-    /// Let only the destination fetch the buffered packets, which ends this node's role for the address.
+    /// Offer the buffered packets to the destination only.
+    ///
+    /// Once they are fetched, this node stops handling the container's IP address.
     case offerNetwork
     /// Release the address even if the packets were not fetched, so that traffic reaches the destination.
     case leaveNetwork

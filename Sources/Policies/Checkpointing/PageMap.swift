@@ -172,12 +172,12 @@ package struct DumpedMemory: Sendable, Equatable {
         }
     }
 
-    /// Whether `init` wants the content of a file.
+    /// Whether `init` needs the content of the file with this name.
     package static func isWanted(_ name: String) -> Bool {
         name == "inventory.img" || name.hasPrefix("pagemap-") && name.hasSuffix(".img")
     }
 
-    /// The process whose page map a file is; nil for shared memory, which CRIU never restores lazily.
+    /// The PID in a page map's file name; nil for shared memory, which CRIU never restores lazily.
     private static func process(of name: String) -> UInt64? {
         guard name.hasPrefix("pagemap-"), name.hasSuffix(".img") else { return nil }
         let number = name.dropFirst("pagemap-".count).dropLast(".img".count)

@@ -5,20 +5,20 @@
 package struct PageServerMessage: Sendable, Equatable {
     /// The command, in the low 16 bits of the first word.
     package enum Command: UInt16, Sendable, CaseIterable {
-        /// Pages follow, which are to be kept; the form without flags.
+        /// Announces pages to store, in the message format without flags.
         case add = 1
-        /// These pages are in an earlier dump; the form without flags.
+        /// Announces pages that are in an earlier dump, in the message format without flags.
         case hole = 2
         case open = 3
         /// As `open`, answered with one byte: whether there is an earlier dump.
         case openAnswered = 4
         /// Asks whether there is an earlier dump; answered with 32 bits.
         case parent = 5
-        /// With flags: pages follow if they say `present`.
+        /// Describes a page range, whose data follows if the flags include `present`.
         case addWithFlags = 6
         /// Requests pages; answered with `addWithFlags` and up to that many pages.
         case get = 7
-        /// The last message, answered with 32 bits: 0 says that all is well.
+        /// The last message, answered with a 32-bit status that is 0 on success.
         case close = 0x1023
         /// The last message on a socket that was handed over; answered as `close`.
         case forceClose = 0x1024
@@ -64,7 +64,7 @@ package struct PageServerMessage: Sendable, Equatable {
         )
     }
 
-    /// The bytes on the wire, padding zero.
+    /// Encodes the message, with zeros as padding.
     package func encoded() -> [UInt8] {
         var writer = ByteWriter()
         writer.append(UInt32(command.rawValue) | UInt32(flags.rawValue) << 16)

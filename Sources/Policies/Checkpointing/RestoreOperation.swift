@@ -14,7 +14,7 @@ package struct RestoreRequest: Sendable, Equatable {
         self.startsOver = startsOver
     }
 
-    /// The candidates for a job: complete generations from `generation` (nil: the newest) down.
+    /// The complete checkpoints, newest first, excluding any that are newer than `generation`.
     package static func candidates(
         among records: [CheckpointRecord],
         from generation: CheckpointGeneration? = nil
@@ -29,11 +29,11 @@ package struct RestoreRequest: Sendable, Equatable {
 package struct RestoreLimits: Sendable, Equatable {
     /// For checking the index and the file sizes.
     package var verify: Duration = .seconds(30)
-    /// The part of the extraction that does not depend on size; default 60 s.
+    /// The fixed part of the extraction timeout.
     package var extract: Duration = .seconds(60)
     /// Added to `extract` for each GiB; default 60 s.
     package var extractPerGibibyte: Duration = .seconds(60)
-    /// The part of CRIU's restore that does not depend on size; default 30 s.
+    /// The fixed part of the timeout for CRIU's restore.
     package var restore: Duration = .seconds(30)
     /// Added to `restore` for each GiB; default 20 s.
     package var restorePerGibibyte: Duration = .seconds(20)

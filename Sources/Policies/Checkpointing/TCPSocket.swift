@@ -8,7 +8,9 @@ package struct TCPSocket: Sendable, Hashable {
         /// In host byte order.
         package var port: UInt16
 
-        /// Takes the address in little-endian words, as /proc and CRIU give it; a mapped one becomes IPv4.
+        /// Takes the address as little-endian words, as in /proc and CRIU images.
+        ///
+        /// An IPv4-mapped address is converted to IPv4.
         package init?(words: [UInt32], port: UInt16) {
             let words = words.starts(with: [0, 0, 0xFFFF_0000]) ? Array(words.dropFirst(3)) : words
             let bytes = words.flatMap { word in (0..<4).map { UInt8(truncatingIfNeeded: word >> (8 * $0)) } }

@@ -5,11 +5,13 @@ package struct TarProblem: Error, Sendable, Equatable, CustomStringConvertible {
     package init(_ description: String) { self.description = description }
 }
 
-/// The header of one file in a tar, as POSIX.1-2001 (ustar) lays it out; sizes from 8 GiB on as GNU tar writes them.
+/// The header of one file in a ustar archive (POSIX.1-2001).
+///
+/// Sizes of 8 GiB or more use GNU tar's binary encoding.
 package struct TarHeader: Sendable, Equatable {
     /// Headers and content are padded to this.
     package static let blockBytes = 512
-    /// What ends a tar: two blocks of zeros.
+    /// The end-of-archive marker: two blocks of zeros.
     package static let end = [UInt8](repeating: 0, count: 2 * blockBytes)
 
     /// At most 100 bytes.
@@ -30,7 +32,7 @@ package struct TarHeader: Sendable, Equatable {
         Int((UInt64(blockBytes) - size % UInt64(blockBytes)) % UInt64(blockBytes))
     }
 
-    /// The header of a file that only its owner may read.
+    /// Encodes the header, with a mode that lets only the owner read the file.
     package func encoded() -> [UInt8] {
         precondition((1...100).contains(name.utf8.count))
         var block = [UInt8](repeating: 0, count: Self.blockBytes)

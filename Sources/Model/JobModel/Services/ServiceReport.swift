@@ -1,10 +1,12 @@
-/// What one node has seen of services since its last report; the leader keeps these in memory only.
+/// One node's service metrics since its last report.
+///
+/// The leader keeps them in memory only.
 package struct ServiceReport: Sendable, Codable, Equatable {
     /// The time that the counts cover.
     package var period = Duration.zero
-    /// What the node's proxy and its calls of warm functions have seen, by service; nil if it has neither.
+    /// The traffic of the node's proxy and of its warm function calls, by service; nil if the node has neither.
     package var proxy: [JobID: ProxyTraffic]?
-    /// What the node's own instances use, by instance.
+    /// The resource usage of each instance on the node.
     package var usage: [JobID: InstanceUsage] = [:]
 
     package init() {}
@@ -14,13 +16,13 @@ package struct ServiceReport: Sendable, Codable, Equatable {
 package struct ProxyTraffic: Sendable, Codable, Equatable {
     /// The traffic of one instance.
     package struct Server: Sendable, Codable, Equatable {
-        /// Whether the proxy sends it new requests.
+        /// Whether the proxy sends new requests to the instance.
         package var isEnabled = true
-        /// Requests and TCP connections that are open now, in the old processes of a reload too.
+        /// The open requests and TCP connections, including those of proxy processes that are draining after a reload.
         package var inFlight = 0
         /// Requests in the period of the report.
         package var requests = 0
-        /// Requests that got a status from 500, or no answer.
+        /// Requests that got a status of 500 or above, or no response.
         package var errors = 0
 
         package init() {}
@@ -39,15 +41,17 @@ package struct ProxyTraffic: Sendable, Codable, Equatable {
 /// The CPU use and connections of one instance.
 package struct InstanceUsage: Sendable, Codable, Equatable {
     package var used = VCPUCount.zero
-    /// The fraction of the time in which it waited for a CPU.
+    /// The fraction of the time in which the instance waited for a CPU.
     package var pressure = 0.0
-    /// What its busiest thread used; nil when that was not measured.
+    /// The CPU use of the busiest thread, or nil if it was not measured.
     package var busiestThread: VCPUCount?
-    /// What its node allocates to it, which admitted deadlines may keep below its guarantee.
+    /// The vCPUs allocated to the instance.
+    ///
+    /// Jobs with admitted deadlines can push this below the instance's guarantee.
     package var allocation: VCPUCount?
-    /// The open connections to its port; counted only while it is retired.
+    /// The open connections to the instance's port, which are counted only while it drains.
     package var connections: Int?
-    /// Whether the `busy` command of a work space has last exited with 0; nil for other instances.
+    /// Whether a work space's `busy` command exited with 0 on its last run; nil for other instances.
     package var isBusy: Bool?
 
     package init() {}

@@ -1,6 +1,6 @@
-// Hosts and paths end up in a proxy's configuration, so they may hold no character that has a meaning there.
+// Validates hosts and paths, which are written into the proxy's configuration and must not contain its syntax.
 extension ServiceRoute {
-    /// The most routes of one service.
+    /// The maximum number of routes per service.
     package static let countLimit = 16
 
     /// Whether the text is a DNS name in lower case, without a wildcard or a final dot.

@@ -1,8 +1,10 @@
-/// What a service has beyond the keys of a job.
+/// The settings that a service has in addition to those of a job.
 package struct ServiceSettings: Sendable, Codable, Equatable {
     /// How many instances run.
     package enum Instances: Sendable, Codable, Equatable {
-        /// Scaled between the bounds, which are equal for a fixed number; with a minimum of 0 an idle service sleeps.
+        /// Autoscaled between the bounds, which are equal for a fixed count.
+        ///
+        /// With a minimum of 0, an idle service scales to zero (sleeps).
         case range(minimum: Int, maximum: Int)
         /// One on each node that meets the constraints.
         case everyNode
@@ -35,7 +37,7 @@ extension JobSpecification {
     /// The value of ``projectLabel``.
     package var project: String? { labels.first { $0.key == Self.projectLabel }?.value }
 
-    /// The stored secrets that it needs, including the certificates of its routes.
+    /// The names of the stored secrets that the job needs, including the certificates of its routes.
     package var neededSecrets: [String] {
         var names = files.secretNames
         for case .http(_, _, .secret(let name)?) in service?.routes ?? [] { names.append(name) }
@@ -64,7 +66,7 @@ package struct HealthCheck: Sendable, Codable, Equatable {
     package var timeout = Duration.seconds(2)
     /// Consecutive failures after which the check has failed.
     package var failures = 3
-    /// How long after a start failures do not count, unless the check has passed once.
+    /// The grace period after a start, in which failures are ignored until the check first passes.
     package var startPeriod = Duration.seconds(300)
 
     package init(_ probe: Probe) { self.probe = probe }
@@ -77,7 +79,7 @@ extension HealthCheck {
             && header.value.utf8.allSatisfy { (0x20...0x7E).contains($0) }
     }
 
-    /// The check with the first host name of these routes as `Host`, unless it has that header.
+    /// The check with a `Host` header for the first HTTP route, unless it already has that header.
     package func addressed(to routes: [ServiceRoute]) -> HealthCheck {
         let given = headers ?? []
         guard !given.contains(where: { $0.key.lowercased() == "host" }) else { return self }
@@ -116,21 +118,21 @@ package struct UpdatePolicy: Sendable, Codable, Equatable {
     package var canaries = 0
     /// How long the canaries must be ready before they are promoted; nil waits for `service promote`.
     package var promoteAfter: Duration?
-    /// How long a new instance must be ready before it counts.
+    /// How long a new instance must be ready before it counts as available.
     package var readyFor = Duration.seconds(1)
     /// How long an update may make no progress before it has failed.
     package var progressTimeout = Duration.seconds(300)
     /// How long an instance may take to finish its requests before it is signalled.
     package var drainTimeout = Duration.seconds(30)
-    /// Whether a failed update is rolled back; otherwise it is paused.
+    /// Whether a failed update is rolled back rather than paused.
     package var rollsBack = true
-    /// Whether a change of one of its secrets starts an update.
+    /// Whether a change to one of the service's secrets starts an update.
     package var followsSecrets = false
 
     package init() {}
 }
 
-/// The measure that a service is scaled by.
+/// The metric and target value for autoscaling.
 package enum ScalingTarget: Sendable, Codable, Equatable {
     /// `percentile` per cent of the requests are answered within `limit`.
     case latency(limit: Duration, percentile: Double)
@@ -140,11 +142,13 @@ package enum ScalingTarget: Sendable, Codable, Equatable {
     case requestsInFlight(Double)
 }
 
-/// What a service with a minimum of 0 instances does when it is idle.
+/// The scale-to-zero settings of a service with a minimum of 0 instances.
 package struct SleepPolicy: Sendable, Codable, Equatable {
     /// The time without a request after which the last instance is checkpointed and stopped.
     package var after = Duration.seconds(300)
-    /// Whether further instances start from that checkpoint; such clones share their random state.
+    /// Whether additional instances also start from that checkpoint.
+    ///
+    /// Such clones begin with the same random number generator state.
     package var clones = false
 
     package init() {}

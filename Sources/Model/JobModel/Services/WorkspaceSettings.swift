@@ -1,6 +1,10 @@
-/// What makes a service a work space: it has one instance that only its owner reaches, and whose memory is kept.
+/// The settings of a work space, which is a single-instance service that only its owner can reach.
+///
+/// Its memory is preserved while it sleeps.
 package struct WorkspaceSettings: Sendable, Codable, Equatable {
-    /// The work space's name, unique for its owner; the service has another name if this one was taken.
+    /// The work space's name, unique per owner.
+    ///
+    /// The underlying service gets a different name if this one is already taken.
     package var name: String
     /// The name of the template that it was made from.
     package var template: String
@@ -21,7 +25,7 @@ package struct WorkspaceSettings: Sendable, Codable, Equatable {
 package struct WorkspaceTemplate: Sendable, Codable, Equatable {
     /// The template's name, a DNS label.
     package var name: String
-    /// One line for those who choose a template.
+    /// A one-line description for users who choose a template.
     package var summary: String
     /// The file as it was written.
     package var text: String
@@ -34,6 +38,6 @@ package struct WorkspaceTemplate: Sendable, Codable, Equatable {
 }
 
 extension JobSpecification {
-    /// Whether it is a work space, or a version or the instance of one.
+    /// Whether this specification belongs to a work space, one of its versions or its instance.
     package var isWorkspace: Bool { service?.workspace != nil }
 }
