@@ -7,9 +7,11 @@ import LinuxSystem
 import Logging
 import Replication
 
-// Keeping the checkpoint files of this node in line with the catalog.
+// Keeps this node's checkpoint files consistent with the catalog, the list of checkpoints in the replicated state.
 extension NodeController {
-    /// Deletes the files of retired checkpoints; a failure is retried after the next change or period.
+    /// Deletes the files of retired checkpoints.
+    ///
+    /// A failed deletion is retried periodically and after each state change.
     func collectRetired(_ state: ClusterState) async {
         guard !isStopping else { return }
         let retiring = state.retiringCheckpoints

@@ -17,7 +17,7 @@ extension NodeController {
         var batch = [Command]()
         var positions = [Int]()
         var begun = [JobID]()
-        // Leases come last, or they would take tasks that this write assigns.
+        // Commands that lease array tasks to this node go last, or they would take tasks that this write assigns.
         var leases: [Command] = []
         for command in commands {
             positions.append(batch.count)
@@ -98,7 +98,7 @@ extension NodeController {
         }
     }
 
-    /// Why a queued job does not begin now; nil when it does.
+    /// Why a queued job cannot begin now, or nil if it can.
     func obstacle(toBeginning record: JobRecord, _ state: ClusterState) -> (reason: Reason, message: String)? {
         if let obstacle = resourceShortage(
             record.specification,
@@ -148,7 +148,9 @@ extension NodeController {
         claim(record.id, record.specification, memoryLimit: record.memoryLimit, gpus: record.gpus(on: node))
     }
 
-    /// Records a claim; without `gpus`, as before state version 10, the node chooses the devices.
+    /// Claims resources without checking that they are free.
+    ///
+    /// If the leader assigned no `gpus`, as before state format 10, the node chooses the devices.
     @discardableResult
     private func claim(
         _ job: JobID,
@@ -212,7 +214,9 @@ extension NodeController {
         return nil
     }
 
-    /// Why a job can never run on a standalone agent; nil when it can, and in a cluster, where it waits for a node.
+    /// Why a job can never run on this standalone agent, or nil if it can.
+    ///
+    /// In a cluster the result is always nil, because the job can wait for a suitable node.
     package func reasonItCannotRun(_ specification: JobSpecification) async -> String? {
         let state = await newestState
         guard state.isStandalone else { return nil }

@@ -44,7 +44,7 @@ extension NodeController {
 }
 
 extension ClusterState {
-    /// Whether nodes must leave a job alone, because an agent has crashed on it or on a copy of it.
+    /// Whether nodes must skip a queued job, because it or its parent job is held for crashing an agent.
     func isQuarantined(_ record: JobRecord) -> Bool {
         record.hold != nil && record.state == .queued
             && (record.isQuarantined || record.parent.flatMap(job)?.isQuarantined == true)

@@ -35,7 +35,9 @@ extension NodeController {
             + (isRequired ? "it cannot start until a larger node joins" : "it runs with fewer")
     }
 
-    /// Reports the GPUs that this node chose before state version 10; the leader assigns none until it knows them.
+    /// Reports the GPUs that this node chose itself for jobs started before state format 10.
+    ///
+    /// The leader assigns no GPUs here until it knows which ones are in use.
     func reportOwnChoiceOfGPUs(_ records: [JobRecord], _ state: ClusterState) {
         for record in records where record.specification.resources.gpus > 0 && record.assignment?.gpus == nil {
             guard record.state == .running, record.node == node, state.node(node)?.gpuDevices != nil,

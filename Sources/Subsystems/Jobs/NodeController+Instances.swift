@@ -4,7 +4,7 @@ import ResourceSamples
 
 /// The counters of a service instance when its usage was last reported.
 struct UsageMark {
-    /// A shorter period says little about the use.
+    /// The minimum time between two marks, because a shorter measurement is too noisy.
     static let shortestPeriod = Duration.milliseconds(100)
 
     var sample: CgroupSample
@@ -26,10 +26,10 @@ struct UsageMark {
 }
 
 extension NodeController {
-    /// What the ready instances here have used since the last call; nil if no instance runs here.
+    /// The usage of this node's ready service instances since the last call, or nil if no instance runs here.
     ///
-    /// The CPU that a program needs to start is not load, so it is left out. Of a retired instance only
-    /// the connections are counted.
+    /// CPU time used during startup is not request load, so it is left out. For a retired instance, only open
+    /// connections are counted.
     package func takeInstanceUsage() async -> [JobID: InstanceUsage]? {
         let state = await newestState
         var found: [JobID: InstanceUsage]?
@@ -70,7 +70,10 @@ extension NodeController {
 }
 
 extension ClusterState {
-    /// The addresses of the proxies that route to an instance; they keep idle connections, and report the others.
+    /// The addresses of the ingress proxies that route to an instance.
+    ///
+    /// Their connections are not counted, because proxies keep idle connections open and report the active ones
+    /// themselves.
     fileprivate func proxies(of instance: JobID) -> Set<IPv4Address> {
         guard job(instance)?.parent.flatMap(job)?.specification.service?.routes.isEmpty == false else { return [] }
         return Set(networkMembers.filter { node($0.node)?.isIngress == true }.map(\.address))

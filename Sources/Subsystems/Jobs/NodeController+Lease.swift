@@ -3,7 +3,7 @@ package import ClusterState
 
 // Freezing containers when the node's lease expires, and thawing them when it is renewed.
 extension NodeController {
-    /// Freezes or thaws containers as the lease says.
+    /// Freezes the containers if the lease has expired, and thaws them once it is valid again.
     func followLease() async {
         if fence.hasExpired {
             let state = await newestState

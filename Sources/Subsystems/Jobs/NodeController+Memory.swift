@@ -4,10 +4,10 @@ import Logging
 
 // Keeps jobs without a memory limit out of the memory that other jobs have reserved.
 extension NodeController {
-    /// What a job without a limit may use of a node's memory.
+    /// The amount of a node's memory that a job without a memory limit may use.
     ///
-    /// A margin is left for the machine's own programs. A quarter is always allowed, since placement does not count
-    /// these jobs; the kernel kills them first if that is too much.
+    /// A margin is left for the machine's own programs. At least a quarter of the memory is always allowed, because the
+    /// scheduler reserves none for these jobs. If the node runs out of memory, the kernel kills them first.
     nonisolated static func memoryShare(of capacity: ByteCount, reserved: ByteCount) -> ByteCount {
         let margin = min(ByteCount.bytes(capacity.rawValue / 10), .gibibytes(1))
         return max(capacity - margin - reserved, .bytes(capacity.rawValue / 4))
@@ -18,7 +18,7 @@ extension NodeController {
         settings.physicalMemory.map { Self.memoryShare(of: $0, reserved: claims.reduce(.zero) { $0 + $1.memory }) }
     }
 
-    /// Writes a changed share to the containers.
+    /// Applies ``memoryShare`` to the containers without a memory limit, if it has changed.
     func shareMemory(among records: [JobRecord]) {
         guard let share = memoryShare else { return }
         for record in records { runners[record.id]?.apply(memoryShare: share, record) }
@@ -31,7 +31,7 @@ extension JobRunner {
             container?.memoryShare = nil
             return
         }
-        // During a post-copy the kernel would accept a limit that the job has outgrown already.
+        // Skip a post-copy restore: while pages are missing, the kernel would accept a limit below the job's real size.
         guard let status = container, status.exit == nil, status.memoryShare != share, operation == nil,
             postCopy == nil, !status.isSharingMemory
         else { return }
@@ -50,6 +50,8 @@ extension JobRunner {
 }
 
 extension JobRecord {
-    /// Whether the bound applies to this job; one with GPU checkpoints is exempt, as they need extra host memory.
+    /// Whether the job is capped at the node's unreserved memory.
+    ///
+    /// Jobs with GPU checkpoints are exempt, because those checkpoints need extra host memory.
     var sharesMemory: Bool { memoryLimit == nil && !specification.resources.checkpointsGPUs }
 }

@@ -12,7 +12,7 @@ import Waiting
 // The node's control loop. Each tick samples the cgroups, lets the CPU policy (`QoSController`) allocate the vCPUs, and
 // writes the weights. Allocations and CPU time reach the log in the background, so a slow log never delays a resize.
 extension NodeController {
-    /// One pass: samples every container, allocates the CPUs, and starts what is due; it never waits for a write.
+    /// Samples every container, allocates the CPUs, and starts any work that is due, without waiting for a log write.
     func tick() async {
         let moment = now()
         let began = ContinuousClock.now
@@ -159,7 +159,7 @@ extension NodeController {
     /// The jobs among which the CPU policy divides this node.
     private func jobsHere(among records: [JobRecord]) -> [JobRecord] {
         records.filter { record in
-            // The objective of a schedule or an array is that of its children.
+            // A schedule or array is left out, because its objective applies to its child jobs.
             guard record.role.runsOnNode, record.state != .suspended, record.state != .queued || !record.isGated else {
                 return false
             }
@@ -237,7 +237,7 @@ extension NodeController {
         }
     }
 
-    /// Hands the changes, and the ledger readings that are due, to the writer.
+    /// Passes the allocation changes, and any CPU time readings that are due, to the writer.
     private func write(_ changes: [AllocationChange], for records: [JobRecord], at moment: Timestamp) {
         let isDue = isHistoryDue
         writer.add(changes, at: moment)
@@ -266,7 +266,7 @@ extension NodeController {
 
     // MARK: Asked by the control plane
 
-    /// Runs admission control for a job that is not submitted yet, on another node or, with nil, on this one.
+    /// Runs admission control for a job before it is submitted, against `other` or, if that is nil, this node.
     package func admission(
         of specification: JobSpecification,
         on other: NodeRecord? = nil,

@@ -3,15 +3,15 @@ import ClusterState
 import Logging
 import ResourceSamples
 
-// Saving the node's jobs when its machine shuts down, and winding up their operations when the agent stops.
+// Checkpoints the node's jobs when the machine shuts down, and ends their operations when the agent stops.
 extension NodeController {
     /// Whether a shutdown would stop a container here.
     package var hasContainers: Bool { runners.values.contains { $0.container != nil } }
 
     /// Stops each job with a checkpoint, and waits until other nodes have their copies; returns within the time limit.
     ///
-    /// The jobs go back to the queue, and continue on another node or after the boot. A container that is left is ended
-    /// by the init system, and its shim records that as a shutdown.
+    /// The jobs are requeued, and continue on another node or after the reboot. The init system kills any remaining
+    /// container, and the container's shim records the exit as a shutdown.
     package func stopJobsForShutdown(within limit: Duration) async {
         isShuttingDown = true
         let end = ContinuousClock.now + limit
@@ -20,7 +20,7 @@ extension NodeController {
         while ContinuousClock.now < end, !Task.isCancelled {
             let state = await newestState
             let waiting = containers.filter { !tried.contains($0.key.job) && isWorthSaving($0, state) }
-            // The smallest first, so that the most jobs are saved in the time.
+            // Start with the smallest jobs, to save as many as possible within the time limit.
             for status in waiting.sorted(by: { $0.recent.last?.memory ?? .zero < $1.recent.last?.memory ?? .zero }) {
                 guard let runner = runners[status.key.job], runner.operation == nil,
                     let record = state.job(status.key.job), record.state == .running
@@ -66,8 +66,8 @@ extension NodeController {
 
     /// Aborts all checkpoints, waits for their end, and thaws the containers that are still frozen after the timeout.
     ///
-    /// A frozen container would otherwise stay so until the next agent starts. A user's request remains in the record,
-    /// and the next agent serves it.
+    /// A container would otherwise stay frozen until the next agent starts. A user's checkpoint request remains in the
+    /// job record, so the next agent carries it out.
     func abortCheckpoints() async {
         let clock = ContinuousClock()
         let end = clock.now + settings.checkpointTimeout

@@ -8,7 +8,7 @@ import ResourceSamples
 package import Telemetry
 package import Waiting
 
-/// The isolation that a node's controller, its runners and their hooks share.
+/// The global actor shared by a node's controller, its job runners and their hooks.
 ///
 /// Calls between them never suspend, so one pass sees and changes all jobs atomically.
 @globalActor package actor NodeActor {
@@ -18,7 +18,7 @@ package import Waiting
 
 /// Runs the jobs of one node: keeps a ``JobRunner`` for each, shares the CPUs among them, and enforces the lease.
 ///
-/// What should run is in the replicated state, so an agent that restarts continues from the job records.
+/// The desired state is replicated, so an agent that restarts continues from the job records.
 @NodeActor package final class NodeController {
     let node: NodeID
     let replica: Replica
@@ -42,7 +42,7 @@ package import Waiting
     let metrics: AgentMetrics
     let logger: Logger
     package nonisolated let settings: NodeControllerSettings
-    /// Whether this node may run containers now.
+    /// The node's lease, which determines whether it may run containers now.
     let fence: any Fence
     /// The wall clock, for records and messages; it can be set back.
     let now: @Sendable () -> Timestamp
@@ -67,11 +67,13 @@ package import Waiting
     /// When the search for the job that crashed the agent ends.
     var crashSearchEnd: ContinuousClock.Instant?
     var lastHistoryWrite: ContinuousClock.Instant?
-    /// When the CPU policy's state was saved; nil after a decision, which a restarted agent must not repeat.
+    /// When the CPU policy's state was last saved.
+    ///
+    /// Each decision resets this to nil to force a save, so that a restarted agent does not repeat the decision.
     var policySaved: ContinuousClock.Instant?
     var lastHistoryPoint: ContinuousClock.Instant?
     var lastControlPass: ContinuousClock.Instant?
-    /// The processors' times at the last reading.
+    /// The last reading of the machine's CPU times.
     var processors: (times: ProcessorTimes, at: ContinuousClock.Instant)?
     /// The vCPUs that programs other than jobs used between the last two samples.
     var externalLoad = VCPUCount.zero
@@ -80,7 +82,7 @@ package import Waiting
     /// The checkpoints whose failed removal was already logged.
     var removalsFailed: Set<JobGeneration> = []
     var isStopping = false
-    /// Set when the machine shuts down: no container is begun any more, and a checkpoint stops its container.
+    /// Set when the machine shuts down, after which no container starts and each checkpoint stops its container.
     var isShuttingDown = false
     /// Whether containers may be started and restored now.
     var mayBegin: Bool { fence.mayRun && !isShuttingDown }
@@ -252,7 +254,7 @@ package import Waiting
 
     /// The runner of a job, made if there is none.
     ///
-    /// An empty runner is dropped by the next pass, so callers give it something to hold before they suspend.
+    /// The next pass drops empty runners, so a caller must set a claim, operation or container before it suspends.
     func runner(for job: JobID) -> JobRunner {
         if let runner = runners[job] { return runner }
         let runner = JobRunner(job: job, controller: self)
@@ -272,7 +274,7 @@ package import Waiting
         runners.values.filter { $0.operation?.kind == kind }
     }
 
-    /// The jobs whose checkpoint waited for a free slot; they ask again when they are reconciled.
+    /// Returns the jobs that were waiting for a checkpoint slot, so that the caller can reconcile them to retry.
     func takeWaitingCheckpoints() -> [JobID] {
         let waiting = runners.values.filter { $0.isCheckpointWaiting }
         for runner in waiting { runner.isCheckpointWaiting = false }

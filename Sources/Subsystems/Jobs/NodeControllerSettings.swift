@@ -10,7 +10,9 @@ package struct NodeControllerSettings: Sendable {
     package var capacity: VCPUCount
     /// The maximum sum of all containers' memory limits.
     package var memory: ByteCount
-    /// Memory that all containers together can get; nil sets no bound for jobs without a limit.
+    /// The memory available to all containers together.
+    ///
+    /// If nil, jobs without a memory limit are not capped.
     package var physicalMemory: ByteCount?
     /// The maximum sum of all containers' disk requests; nil is unlimited.
     package var disk: ByteCount?
@@ -38,7 +40,7 @@ package struct NodeControllerSettings: Sendable {
     package var startsContainers = true
     /// Why the disk cannot take another container, or nil; see ``StateDisk``.
     package var diskProblem: @Sendable () -> String? = { nil }
-    /// Knows which mounts hang or are missing.
+    /// Tracks hung and missing mounts.
     package var mounts = MountMonitor()
     /// The crashes of earlier agents.
     package var crashes: CrashLog?
@@ -50,7 +52,7 @@ package struct NodeControllerSettings: Sendable {
     package var checkpointLimit = 2
     /// Whether jobs without a checkpoint interval get one that is based on the cost of a checkpoint.
     package var intervalByCost = false
-    /// What this node's agent cannot do.
+    /// The features that this node does not support.
     package var missingFeatures: Set<NodeFeature> = []
     var checkpointLimits = CheckpointLimits()
     var restoreLimits = RestoreLimits()

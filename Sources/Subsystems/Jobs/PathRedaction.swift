@@ -1,9 +1,12 @@
 import ClusterState
 import JobModel
 
-// A file name can identify a patient, and whatever a node reports is replicated to every site.
+// Removes paths from a node's reports, because a file name can identify a patient and reports are replicated to every
+// site.
 
-/// A message up to its first path; nothing after that is kept, since a name may contain any character.
+/// Truncates a message at its first path.
+///
+/// The end of the path cannot be detected, because a file name may contain any character.
 package func withoutPaths(_ message: String) -> String {
     guard let slash = message.utf8.firstIndex(of: UInt8(ascii: "/")) else { return message }
     let word = message.utf8[..<slash].lastIndex(of: UInt8(ascii: " ")).map(message.utf8.index(after:))
@@ -11,7 +14,7 @@ package func withoutPaths(_ message: String) -> String {
 }
 
 extension Command {
-    /// The command without the paths in its messages; CRIU's errors name the files that a job has open.
+    /// The command with paths removed from its messages, such as the open files that CRIU's errors name.
     var redactingPaths: Command {
         switch self {
         case .checkpoint(.checkpointFailed(let job, let generation, let reason, let isInterrupted, let time)):
@@ -36,7 +39,7 @@ extension Command {
         case .migration(.migrationFailed(let job, let number, let reason, let time)):
             return .migration(.migrationFailed(job: job, number: number, reason: withoutPaths(reason), time: time))
         case .job(.note(var decisions)):
-            // The destination of the output is in the job file anyway.
+            // `outputStored` is not redacted, because the destination that it names is already in the job file.
             for index in decisions.indices
             where decisions[index].kind == .warned && decisions[index].reason?.code.rawValue != "outputStored" {
                 decisions[index].sentence = withoutPaths(decisions[index].sentence)

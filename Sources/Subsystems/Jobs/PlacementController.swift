@@ -15,7 +15,9 @@ struct PlacementController: LeaderController {
     }
 
     let name = "job.placement"
-    /// The leader's own node, whose jobs begin in the write that assigns them; nil only assigns.
+    /// The controller of the leader's own node, which begins its jobs in the same log write that assigns them.
+    ///
+    /// If nil, jobs are only assigned.
     private let controller: NodeController?
     private var memory: Memory?
 
@@ -39,7 +41,7 @@ struct PlacementController: LeaderController {
     }
 }
 
-/// Clears jobs from reserved capacity; `ReservationPlan` decides.
+/// Clears jobs from reserved capacity, as decided by `ReservationPlan`.
 struct ReservationController: LeaderController {
     let name = "reservation.clear"
 

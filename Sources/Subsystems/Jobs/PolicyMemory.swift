@@ -2,11 +2,11 @@ import LinuxSystem
 import QoS
 import Storage
 
-/// Saves the CPU policy's estimates for the next agent, in a file that ends with a reboot as the containers do.
+/// Saves the CPU policy's estimates in a file that, like containers, survives an agent restart but not a reboot.
 ///
 /// If the file is missing or has another release's format, the policy learns again, which takes minutes.
 package struct PolicyMemory: Sendable {
-    /// Nil disables saving.
+    /// The file's path, or nil to disable saving.
     package let path: String?
 
     package init(path: String?) {

@@ -25,7 +25,7 @@ package actor StartEstimator: Service {
     private var forecasting: Task<Void, Never>?
     /// The estimates that were given at submission, for jobs that the forecast does not include yet.
     private var submissionEstimates: [JobID: Estimate] = [:]
-    /// Simulations for submissions may use 5 % of the time; this is how far ahead that budget is spent.
+    /// Limits simulations for submissions to 5 % of the time: each advances this instant by 20 times its duration.
     private var budgetUsedUntil = ContinuousClock.now
 
     init(replica: Replica, hub: ChangeHub, now: @escaping @Sendable () -> Timestamp) {
@@ -34,7 +34,7 @@ package actor StartEstimator: Service {
         self.now = now
     }
 
-    /// Keeps a forecast ready while this member leads and jobs wait.
+    /// Keeps the forecast up to date while this node is the leader and jobs are queued.
     package nonisolated func run() async throws {
         await cancelWhenGracefulShutdown { [self] in
             let subscription = hub.subscribe()
@@ -84,7 +84,9 @@ package actor StartEstimator: Service {
         return result
     }
 
-    /// Judges an array's deadline, counting machines that autoscaling would start; see `Placement.admission(ofArray:)`.
+    /// Runs admission control for an array's deadline, counting machines that autoscaling would start.
+    ///
+    /// See `Placement.admission(ofArray:)`.
     package func admission(ofArray submission: Submission, mayPromise: Bool) async -> AdmissionSummary? {
         guard submission.specification.array != nil, submission.specification.objective != nil else { return nil }
         let state = await replica.state
@@ -167,7 +169,7 @@ package actor StartEstimator: Service {
         forecasting =
             forecasting
             ?? Task(name: "queue.forecast") {
-                // Ignore suspicions, because a suspect node recovers or is declared lost within seconds.
+                // Treat suspect nodes as healthy, because they recover or are declared lost within seconds.
                 suspects = []
                 let starts = submissionEstimates.mapValues { $0.start ?? .infinity }
                 await syncScheduler()

@@ -12,7 +12,7 @@ package final class StateDisk: Sendable {
     private let freeInodes: @Sendable (String) -> Int64?
     private let isFull = Mutex(false)
 
-    /// The disk is full below this, and stays so until twice as much is free (hysteresis).
+    /// The free space below which the disk counts as full, until twice as much is free again (hysteresis).
     static let minimumFree = ByteCount.mebibytes(8)
 
     /// Watches the file system of a folder; an unknown amount of free space counts as enough.

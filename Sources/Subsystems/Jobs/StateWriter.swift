@@ -5,8 +5,8 @@ import Replication
 
 /// Writes what a node observes to the replicated log, so that resizing a container never waits for a commit.
 ///
-/// Allocations and ledger readings wait in a backlog, which one task at a time writes in order. A write that fails
-/// stays at the front and is repeated at the next flush.
+/// CPU allocations and CPU time (ledger) readings wait in a backlog, which one task at a time writes in order. A failed
+/// write stays at the front and is retried at the next flush.
 @NodeActor final class StateWriter {
     private struct Entry {
         var job: JobID
@@ -27,10 +27,10 @@ import Replication
 
     private var backlog: [Entry] = []
     private var samples: [JobSample] = []
-    /// The write under way, and the jobs that it has entries of.
+    /// The write in progress, and the jobs whose entries it contains.
     private var write: (task: Task<Void, Never>, jobs: Set<JobID>)?
     private var isFlushWanted = false
-    /// Reports that wait for the write under way, to be given their job's entries.
+    /// Reports that wait for the write in progress, and then take their job's entries from the backlog.
     private var reports: [(job: JobID, continuation: CheckedContinuation<[Command], Never>)] = []
     /// Why the last write failed on this node's disk; nil after one that succeeded.
     private(set) var problem: String?
@@ -111,7 +111,7 @@ import Replication
             try await replica.propose(Self.commands(entries), samples: points)
             problem = nil
         } catch {
-            // A refusal is final, and would block everything behind it.
+            // Refused entries are dropped, because they would be refused again and block the backlog.
             if !(error is Refusal) { backlog = entries + backlog }
             samples = points + samples
             failed(error)

@@ -15,7 +15,7 @@ import Transport
 
 /// Serves the metrics of the cluster and of each of its nodes to the cluster's users.
 package struct ClusterEndpoint: Sendable {
-    /// Below Prometheus's default scrape timeout, so that it logs our reason.
+    /// The timeout for a node's metrics, shorter than Prometheus's default so that Prometheus logs Godwit's error.
     private static let nodeTimeout = Duration.seconds(5)
 
     private let own: OwnNode
@@ -55,7 +55,7 @@ package struct ClusterEndpoint: Sendable {
     }
 
     private func clusterMetrics(for user: PeerIdentity) async throws -> String {
-        // Concurrently, so that a silent node costs only one timeout.
+        // Ask concurrently, so that an unresponsive node costs only one timeout.
         async let status = routes.answer(.status, WireStatusRequest(), for: user)
         async let nodes = routes.answer(.nodeList, WireNodeListRequest(), for: user)
         let scale = try await routes.answer(.scaleShow, WireScaleShowRequest(), for: user)
@@ -70,14 +70,14 @@ package struct ClusterEndpoint: Sendable {
         ).text
     }
 
-    /// The leader's list if it answers, because only the leader knows the load.
+    /// Lists the services, asking the leader if possible because only the leader knows their load.
     private func services(for user: PeerIdentity, leader name: String) async throws -> [WireService] {
         let known = try await routes.answer(.serviceList, WireServiceListRequest(), for: user).services
         let leader = NodeID(rawValue: name)
         guard !known.isEmpty, !name.isEmpty, leader != own.node else { return known }
         let told = try? await link.call(.serviceList, .init(), on: leader, timeout: .seconds(2)).services
         guard let told, await replica.state.visibility(for: user.viewer).isRestricted else { return told ?? known }
-        // The leader has answered this agent, which sees everything.
+        // The leader answered with this agent's permissions, so remove the services that the user may not see.
         return told.filter { service in known.contains { $0.id == service.id } }
     }
 
@@ -98,7 +98,7 @@ package struct ClusterEndpoint: Sendable {
         var labels: [String: String]
     }
 
-    /// The cluster and each node, all at the address by which the client has reached this agent.
+    /// Lists the scrape targets for the cluster and each node, all at the address that the client used for this agent.
     private func targets(at host: String?) async throws -> HTTPListener.Response {
         guard let host, (1...300).contains(host.utf8.count) else {
             return .init(.badRequest, "The request needs a Host header with this agent's address.\n")

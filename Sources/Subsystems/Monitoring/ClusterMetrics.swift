@@ -21,7 +21,7 @@ struct ClusterMetrics {
         services.forEach(addService)
     }
 
-    /// In Prometheus's text format.
+    /// The metrics in Prometheus's text format.
     var text: String { registry.render() }
 
     private typealias Labels = [(String, String)]
@@ -84,7 +84,7 @@ struct ClusterMetrics {
         let facts = [("role", node.role), ("state", node.state), ("version", node.version)]
         set("node_info", 1, labels + facts, "1 for each node, with its role, state and release.")
         set("node_capacity_vcpus", node.capacityVcpus, labels, "vCPUs that a node offers to jobs.")
-        // What a silent node reported last would pass for a measurement.
+        // Omit the usage of an unresponsive node, because its stale values would look current.
         guard !["joining", "suspect", "lost"].contains(node.state) else { return }
         set("node_allocated_vcpus", node.allocatedVcpus, labels, "vCPUs that are allocated to a node's jobs.")
         set("node_used_vcpus", node.usedVcpus, labels, "vCPUs that a node's jobs use.")

@@ -37,7 +37,7 @@ package struct NetworkContext: Sendable {
     package let logger: Logger
     /// The wall clock.
     package let now: @Sendable () -> Timestamp
-    /// Whether this gateway should attract its site's packets.
+    /// Whether this gateway is fit to route its site's traffic to other sites.
     package let fitness = Fitness()
 
     /// The address families (`ipv4`, `ipv6`) for which forwarding was off before Godwit enabled it.
@@ -71,7 +71,7 @@ package final class Fitness: Sendable {
     package func set(_ isFit: Bool) { value.store(isFit, ordering: .relaxed) }
 }
 
-/// Why a part cannot follow the plan, with the remedy.
+/// Why a part cannot apply the network plan, with the remedy.
 struct NetworkProblem: Error, CustomStringConvertible {
     let description: String
     init(_ description: String) { self.description = description }

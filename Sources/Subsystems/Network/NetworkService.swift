@@ -31,7 +31,7 @@ package actor NetworkService: Service {
     private var hasLeftovers: Bool
     private var address: IPAddress?
     private var reporting: Task<Void, Never>?
-    /// Why the state does not have this node's report.
+    /// Why this node's network report could not be written to the replicated state.
     private(set) var unreported: String?
 
     /// `guards` are the firewalls, which are applied before any interface is made; `parts` are applied afterwards.
@@ -156,7 +156,8 @@ package actor NetworkService: Service {
             try context.forwarding.switchOn()
             applied = (plan, .now)
         }
-        // This precedes the routes: the kernel refuses a next hop that a former gateway still holds as its own address.
+        // Do this before setting routes, because the kernel refuses a next hop that this node, as a former gateway,
+        // still holds as its own address.
         if let watch, watch.address == plan.own.address {
             watch.follow(plan, floatingInterfaces: site.floatingInterfaces)
         } else {
@@ -203,7 +204,7 @@ package actor NetworkService: Service {
         guard hasLeftovers else { return }
         watch?.end()
         watch = nil
-        // The agent of a node that leaves stops meanwhile, which must not cancel this halfway.
+        // Use a separate task, so that the agent's shutdown on leaving the cluster cannot cancel the removal halfway.
         await Task(name: "network.remove") { await removeLeftovers() }.value
     }
 

@@ -22,7 +22,9 @@ extension JobSpecification {
 }
 
 extension JobRecord {
-    /// Identifies the attempt; each retry, iteration and `job restart` is a new one, and keeps the files as they are.
+    /// Identifies the attempt.
+    ///
+    /// Each retry, iteration and `job restart` begins a new attempt, without rolling files back.
     var attemptName: String { "\(submitted.rawValue).\(retriesUsed).\(completedIterations)" }
 
     /// Whether a start from the beginning repeats an attempt that has already run.
@@ -45,23 +47,23 @@ extension JobRecord {
 }
 
 extension ClusterState {
-    /// A restore reads the journals of at most so many other jobs.
+    /// The maximum number of other jobs whose file journals a restore reads.
     private static let neighbourLimit = 64
 
-    /// The record that counts a job's retries: for a member, that of its gang.
+    /// The record that counts a job's retries: the gang's record for a gang member, otherwise the job's own.
     func attemptOwner(of record: JobRecord) -> JobRecord {
         record.gangID.flatMap { job($0) } ?? record
     }
 
-    /// The IDs of the other members of a job's gang; none if they are too many to read their journals.
+    /// The IDs of the other members of a job's gang, or none if the gang is too large to read all their journals.
     func otherMembers(of record: JobRecord) -> [String] {
         guard record.gangID != nil, record.specification.memberCount <= Self.neighbourLimit else { return [] }
         return attemptOwner(of: record).memberIDs.filter { $0 != record.id }.map(\.rawValue)
     }
 
-    /// The other jobs that could write this one's mounts or volumes after a time.
+    /// The other jobs that could have written to this job's mounts or volumes since `time`.
     func neighbours(of record: JobRecord, since time: Timestamp) -> Neighbours {
-        // The siblings of a task or call may already be archived.
+        // The siblings of an array task or function call may already be archived, so they cannot be listed.
         if attemptOwner(of: record).arrayID != nil || record.role.returnsResult { return .unknown }
         let others = jobs(in: .all).filter { other in
             other.id != record.id && other.id != record.parent && attemptOwner(of: other).firstStarted != nil

@@ -6,7 +6,9 @@ import LinuxSystem
 import Logging
 import ResourceSamples
 
-/// Undoes what an interrupted job wrote before it starts again, and adds its warnings to its output file at its end.
+/// Rolls back an interrupted job's writes to mounted files before the job starts again.
+///
+/// When the job ends, the hook appends any warnings about those files to the job's log file.
 struct MountedFilesHook: JobHook {
     let host: any ContainerHost
     let images: any CheckpointStore

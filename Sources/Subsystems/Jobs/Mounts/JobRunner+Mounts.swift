@@ -11,7 +11,7 @@ extension JobRunner {
 }
 
 extension NodeController {
-    /// Starts a review of the mounts if one is due.
+    /// Starts the periodic check of the mounts in the background, if it is due.
     func reviewMounts(among records: [JobRecord], _ state: ClusterState) {
         guard let due = mountReviewDue, due <= steady() else { return }
         let running = records.filter { runners[$0.id]?.isIdle == false && $0.specification.touchesNodePaths }
@@ -25,6 +25,6 @@ extension NodeController {
 }
 
 extension JobSpecification {
-    /// Whether its start may wait for a file server.
+    /// Whether the job uses paths on the node, so that an unresponsive file server could block its start.
     var touchesNodePaths: Bool { runsOnNodeFiles || !volumes.isEmpty || datasets != nil || !usedNodePaths.isEmpty }
 }

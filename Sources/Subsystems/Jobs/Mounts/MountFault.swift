@@ -4,7 +4,7 @@ import Placement
 
 /// A path of the node that a job uses.
 struct MountNeed: Sendable, Hashable {
-    /// What it means if the path is missing.
+    /// How a missing path is interpreted.
     enum Absence: Hashable {
         /// The path is created, or its content is fetched from elsewhere.
         case harmless
@@ -28,7 +28,9 @@ struct MountFault: Error, Equatable, CustomStringConvertible {
     /// The job that needs the path, or its array.
     var job: JobID
 
-    /// The key by which placement avoids this node; a hanging mount excludes all jobs with paths below it.
+    /// The key that the node reports so that the scheduler keeps affected jobs away.
+    ///
+    /// For a hung mount this is the mount point, which covers every job with a path below it.
     var key: MountKey {
         guard case .unresponsive(let place) = state, need.key == .path(need.path),
             NodePath(place).contains(NodePath(need.path))
@@ -81,7 +83,7 @@ extension ClusterState {
                 MountNeed(key: .openFolders(of: job.submitter), path: $0.source, absence: .harmless, name: $0.source)
             }
         }
-        // The start reports a volume that is refused.
+        // If a volume is refused, the volumes are skipped here. Starting the job reports that error.
         for (mount, folder) in zip(specification.volumes, (try? volumeFolders(of: job, on: node).get()) ?? []) {
             let key = MountKey.volume(mount.name, of: job.submitter)
             let name = "volume '\(mount.name)'"

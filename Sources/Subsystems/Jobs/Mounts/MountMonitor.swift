@@ -2,16 +2,16 @@ import ClusterState
 package import JobModel
 import Synchronization
 
-/// Checks the paths of jobs before the node touches them, and remembers the faults until they have healed.
+/// Checks a job's paths before the node accesses them, and remembers each fault until it is resolved.
 package final class MountMonitor: Sendable {
-    /// The time between two reviews.
+    /// The interval at which known faults and the mounts of running jobs are checked again.
     static let period = Duration.seconds(10)
 
     private let look: @Sendable (String) async throws -> PathState
-    /// Oldest first.
+    /// The known faults, oldest first.
     private let faults = Mutex<[MountFault]>([])
 
-    /// `look` throws only if it is cancelled.
+    /// Creates a monitor that checks each path with `look`, which must throw only when it is cancelled.
     package init(look: @escaping @Sendable (String) async throws -> PathState = { _ in .present }) { self.look = look }
 
     /// The node labels with which placement keeps the affected jobs away.
@@ -25,7 +25,7 @@ package final class MountMonitor: Sendable {
         return faults.withLock { $0 }.map { $0.problem(on: node) }.filter { seen.insert($0).inserted }
     }
 
-    /// Throws a ``MountFault`` if the node cannot run the job through its own fault.
+    /// Throws a ``MountFault`` if one of the job's paths is unavailable and the node, not the job, is at fault.
     func check(_ job: JobRecord, on node: NodeID, _ state: ClusterState) async throws {
         for need in state.mountNeeds(of: job, on: node) {
             let owner = job.arrayID ?? job.id
@@ -36,7 +36,7 @@ package final class MountMonitor: Sendable {
         }
     }
 
-    /// Forgets the faults that have healed, and finds the mounts that hang under running jobs.
+    /// Forgets resolved faults, and checks the mounts of running jobs for hangs.
     func review(running jobs: [JobRecord], on node: NodeID, _ state: ClusterState) async throws {
         for fault in faults.withLock({ $0 }) {
             let isUnchanged = try await look(fault.need.path) == fault.state
@@ -54,7 +54,7 @@ package final class MountMonitor: Sendable {
     private func remember(_ fault: MountFault) {
         faults.withLock { faults in
             faults.removeAll { $0.key == fault.key }
-            // Users' missing paths must not push out a fault of the node.
+            // Evict a user's missing path first, so that such paths cannot displace a hung or unmounted file system.
             if faults.count >= MountKey.limit { faults.remove(at: faults.firstIndex { $0.code == .mountMissing } ?? 0) }
             faults.append(fault)
         }

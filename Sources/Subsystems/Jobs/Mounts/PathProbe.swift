@@ -4,7 +4,7 @@ import LinuxSystem
 import ResourceSamples
 import Synchronization
 
-/// What a node finds at a path.
+/// The result of checking a path on a node.
 package enum PathState: Sendable, Equatable {
     case present, missing
     /// The file system at `place` hangs, has lost its server, or is in fstab and not mounted.
@@ -13,7 +13,8 @@ package enum PathState: Sendable, Equatable {
 
 /// Checks paths on dedicated threads with a timeout, so that a hanging mount cannot block the agent.
 ///
-/// A blocked thread cannot be cancelled. While one is overdue, no further thread enters its mount.
+/// A blocked thread cannot be cancelled. So once a lookup has timed out, no other thread accesses that mount until the
+/// lookup returns.
 package final class PathProbe: Sendable {
     /// The probe of this process.
     package static let shared = PathProbe()
@@ -21,11 +22,11 @@ package final class PathProbe: Sendable {
     private struct Lookup {
         /// The resolved prefix of the path that is being checked.
         var place = "/"
-        /// The mount of that place, once the lookup is overdue.
+        /// The mount that contains `place`, set when the lookup times out.
         var hungMount: MountEntry?
     }
 
-    /// Submissions are checked only while fewer lookups are under way.
+    /// With this many lookups in progress, the paths of new submissions are not checked.
     private static let busyCount = 64
     /// The kernel's `MAXSYMLINKS`.
     private static let linkLimit = 40
@@ -46,7 +47,7 @@ package final class PathProbe: Sendable {
         self.linkTarget = linkTarget
     }
 
-    /// Returns within the timeout, and at once for a mount that is known to hang.
+    /// Checks a path, returning within the timeout, or at once if its mount is known to hang.
     package func state(of path: String) async throws(CancellationError) -> PathState {
         let id = UInt64.random(in: 0 ... .max)
         lookups.withLock { $0[id] = Lookup() }
@@ -82,7 +83,7 @@ package final class PathProbe: Sendable {
         return try? await search.value
     }
 
-    /// Resolves the path component by component, so that a link cannot put the blame on the wrong mount.
+    /// Resolves the path one component at a time, so that a hang behind a symlink is attributed to the right mount.
     private func resolve(at path: String, as id: UInt64) -> PathState {
         let hung = hungPlaces()
         let expected = expectedMountPoints()
@@ -120,7 +121,9 @@ package final class PathProbe: Sendable {
         }
     }
 
-    /// Whether a folder is empty and not mounted; one with files may be in use despite an outdated line in fstab.
+    /// Whether a folder is empty and has nothing mounted on it.
+    ///
+    /// A folder that contains files does not count, because its line in fstab may be outdated.
     private static func isBareMountPoint(_ place: String) -> Bool {
         (try? FileSystem.list(place, limit: 1))?.isEmpty == true
             && (try? Machine.mounts())?.contains { $0.mountPoint == place } == false
@@ -143,7 +146,10 @@ package final class PathProbe: Sendable {
         return overdue.filter { Self.mount(of: $0.place, in: mounts)?.id == $0.hungMount?.id }.map(Self.blamedPlace)
     }
 
-    /// The hanging mount point; under the root or autofs only the path, because other mounts there may be healthy.
+    /// The path to report as hung, normally the mount point.
+    ///
+    /// On the root file system or autofs only the path itself is reported, because other mounts below them may be
+    /// healthy.
     private static func blamedPlace(of lookup: Lookup) -> String {
         guard let mount = lookup.hungMount, mount.mountPoint != "/", mount.fileSystem != "autofs" else {
             return lookup.place

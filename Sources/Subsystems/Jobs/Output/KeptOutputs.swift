@@ -10,10 +10,12 @@ package import Transport
 
 import struct Containers.ContainerError
 
-/// The output that could not be stored and stays on this node: a folder for each container, and beside it a JSON file
-/// that describes it, since the output may outlast the job's record.
+/// Job output that could not be written to its destination and is kept on this node.
 ///
-/// The results that are kept for callers of functions have the same form, in a folder of their own.
+/// Each container's output is a folder with a JSON description beside it, because the output may outlast the job's
+/// record.
+///
+/// The results of function calls are stored the same way, in a separate folder.
 package struct KeptOutputs: Sendable {
     /// How long the result of a direct call is kept.
     package static let resultRetention = Duration.seconds(86400)
@@ -155,8 +157,8 @@ package struct KeptOutputs: Sendable {
 
     /// Moves all kept output from another node to this one.
     ///
-    /// `check` throws for output that the other node must not have, and otherwise returns its `requireSpace`. Output
-    /// for which there is no space stays there, and the rest is still moved.
+    /// `check` throws if the other node is not entitled to hold an output, and otherwise returns the free-space check
+    /// for its transfer. Output that does not fit stays on the other node, and the rest is still moved.
     ///
     /// - Returns: why the first output was left behind; nil if all were moved.
     package func takeAll(

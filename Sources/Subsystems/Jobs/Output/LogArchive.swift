@@ -14,7 +14,7 @@ struct LogArchive: Sendable {
 
     init(folder: String) { self.folder = folder }
 
-    /// Takes over the logs of a container; false when it has none.
+    /// Moves a container's logs into the archive, and returns false if it has none.
     @discardableResult
     func keep(_ logs: String, of key: ContainerKey) throws -> Bool {
         guard FileSystem.exists(logs) else { return false }
@@ -32,12 +32,12 @@ struct LogArchive: Sendable {
     /// Deletes all logs of a job.
     func remove(_ job: JobID) throws { try FileSystem.removeAll("\(folder)/\(job)") }
 
-    /// Whether rotation has removed nothing from a container's log.
+    /// Whether a container's log is complete, with no file lost to rotation.
     static func isWhole(_ logs: String) -> Bool {
         (try? FileSystem.list(logs))?.first.map { Int($0.prefix(while: \.isNumber)) == 1 } ?? true
     }
 
-    /// Jobs whose output is here, sorted.
+    /// The sorted IDs of the jobs that have archived logs.
     func jobs() throws -> [JobID] {
         guard FileSystem.exists(folder) else { return [] }
         return try FileSystem.list(folder).map { JobID(rawValue: $0) }.sorted()

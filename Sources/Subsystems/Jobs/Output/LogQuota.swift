@@ -47,7 +47,7 @@ final class LogQuota: Sendable {
         }
     }
 
-    /// Small logs and notes take inodes, so their number has a bound too.
+    /// The maximum number of logs per user, because even small logs and removal notices use inodes.
     private var countLimit: Int { max(100, Int(limit.rawValue / DiskUse.bytesPerFile)) }
 
     private func remove(_ folder: String) throws {

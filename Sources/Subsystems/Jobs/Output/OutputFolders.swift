@@ -74,6 +74,6 @@ package struct OutputFolders: Sendable {
         }
     }
 
-    /// The output that could not be stored.
+    /// The job output that is kept here because it could not be written to its destination.
     package var kept: KeptOutputs { KeptOutputs(stateFolder: stateFolder) }
 }

@@ -12,7 +12,7 @@ struct ContainerStatus {
     var allocation: VCPUCount
     var cpuLimit: VCPUCount?
     var memoryLimit: ByteCount?
-    /// The last bound on its use of unreserved memory, if the container has no limit.
+    /// The memory cap last applied to a container that has no memory limit of its own.
     var memoryShare: ByteCount?
     /// Whether `memoryShare` is being written.
     var isSharingMemory = false
@@ -22,25 +22,25 @@ struct ContainerStatus {
     var isFrozen = false
     /// Whether a user has paused the container.
     var isPaused = false
-    /// The alarm that was last sent to the shim; it is unknown after an adoption.
+    /// The time limit alarm last sent to the shim, which is unknown after an agent restart.
     var alarm: ContainerAlarm?
     var isAlarmUnknown = false
     /// When the container was frozen because the node's lease expired.
     var leaseExpired: Timestamp?
-    /// Whether it is stopped with its last checkpoint because the machine shuts down.
+    /// Whether the container is being stopped with a final checkpoint because the machine is shutting down.
     var isStoppedForShutdown = false
     /// Why the last allocation or limit could not be written to the cgroup.
     var allocationProblem: String?
     var limitsProblem: String?
-    /// The newest memory limit that the container did not fit into, and what the kernel said.
+    /// The last memory limit that was refused as too small for the container, with the kernel's error.
     var refusedMemory: (limit: ByteCount, problem: String)?
-    /// The number of OOM kills that the job's history already has.
+    /// The number of OOM kills already recorded in the job's history.
     var reportedOOMKills: UInt64 = 0
     /// When an OOM kill was last reported, or else when the container was first seen.
     var lastOOMReport = Timestamp.epoch
     /// The task that reports an OOM kill or a failed limit, and reverts a refused limit.
     var pendingReport: Task<Void, Never>?
-    /// Whether its health checks have begun.
+    /// Whether the container's health checks have started.
     var isChecked = false
     /// The last result of a work space's `busy` command.
     var isBusy: Bool?
@@ -55,7 +55,7 @@ struct ContainerStatus {
     /// Cancels the storing of the container's output, which the node then keeps.
     var abandonOutput: (@Sendable () -> Void)?
 
-    /// vCPUs that it used between its last two samples.
+    /// The vCPUs used between the last two samples.
     var usage: VCPUCount? {
         recent.count < 2 ? nil : recent[recent.count - 1].usage(since: recent[recent.count - 2])
     }

@@ -19,13 +19,13 @@ extension JobRunner {
             // Storing output may take hours, and the agent serves no requests until the adoption has returned.
             operate(.report) { [self] in await ended(key, exit, at: moment) }
         case .running:
-            // The memory limit counts as unwritten, because the kernel may have refused it to the previous agent.
+            // Pass no memory limit, so that it is written again: the previous agent's write may have been refused.
             watch(key, allocation: .zero, cpuLimit: record.cpuLimit, memoryLimit: nil)
             container?.isPaused = host.isPaused(key)
             container?.isAlarmUnknown = true
             await settleInterruptedCheckpoint(record, stored: stored)
             await failInterruptedCheckpoint(record)
-            // A container must not run again after a completed stopping checkpoint.
+            // If the completed checkpoint was meant to stop the job, the container must not run again.
             guard await newestState.job(key.job)?.state.mayHaveContainer == true else { return }
             // The previous agent's operation is over, so only a paused container stays frozen.
             if !host.isPaused(key) {
@@ -37,7 +37,7 @@ extension JobRunner {
         }
     }
 
-    /// Reports a container that the record names and the host does not have.
+    /// Reports a container as lost if the job record expects it but it does not exist on the host.
     func reportGone(_ record: JobRecord, stored: [CheckpointRecord]) async {
         guard !record.specification.execution.isExternallyManaged else { return }
         switch record.state {

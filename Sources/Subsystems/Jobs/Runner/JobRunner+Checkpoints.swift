@@ -8,7 +8,7 @@ import Metrics
 import ResourceSamples
 import Telemetry
 
-// Taking checkpoints, and settling those that a crash interrupted.
+// Takes checkpoints, and records the outcome of those that an agent crash interrupted.
 extension JobRunner {
     /// Takes a checkpoint: the one a user asked for, or the one that is due.
     func checkpoint(_ record: JobRecord, _ key: ContainerKey) {
@@ -32,9 +32,10 @@ extension JobRunner {
         }
     }
 
-    /// Closes a checkpoint that the record has open and nobody is taking, as after a write that was applied late.
+    /// Fails a checkpoint that the record shows as in progress although this node is not taking it.
     ///
-    /// A user's request stays, and is served next.
+    /// This happens when the write that began it was applied late. A user's request stays pending and is carried out
+    /// next.
     func closeOrphanedCheckpoint(_ open: OpenCheckpoint) {
         operate(.report) { [self] in
             await checkpointFailed(open.generation, "its node did not learn that it had begun", isInterrupted: true)
@@ -48,7 +49,8 @@ extension JobRunner {
         guard let container, container.exit == nil, record.request == nil, record.node == node,
             let due = checkpointDue(record, moment), due <= moment
         else { return false }
-        // Only a job that asked for checkpoints is warned that the host has none.
+        // On a host without checkpoint support, try only if the job set an interval, so that the failure warns its
+        // owner.
         let isAble =
             host.checkpoints != nil && !settings.missingFeatures.contains(record.specification.checkpointFeature)
         guard isAble || record.specification.checkpoint.interval != nil else { return false }

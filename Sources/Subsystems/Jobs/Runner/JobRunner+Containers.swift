@@ -56,7 +56,7 @@ extension JobRunner {
         max(runtimeStatus?.allocation ?? .zero, min(settings.capacity, 1))
     }
 
-    /// Starts timing an array task; the times of an array's tasks decide the size of its blocks.
+    /// Starts timing an array task, because run times determine how many tasks the node leases at once (a block).
     func beginTimingTask(_ record: JobRecord) {
         taskStart = record.arrayID.map { ($0, now()) }
     }
@@ -159,7 +159,9 @@ extension JobRunner {
         }
     }
 
-    /// Kills a container past its time limit: its shim may be gone, of an older release, or held up by a disk.
+    /// Kills a container that is past its time limit.
+    ///
+    /// The shim normally does this, but it may have died, be from an older release, or be blocked on disk I/O.
     func killIfOverdue() {
         guard let container, container.exit == nil, operation == nil, let alarm = container.alarm else { return }
         if now() >= alarm.kill { stop(container.key, grace: .zero) }

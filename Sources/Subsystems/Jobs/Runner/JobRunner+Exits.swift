@@ -28,7 +28,7 @@ extension JobRunner {
     /// Corrects an exit with the cgroup's count of OOM kills.
     ///
     /// The count covers the container's whole life, so a kill that was reported over a minute ago does not explain the
-    /// exit. Nor does it explain another signal than SIGKILL.
+    /// exit. A signal other than SIGKILL never counts as an OOM kill.
     private func applyingOOMKills(
         _ exit: ContainerExit,
         _ last: CgroupSample?,
@@ -56,7 +56,7 @@ extension JobRunner {
         return highest.rawValue >= settings.memory.rawValue / 2
     }
 
-    /// Reports OOM kills while the container runs on, since its other processes may wait for the dead ones for ever.
+    /// Reports OOM kills in a container that is still running, because its surviving processes may hang as a result.
     func reportMemoryKills(_ state: ClusterState) {
         guard let status = container, status.exit == nil, status.recent.count > 1 else { return }
         // Use the previous sample: if a new kill ends the container, the exit is the better report.
@@ -70,7 +70,7 @@ extension JobRunner {
 }
 
 extension ContainerExit {
-    /// An end by SIGKILL that is not blamed on the job's memory use.
+    /// An exit by SIGKILL that is not attributed to the job's memory use.
     static var killed: ContainerExit { .signalled(number: SIGKILL, isOutOfMemory: false) }
     /// The exit code of a shell whose child was ended by SIGKILL.
     fileprivate static let killedShellCode = 128 + SIGKILL

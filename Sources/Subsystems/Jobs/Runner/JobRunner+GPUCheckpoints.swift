@@ -10,11 +10,12 @@ struct SuspendedGPUs {
     var resuming: Task<Void, Never>?
     /// The number of attempts to resume that failed in the driver.
     var failures = 0
-    /// Since when the GPUs have been temporarily unavailable.
+    /// When the GPUs became temporarily unavailable.
     var waitingSince: ContinuousClock.Instant?
 }
 
-// Suspending GPUs before a dump. Whatever follows, a container that is left running gets them back or is killed.
+// Suspends a container's GPUs before a dump. If the container keeps running afterwards, its GPUs are resumed, and it is
+// killed if that fails.
 extension JobRunner {
     private static let gpuResumeAttempts = 3
     private static let gpuWaitLimit = Duration.seconds(600)
@@ -56,7 +57,7 @@ extension JobRunner {
         }
     }
 
-    /// Suspends the GPUs as the first step of a migration; false if that is done or needless.
+    /// Suspends the GPUs as the first step of a migration, or returns false if that is already done or not needed.
     func suspendGPUs(_ record: JobRecord, _ key: ContainerKey, for migration: Migration) -> Bool {
         let number = migration.number
         guard record.specification.resources.checkpointsGPUs, host.gpuCheckpoints != nil,
@@ -77,7 +78,7 @@ extension JobRunner {
         return true
     }
 
-    /// Resumes GPUs that no dump needs suspended any more; false if there are none.
+    /// Resumes suspended GPUs once no dump is pending, or returns false if there is nothing to resume.
     func carryOutGPUResume(_ record: JobRecord) -> Bool {
         guard let status = container, let gpus = status.suspendedGPUs, status.exit == nil, !status.isFrozen else {
             return false
@@ -88,7 +89,7 @@ extension JobRunner {
         }
         guard isWanted(record) else { return false }
         if let migration = record.migration {
-            // The lease thaws nothing while a migration is open, so that must be settled first.
+            // A container frozen by lease expiry is not thawed during a migration, so the migration must end first.
             if status.leaseExpired != nil || (migration.number == gpus.migration && record.request == nil) {
                 return false
             }
@@ -181,8 +182,9 @@ extension NodeController {
 extension JobRecord {
     /// When the next automatic checkpoint of a job with GPU checkpoints is due.
     ///
-    /// A failed GPU checkpoint can kill the container, so none is taken without `checkpoint.interval`. Each container
-    /// that left no checkpoint doubles the time to the first one, until the job can finish without it.
+    /// A failed GPU checkpoint can kill the container, so none is taken without `checkpoint.interval`. Each time a
+    /// container ends without a checkpoint, the delay before the next container's first checkpoint doubles, so the job
+    /// can eventually finish without one.
     func nextGPUCheckpointDue(now: Timestamp) -> Timestamp? {
         guard let due = nextCheckpointDue(now: now), let interval = specification.checkpoint.interval,
             let started = incarnationStarted

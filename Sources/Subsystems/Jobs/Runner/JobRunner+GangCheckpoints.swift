@@ -6,11 +6,13 @@ import Logging
 // A member's part in the checkpoints and restores of its gang. Every member locks its network and waits at a barrier in
 // the replicated state before any member is dumped, so that the dumps form a consistent snapshot.
 extension JobRunner {
-    /// How long a member keeps its network locked for others that are not ready; Dask drops connections after 30 s.
+    /// How long a member waits for the others with its network locked.
+    ///
+    /// This is below the 30 s after which Dask drops connections.
     private static let lockTimeout = Duration.seconds(15)
     private static let unlockAttempts = 3
 
-    /// Stores the member's part of the open checkpoint, unless it has done so.
+    /// Takes this member's part of the gang's current checkpoint, unless that part is already stored.
     ///
     /// It does not wait for one of the node's checkpoint slots, because that would stall all other members.
     func checkpointMember(_ record: JobRecord, _ key: ContainerKey) {
@@ -24,13 +26,15 @@ extension JobRunner {
         }
     }
 
-    /// Asks the whole gang to stop with a checkpoint; a migration goes first.
+    /// Asks the whole gang to stop with a checkpoint, unless this member is migrating.
     func stopGangForShutdown(_ record: JobRecord) {
         guard record.migration == nil else { return }
         operate(.report) { [self] in await report([.checkpoint(.stopForShutdown(job: job, time: now()))]) }
     }
 
-    /// Locks the network and waits until all members have; otherwise unlocks it and fails the checkpoint.
+    /// Locks the network and waits for all members to do the same.
+    ///
+    /// On a timeout or abort, it unlocks the network and fails the checkpoint.
     private func lockWithGang(_ generation: CheckpointGeneration, _ key: ContainerKey) async -> Bool {
         do { try await host.network?.lockNetwork(key) } catch {
             await checkpointFailed(generation, "\(error)", isInterrupted: false)
@@ -54,7 +58,7 @@ extension JobRunner {
     /// The network is locked already, so the other members are dumped meanwhile and do not time out.
     private func waitForMemory(_ generation: CheckpointGeneration, _ key: ContainerKey) async -> Bool {
         guard postCopy != nil else { return true }
-        // The end of a post-copy reconciles the job, which repeats the test.
+        // The end of a post-copy reconciles the job, which evaluates this condition again.
         let record = await waitForRecord { postCopy == nil || $0.openCheckpoint?.generation != generation }
         if let record { return record.openCheckpoint?.generation == generation }
         await bestEffort("unlock the network", of: key) { try await host.network?.unlockNetwork(key) }

@@ -6,7 +6,7 @@ import Replication
 
 import class Containers.WritePermit
 
-// What the node's lease means for one container: whether it runs, and whether its output is stored.
+// Enforces the node's lease on one container, which needs a valid lease to run and to store its output.
 extension JobRunner {
     /// The permit under which a container's output, result or data set is stored.
     func writePermit(for key: ContainerKey) -> WritePermit {
@@ -21,7 +21,9 @@ extension JobRunner {
         }
     }
 
-    /// Freezes the container because the lease has expired; its shim does the same, also without this agent.
+    /// Freezes the container because the lease has expired.
+    ///
+    /// The shim does so too, in case the agent is not running.
     func freezeForLease(_ state: ClusterState) {
         guard let status = container, status.exit == nil, state.job(job)?.specification.onPartition != .continue
         else { return }
@@ -36,7 +38,9 @@ extension JobRunner {
         logger.warning("container.fenced", metadata: metadata.merging(["reason": "the lease expired"]) { $1 })
     }
 
-    /// Lets a container run again if its job is still this node's; any other one is killed by ``reconcile(_:)``.
+    /// Thaws a container if its job still belongs to this node.
+    ///
+    /// Otherwise ``reconcile(_:)`` kills the container.
     func thawAfterLease(_ key: ContainerKey, _ state: ClusterState) {
         guard fence.mayRun, let status = container, status.key == key, status.exit == nil,
             let record = state.job(key.job), record.node == node, record.incarnation == key.incarnation,

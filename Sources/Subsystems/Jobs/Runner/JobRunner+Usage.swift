@@ -11,7 +11,7 @@ import Telemetry
 extension JobRunner {
     /// Writes the policy's allocation to the cgroup, and keeps its forecast.
     func apply(_ allocation: JobAllocation, to record: JobRecord, decidedAt began: ContinuousClock.Instant) {
-        // The policy knows the job from now on.
+        // The CPU policy now tracks the job, so the saved width is no longer needed.
         width = nil
         resize(allocation, decidedAt: began)
         var current = runtimeStatus ?? JobRuntimeStatus()
@@ -96,7 +96,7 @@ extension JobRunner {
         )
     }
 
-    /// The container's CPU time if the ledger needs it: when history is due, or its objective was just granted.
+    /// The container's CPU time to record, when a history write is due or the job has just reached its objective.
     func ledgerReading(_ record: JobRecord, isDue: Bool) -> LedgerReading? {
         guard isDue || isNewlyGranted(record), let container, container.exit == nil,
             let reading = container.recent.last?.cpuTime, record.incarnationStarted != nil,
@@ -105,8 +105,9 @@ extension JobRunner {
         return LedgerReading(job: job, incarnation: container.key.incarnation, consumed: reading)
     }
 
-    /// Whether the job has just received the CPU time of its objective; that moment decides whether it met its
-    /// deadline.
+    /// Whether the job has just received all the CPU time that its objective requests.
+    ///
+    /// That moment determines whether the job met its deadline.
     private func isNewlyGranted(_ record: JobRecord) -> Bool {
         guard case .cpuTime(let amount, _) = record.specification.objective, consumed(record) >= amount else {
             return false

@@ -20,7 +20,7 @@ import Waiting
         var memory: ByteCount
         var devices: [Int]
         var disk: ByteCount?
-        /// The block of tasks that pass this claim from one to the next.
+        /// The block (a batch of array tasks leased to this node) whose tasks use this claim in turn.
         var block: JobID?
     }
 
@@ -48,7 +48,7 @@ import Waiting
     var operation: Operation?
     /// Held from the decision to start the job until it can no longer have a container.
     var claim: Claim?
-    /// Set for a task that runs ahead of the log.
+    /// Set for an array task that is started before its start is recorded in the Raft log.
     var blockRun: BlockRun?
     /// The array of a task, and when this node decided to start the task.
     var taskStart: (array: JobID, time: Timestamp)?
@@ -58,17 +58,19 @@ import Waiting
     var width: VCPUCount?
     /// Whether the job has data whose file names must stay out of the replicated log.
     private(set) var redactsPaths = false
-    /// Set while the container runs without all of its memory; ends when that has arrived or its loss is recorded.
+    /// The task that waits for a post-copy, in which the container runs while its memory is still being loaded.
+    ///
+    /// It ends when all pages have arrived or the failure is recorded.
     var postCopy: Task<Void, Never>?
-    /// What was transferred in a migration that is about to be concluded.
+    /// The transfer statistics of a migration that is about to complete.
     var migrated: (sent: ByteCount, pageWait: Duration)?
     /// The container whose dump is kept for a rollback, after it was killed to release its file locks.
     var keptDump: ContainerKey?
-    /// Whether its checkpoint waits for those of other jobs to end.
+    /// Whether the job is waiting for one of the node's checkpoint slots.
     var isCheckpointWaiting = false
     /// Whether a restore found that only this node's copy of the checkpoint is damaged.
     var hasDamagedCopy = false
-    /// Whether the ledger was told that the job got the CPU time of its objective.
+    /// Whether the job's CPU time was reported when it reached the amount in its objective.
     var isGrantReported = false
 
     init(job: JobID, controller: NodeController) {
@@ -76,16 +78,16 @@ import Waiting
         self.controller = controller
     }
 
-    /// Whether it holds nothing, so that the controller can drop it.
+    /// Whether the runner has no state, so that the controller can drop it.
     var isEmpty: Bool {
         container == nil && operation == nil && claim == nil && runtimeStatus == nil && width == nil && postCopy == nil
             && keptDump == nil
     }
 
-    /// Whether it has a container that has not ended.
+    /// Whether the job has a container here that has not exited.
     var isRunning: Bool { container != nil && container?.exit == nil }
 
-    /// Whether it has neither a container nor an operation.
+    /// Whether the runner has neither a container nor an operation.
     var isIdle: Bool { container == nil && operation == nil }
 
     var migrator: JobMigrator { JobMigrator(runner: self) }
@@ -120,7 +122,7 @@ import Waiting
         carryOut(record, state)
     }
 
-    /// Drops everything of a job that is archived or deleted.
+    /// Releases the resources and stops the container of a job that was archived or deleted.
     private func forget() {
         if runtimeStatus != nil {
             Task(name: "job.forget") {

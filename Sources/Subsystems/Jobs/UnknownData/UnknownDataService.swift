@@ -12,27 +12,31 @@ package import SubsystemCore
 import SwiftProtobuf
 import Transport
 
-/// One kind of user data on a node that the state has no record of, as after the restore of a backup.
+/// One kind of user data that is on a node but not in the cluster state, for example after a backup was restored.
 package protocol UnknownDataStore: Sendable {
-    /// The first part of its items' IDs.
+    /// The kind of data, which is also the prefix of each item's ID.
     var kind: WireUnknownItem.Kind { get }
     func unknownItems() async throws -> [WireUnknownItem]
-    /// What the leader needs to adopt a listed item, as JSON; throws if it must not be adopted.
+    /// The JSON record that the leader needs to adopt a listed item.
+    ///
+    /// Throws if the item must not be adopted.
     func adoptionRecord(of item: WireUnknownItem) async throws -> Data
     /// Deletes a listed item.
     func delete(_ item: WireUnknownItem) async throws
 }
 
-/// Reports this node's unknown data, which is deleted only here and only on the leader's order.
+/// Reports data on this node that the cluster state has no record of.
+///
+/// Only this service deletes such data, and only at the leader's request.
 package actor UnknownDataService: Service {
-    /// The most items in one reply.
+    /// The maximum number of items in one reply.
     package static let itemLimit = 500
 
     private let node: NodeID
     private let replica: Replica
     private let stores: [any UnknownDataStore]
     private let logger: Logger
-    /// The kinds of which the last scan found something.
+    /// The kinds of data that the last scan found.
     private var found: Set<WireUnknownItem.Kind> = []
     private var nextScan = ContinuousClock.now
     private var scannedStorages: [VolumeStorage] = []
@@ -63,7 +67,7 @@ package actor UnknownDataService: Service {
         if !kinds.isEmpty || !reply.warnings.isEmpty { nextScan = min(nextScan, .now + .seconds(30)) }
     }
 
-    /// The items whose IDs begin with these parts.
+    /// Lists the items whose IDs begin with the path components in `prefix`.
     private func list(_ prefix: String) async -> WireUnknownReply {
         var reply = WireUnknownReply()
         for store in stores where prefix.isEmpty || prefix.hasPrefix(store.kind.rawValue) {
@@ -75,12 +79,12 @@ package actor UnknownDataService: Service {
         return reply
     }
 
-    /// Carries out an order of the leader.
+    /// Lists, describes or deletes items at the leader's request.
     package func carryOut(_ order: WireUnknownOrder) async throws -> WireUnknownReply {
         guard await replica.isCurrent(on: node) else {
             throw RPCFailure(.unavailable, "node \(node) has not caught up with the leader; try again")
         }
-        // An adoption or a deletion may follow.
+        // Scan again soon, because an adoption or deletion may follow.
         defer { nextScan = .now + .seconds(2) }
         var reply = await list(order.id)
         if order.step == .list { return reply.bounded }
@@ -124,7 +128,9 @@ package actor UnknownDataService: Service {
 }
 
 extension WireUnknownItem {
-    /// The first part of an ID, in the order of adoption: a job needs its data sets and volumes.
+    /// The kind of an item, which is the first component of its ID.
+    ///
+    /// The cases are in order of adoption, because a job needs its data sets and volumes to exist first.
     package enum Kind: String, Sendable, CaseIterable {
         case dataset, volume, checkpoint, logs
 
@@ -146,7 +152,7 @@ extension WireUnknownItem {
     /// The item's kind; nil if only a later release knows it.
     package var kind: Kind? { Kind(rawValue: String(id.prefix { $0 != "/" })) }
 
-    /// Its ID without the kind.
+    /// The item's ID without the kind prefix.
     package var name: String { String(id.drop { $0 != "/" }.dropFirst()) }
 
     fileprivate func isSelected(by prefix: String) -> Bool {
@@ -181,7 +187,7 @@ extension Subsystem {
 }
 
 extension Method<WireUnknownOrder, WireUnknownReply> {
-    /// Has a node list, describe or delete its unknown data.
+    /// Asks a node to list, describe or delete its unknown data.
     package static let unknownOrder = Self(
         .unknownOrder,
         place: .here,

@@ -6,7 +6,7 @@ package import FoundationEssentials
 package import JobModel
 import Transport
 
-/// The unknown checkpoints of this node, one item for each job.
+/// The checkpoints on this node that the cluster state has no record of, listed as one item per job.
 package struct UnknownCheckpoints: UnknownDataStore {
     package let kind = WireUnknownItem.Kind.checkpoint
     private let node: NodeID
@@ -49,7 +49,9 @@ package struct UnknownCheckpoints: UnknownDataStore {
     }
 }
 
-/// The logs of unknown jobs; they are one item, because a backup lacks all archived jobs.
+/// The logs of jobs that the cluster state has no record of.
+///
+/// They are listed as a single item, because backups omit archived jobs and a restore can leave very many such logs.
 package struct UnknownLogs: UnknownDataStore {
     package let kind = WireUnknownItem.Kind.logs
     private let node: NodeID

@@ -15,7 +15,7 @@ package actor UnknownVolumes: UnknownDataStore {
     package nonisolated let kind = WireUnknownItem.Kind.volume
     private let node: NodeID
     private let replica: Replica
-    /// The roots that are being listed: a file server that does not answer blocks one thread, and no caller.
+    /// The storage roots that are being listed, tracked so that a hung file server blocks only one background thread.
     private var listing: Set<String> = []
     private var folders: [String: [VolumeFolderName]] = [:]
 
@@ -81,9 +81,9 @@ extension WireUnknownItem {
 }
 
 extension VolumeStorage {
-    /// The folders of volumes, of one user or of all; it blocks its thread.
+    /// Lists the volume folders of one user or of all users, blocking the calling thread.
     func folders(of user: UserID? = nil) -> [VolumeFolderName] {
-        // In a root that others can write, a link could lead a deletion anywhere.
+        // Skip a root that other users can access, because they could plant a symlink that redirects a deletion.
         guard let status = FileSystem.status(root), status.kind == .folder, status.user == geteuid(),
             status.mode & 0o077 == 0
         else { return [] }

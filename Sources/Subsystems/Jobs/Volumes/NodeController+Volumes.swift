@@ -61,7 +61,7 @@ extension NodeController {
             let used = QuotaWatch.weight(of: use) + deleted
             if watch.isExceeded(by: used, of: volume, cost: steady() - began, now: steady()) {
                 await killWriters(of: id, as: .volumeFull(name: id.name, used: used, quota: volume.quota))
-                // The next job may be one that deletes files.
+                // Reset the watch, so that the next job can run on the full volume to delete files.
                 watch = QuotaWatch()
             }
             let measurement = Volume.Measurement(used: used, node: node, time: now())
@@ -74,7 +74,7 @@ extension NodeController {
         }
     }
 
-    /// The files that the writers have deleted and keep open, which `du` does not see.
+    /// The size of the files that the volume's writers have deleted but still hold open, which `du` does not count.
     private func deletedBytes(in id: VolumeID) async -> ByteCount {
         guard let host = host as? SystemContainerHost else { return .zero }
         let state = await newestState

@@ -11,10 +11,14 @@ struct QuotaWatch {
     static let period = Duration.milliseconds(200)
     /// The minimum average size that is charged for a file, so that the quota also limits inodes.
     private static let bytesPerFile: Int64 = 4096
-    /// What a full volume may grow by: a shell or JupyterLab writes a little before its user can delete anything.
+    /// How much a full volume may still grow.
+    ///
+    /// A shell or JupyterLab writes a little before its user can delete anything.
     private static let allowance = ByteCount.mebibytes(1)
 
-    /// The use above the quota that is tolerated because the jobs found it there; nil before the first measurement.
+    /// The usage that is tolerated because the volume was already over its quota when the jobs started.
+    ///
+    /// It is nil before the first measurement.
     private var tolerated: ByteCount?
     private var used = ByteCount.zero
     private var lastFree: DiskUse?
@@ -34,7 +38,7 @@ struct QuotaWatch {
         return now >= next.lowerBound && used + written > max(quota, tolerated ?? .zero)
     }
 
-    /// Takes a measurement that took `cost`, and says whether the writers are to be killed.
+    /// Records a measurement whose duration was `cost`, and returns whether the writers must be killed.
     mutating func isExceeded(by use: ByteCount, of volume: Volume, cost: Duration, now: ContinuousClock.Instant) -> Bool
     {
         // Deletions by others can hide these jobs' writes, so the volume is also measured periodically.

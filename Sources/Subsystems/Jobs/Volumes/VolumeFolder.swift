@@ -13,10 +13,12 @@ struct VolumeFolder: Sendable {
 
     var path: String { volume.folder(on: storage) }
 
-    /// Holds the file journals of its jobs, and what their rollbacks have set aside.
+    /// The folder for the file journals of the volume's jobs, and for the files that rollbacks have set aside.
     var recoveryPath: String { path + ".recovery" }
 
-    /// Creates the volume's folder, but not the storage's, whose absence means that it is not mounted.
+    /// Creates the volume's folder.
+    ///
+    /// The storage's folder is never created, because its absence means that the storage is not mounted.
     func create() throws {
         guard FileSystem.status(storage.path, followingLinks: true)?.kind == .folder else { throw missing }
         try FileSystem.createFolder(storage.root, mode: 0o700)
@@ -28,7 +30,9 @@ struct VolumeFolder: Sendable {
         for made in [storage.root, FileSystem.parent(of: path), path] { try FileSystem.synchronizeFolder(of: made) }
     }
 
-    /// Refuses an empty folder while the user has an unknown one of that name, as after the restore of a backup.
+    /// Throws if the owner has an unrecorded folder from an earlier volume with the same name.
+    ///
+    /// This can happen after a backup was restored, and the job must not silently get an empty volume instead.
     func requireNoPredecessor(except known: Set<VolumeFolderName>) throws {
         let own = storage.folders(of: volume.id.owner)
         guard let old = own.first(where: { $0.id == volume.id && !known.contains($0) }) else { return }
@@ -40,7 +44,9 @@ struct VolumeFolder: Sendable {
         )
     }
 
-    /// Opens the folder; a missing one is not recreated, because the job would mistake it for its data.
+    /// Opens the folder.
+    ///
+    /// A missing folder is not recreated, because the job would mistake the empty folder for its data.
     func open() throws -> HeldFile {
         try requirePrivateRoot()
         guard FileSystem.exists(path) else { throw missing }
@@ -78,7 +84,7 @@ extension ClusterState {
         return VolumeFolder(volume: volume, storage: storage)
     }
 
-    /// The folders of a job's volumes, in the order of its mounts, or why it may not have them on a node.
+    /// The folders of a job's volumes in mount order, or the reason why the job cannot mount them on the node.
     func volumeFolders(of job: JobRecord, on node: NodeID) -> Result<[VolumeFolder], Refusal> {
         var folders: [VolumeFolder] = []
         for mount in job.specification.volumes {
@@ -92,7 +98,7 @@ extension ClusterState {
 }
 
 extension ContainerPlan {
-    /// Opens the folders of its volumes.
+    /// Opens the folders of the container's volumes.
     func volumeMounts() async throws -> [SuppliedMount] {
         var mounts: [SuppliedMount] = []
         for (mount, folder) in zip(specification.volumes, try volumes.get()) {

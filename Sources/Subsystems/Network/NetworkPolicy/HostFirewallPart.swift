@@ -5,10 +5,13 @@ package import Tunnels
 
 /// Lets the cluster's packets through the machine's own firewall, which Docker and ufw set to drop forwarded packets.
 ///
-/// That opens nothing: Godwit's own filter still judges every packet of these interfaces. Of the machine itself only
-/// the name server is opened, and the ports between nodes are left to the administrator.
+/// This is safe, because Godwit's own packet filter still checks every packet on these interfaces. The only host ports
+/// opened are those of the DNS servers. The administrator must open the ports that nodes use to reach each other.
 package actor HostFirewallPart: NetworkPart {
-    /// Reading the firewall takes three processes, and Godwit's own filter changes with each start of a container.
+    /// How often unchanged rules are checked.
+    ///
+    /// Checks are rate-limited because each runs three processes, and the node's packet filter changes at every
+    /// container start.
     private static let checkInterval = Duration.seconds(5)
 
     private let firewall: any HostFirewall

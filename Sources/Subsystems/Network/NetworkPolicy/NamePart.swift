@@ -28,7 +28,7 @@ package actor NamePart: NetworkPart {
             last = (hosts, .now + min(.seconds(1), .milliseconds(max(0, count - 50))))
         }
         try await server.serve(last.hosts.shared, at: plan.settings.gateway)
-        // Start it before the first isolated container, whose first query would otherwise be refused.
+        // Start this server before the first isolated container, whose first query would otherwise be refused.
         if state.access.isEnforced(.privacy) || plan.containers.contains(where: \.isIsolated) {
             try await isolatedServer.serve(last.hosts.isolated, at: plan.settings.gateway)
         } else {

@@ -5,7 +5,7 @@ import Replication
 import TLS
 package import Tunnels
 
-/// Serves a gateway's VPN clients, on a WireGuard interface that exists only while there are any.
+/// Serves a gateway's VPN clients on a WireGuard interface, which exists only while the gateway has clients.
 package actor VPNPart: NetworkPart {
     static let prefix = "gwg"
 
@@ -22,7 +22,7 @@ package actor VPNPart: NetworkPart {
     private var applied: (layout: Layout, at: ContinuousClock.Instant)?
     private var isReporting = false
 
-    /// `outside` is the endpoint that clients dial; the default address is the node's own in its site.
+    /// `outside` is the endpoint that clients connect to, by default at the node's address within its site.
     package init(
         _ context: NetworkContext,
         wireGuard: any WireGuard,
