@@ -20,7 +20,9 @@ struct ClassRecord: Sendable {
 
     /// The indices of the class's machines in the fleet.
     let machines: Range<Int>
-    /// The expected seconds to boot a new machine; `wake` is the same for a suspended one.
+    /// The expected seconds to boot a new machine.
+    ///
+    /// `wake` is the expected time to resume a suspended one.
     var boot: Double
     var wake: Double
     /// The CPU allocated to jobs on the class's machines.
@@ -30,7 +32,7 @@ struct ClassRecord: Sendable {
     private(set) var onCount = 0
     /// The number of machines that are booting or stopping.
     private(set) var changingCount = 0
-    /// The number of pilots that wait in their batch queue.
+    /// The number of pilots (nodes that run as batch jobs) that still wait in their batch queue.
     private var queuedCount = 0
     private let hasPilots: Bool
     var scaleUpDisabledCount = 0

@@ -1,6 +1,8 @@
 package import Queueing
 
 /// The autoscaler's input: the scheduling queue and the jobs that are known to arrive later.
+///
+/// A pool is a set of nodes on which a job may run.
 package struct Demand: Sendable {
     /// The node that represents a machine in the queue.
     package struct QueueNode: Sendable {
@@ -15,7 +17,9 @@ package struct Demand: Sendable {
         }
     }
 
-    /// The queue, which must use first fit and have a node for each machine, open while the machine is on.
+    /// The scheduling queue, which must use first fit.
+    ///
+    /// It needs one node per machine, which accepts jobs while the machine is on.
     package var queue: SchedulingQueue
     /// For each group of machines: the pools whose jobs may run on them.
     package var pools: [[Int]]

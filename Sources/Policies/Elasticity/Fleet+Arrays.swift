@@ -4,7 +4,7 @@ import Queueing
 
 // Predicts when an array ends.
 extension Fleet {
-    /// The predicted course of an array on the running and booting machines.
+    /// The predicted start and end times of an array's tasks on the running and booting machines.
     package struct Projection: Sendable {
         /// When the last task ends, or infinity if some task never starts.
         package var end = 0.0

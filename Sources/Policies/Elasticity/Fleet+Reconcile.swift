@@ -179,7 +179,8 @@ extension Fleet {
 
     /// The idle timeout of a class, in seconds.
     ///
-    /// The ski rental rule does not apply to pilots, because waiting in a batch queue is free.
+    /// The ski rental rule does not apply to pilots (nodes that run as batch jobs), because waiting in a batch queue is
+    /// free.
     package func idleTime(of classIndex: Int) -> Double {
         classes[classIndex].idle ?? (classes[classIndex].hasPilots ? 60 : max(60, restartTime(of: classIndex)))
     }
@@ -265,7 +266,7 @@ extension Fleet {
         return max(0, most - records[classIndex].paidCount)
     }
 
-    /// The budget that one machine needs: enough to boot, and to work for as long again.
+    /// The budget needed to start one machine: the cost of its boot and of an equal time of work.
     private func startCost(of classIndex: Int) -> Double {
         classes[classIndex].price * 2 * (classes[classIndex].hasPilots ? 60 : max(60, records[classIndex].boot)) / 3600
     }

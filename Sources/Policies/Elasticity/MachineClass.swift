@@ -13,7 +13,9 @@ package struct MachineClass: Sendable, Equatable {
     package var isAvailable = true
     /// Whether autoscaling is paused, so that demand, minimum, spare capacity and budgets have no effect.
     package var isFrozen = false
-    /// Whether the machines are pilots, which boot by waiting in a batch queue at no cost.
+    /// Whether the machines are pilots: nodes that run as jobs of a batch system such as Slurm.
+    ///
+    /// Their boot time is the wait in the batch queue, which is free.
     package var hasPilots = false
     /// The resources of one machine, with a nonzero amount of CPU.
     package var capacity: ResourceVector

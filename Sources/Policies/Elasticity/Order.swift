@@ -17,7 +17,7 @@ package struct Order: Sendable, Equatable {
         case jobs(first: String, count: Int, ready: Double)
         /// No existing node can meet the job's deadline.
         case deadline(job: String, ready: Double)
-        /// This job outlasts the allocation of another pilot.
+        /// The machine replaces a pilot (a node that runs as a batch job) whose allocation ends before this job does.
         case succession(job: String, of: String)
         /// The pilot is still in its batch queue, and no job needs it.
         case unneeded

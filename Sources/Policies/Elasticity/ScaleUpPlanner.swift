@@ -3,9 +3,9 @@ import Queueing
 
 /// Chooses the machines to start by simulating the queue with and without them.
 ///
-/// The search is greedy. Each round tries every source of machines on the jobs that would still wait when the source is
-/// ready, and takes the machines with the lowest price per used vCPU. Every chosen machine gets a job in the final
-/// simulation, and no class exceeds its allowance.
+/// The search is greedy. A source is a set of interchangeable machines. Each round tries every source on the jobs that
+/// would still wait when it is ready, and takes the machines with the lowest price per used vCPU. Every chosen machine
+/// gets a job in the final simulation, and no class starts more machines than it is allowed.
 struct ScaleUpPlanner {
     /// A machine and the time at which it becomes ready.
     struct Arrival {
@@ -53,7 +53,8 @@ struct ScaleUpPlanner {
         var allowances = allowances
         var chosen = [Arrival]()
         var forecast = simulate(booting, sources)
-        // A source wins one round for its full machines and one for the rest. Leftover demand waits for the next pass.
+        // A source typically needs two rounds: one for the machines that it fills, and one for a partly used machine.
+        // Demand that remains after the last round waits for the next pass.
         for _ in 0..<4 * sources.count {
             let costs = sources.indices.map {
                 costsPerVCPU(of: sources[$0], forecast.snapshots[$0], forecast, allowances)
@@ -142,7 +143,7 @@ struct ScaleUpPlanner {
             for start in all where forecast.firstUse[start.node] == nil { forecast.firstUse[start.node] = start.time }
             for start in all where start.entry.gang != nil {
                 forecast.gangs.insert(start.entry.id)
-                // The machine is needed, although it idles until those of the other members are ready.
+                // The gang needs this machine, although it idles until the other members' machines are ready.
                 if arrived.contains(start.node) { forecast.served[start.node, default: []].append(start) }
             }
             return all

@@ -14,15 +14,17 @@ package struct CallPlanner: Sendable {
         case retry(JobRecord)
     }
 
-    /// The most calls of one plan, so that other changes of the state do not wait long.
+    /// The maximum number of calls per plan, so that other writes to the cluster state are not delayed for long.
     private static let stepLimit = 64
 
-    /// When a batch that is not full is due; nil when none waits.
+    /// The time at which a partial batch must be sent, or nil if none is waiting.
     package private(set) var deadline: Timestamp?
     private var backlog: ArraySlice<Listing.Item> = []
     /// The number of objects that the last listing found beyond its limit.
     private var overflow = 0
-    /// Bounds the wait of a batch when the source's clock is ahead.
+    /// The time at which the partial batch began to wait.
+    ///
+    /// It bounds the wait if the storage's clock is ahead of the leader's.
     private var batchBegan: Timestamp?
 
     package init() {}
@@ -30,13 +32,13 @@ package struct CallPlanner: Sendable {
     /// How many objects are known to need a call.
     package var pending: Int { backlog.count + overflow }
 
-    /// Replaces the backlog by that of a complete listing.
+    /// Replaces the backlog with the result of a complete listing.
     package mutating func receive(_ listing: Listing) {
         backlog = listing.oldest[...]
         overflow = listing.overflow
     }
 
-    /// Whether a listing now could lead to calls sooner than one at the trigger's interval.
+    /// Whether to list the source now, because waiting for the trigger's interval would delay calls.
     package func wantsListing(for settings: FunctionSettings, hasEvent: Bool) -> Bool {
         let isLow = backlog.count < min(2 * settings.atOnce * settings.batchFiles, Listing.limit / 2)
         return isLow && hasEvent || overflow > 0 && backlog.count < settings.batchFiles
@@ -71,7 +73,7 @@ package struct CallPlanner: Sendable {
             guard let first = batch.first else { break }
             let arrived = min(max(first.object.arrived, status.triggerSince), now)
             if batch.count < settings.batchFiles {
-                // With an overflow, the next listing fills the batch.
+                // The last listing was truncated, so the next one will fill this batch.
                 guard overflow == 0 else { break }
                 let due = min(arrived, batchBegan ?? now) + settings.batchWait
                 guard due <= now else {
@@ -88,7 +90,7 @@ package struct CallPlanner: Sendable {
 }
 
 extension CallPlanner.Step {
-    /// What the state machine checks the call against.
+    /// The cause of the call, which the state machine uses to validate it.
     package var origin: FunctionCommand.Origin {
         switch self {
         case .call(let items, _, let backlog):

@@ -15,7 +15,7 @@ package struct Listing: Sendable {
     /// The most objects that are kept.
     package static let limit = 20_000
 
-    /// Objects that get no call and are not known to have had one.
+    /// The objects that were skipped, other than those known to be handled already.
     package private(set) var skipped = SkippedFiles()
     private let trigger: FunctionTrigger
     private let handled: HandledObjects
@@ -24,10 +24,12 @@ package struct Listing: Sendable {
     private var items: [Item] = []
     private var pending = 0
 
-    /// How many objects need a call and are not kept.
+    /// The number of objects that need a call but exceed the limit.
     var overflow: Int { max(0, pending - limit) }
 
-    /// `since` is when the trigger got its source.
+    /// Creates an empty listing.
+    ///
+    /// `since` is the time at which the trigger's folder or bucket was set.
     package init(of trigger: FunctionTrigger, handled: HandledObjects, since: Timestamp = .epoch, limit: Int = limit) {
         self.trigger = trigger
         self.handled = handled
@@ -62,7 +64,7 @@ package struct Listing: Sendable {
         return trigger.suffixes.contains { lowercased.hasSuffix($0.lowercased()) } ? .suffixCase : .suffix
     }
 
-    /// The oldest objects that need a call, in that order; an object that was listed twice is there once.
+    /// The objects that need a call, oldest first, without duplicates and up to the limit.
     var oldest: [Item] {
         var seen = Set<UInt64>()
         return Array(items.sorted { $0.key < $1.key }.filter { seen.insert($0.key.fingerprint).inserted }.prefix(limit))

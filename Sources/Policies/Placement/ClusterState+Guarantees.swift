@@ -16,7 +16,7 @@ extension ClusterState {
 
     /// The nodes on which a further instance would not help, because its service already lacks CPU there.
     ///
-    /// An instance that the service's minimum, an update or a drain needs takes any node.
+    /// No node is excluded if the instance is needed for the service's minimum, an update or a drain.
     func exhaustedNodes(for job: JobRecord) -> [NodeID] {
         guard job.state == .queued, job.instance?.wasReady == false, let service = job.parent.flatMap(self.service),
             service.status.limit == .noCapacity, service.status.update == nil,

@@ -203,7 +203,7 @@ package struct CopyPlan: Sendable {
                 let hasDeclined = entry.copies?.declined.contains(record.node) == true
                 return (
                     ((record.site == home) == wantsOther ? 2 : 0) + (hasDeclined ? 1 : 0),
-                    // Pilots are often preempted together.
+                    // Avoid pilots (nodes that run as batch jobs), because several are often preempted at once.
                     (record.allocationEnd == nil ? 0 : 2) + (isFit ? 0 : 1),
                     earlier.contains(record.node) ? 0 : 1,
                     stored[record.node] ?? 0, TieBreak.mix(hash, stableHash(record.node.rawValue)),

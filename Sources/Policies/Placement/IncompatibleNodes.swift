@@ -11,7 +11,7 @@ package struct IncompatibleNodes: Sendable {
     /// The first compatible node that is lost.
     private var lost: NodeID?
 
-    /// Nil if a node is compatible and only lacks capacity.
+    /// Fails if some node is compatible and only lacks capacity.
     init?(for job: PlacementCandidate, of record: JobRecord, among views: [NodeView]) {
         guard let resumption = record.resumption, job.platform != nil else { return nil }
         generation = resumption.generation

@@ -4,7 +4,7 @@ package import ClusterState
 /// Chooses destinations for live migrations, and starts the migrations that drain a node.
 ///
 /// Destinations pass the same filters as for a new job, and must also be able to restore the job's memory image. A
-/// drain starts no migration whose source or destination already takes part in `limitForNode` of them.
+/// drain skips a migration if its source or destination already takes part in `limitForNode` migrations.
 package struct MigrationPlan: Sendable {
     /// The most concurrent migrations from or to one node.
     package var limitForNode: Int
@@ -101,7 +101,7 @@ package struct MigrationPlan: Sendable {
         // Nodes that recently declined the job are tried last.
         let declined = Set(job.failedMigrations?.nodes ?? [])
         let fresh = candidates.filter { !declined.contains($0.record.node) }
-        // Members share a node only if no other one can take them.
+        // Members of one gang share a node only if no other node can take them.
         let apart = job.gangID.map { gang in fresh.filter { !$0.gangs.contains(gang) } } ?? []
         if let choice = Self.best(for: candidate, among: [apart, fresh, candidates]) { return choice }
         let others = candidates.compactMap { view in
@@ -115,7 +115,9 @@ package struct MigrationPlan: Sendable {
         )
     }
 
-    /// Tries groups of nodes in turn; a member is overcommitted only if no node has its vCPUs free.
+    /// Chooses a node from the first group that has a suitable one.
+    ///
+    /// A gang member overcommits a node only if no node has enough free vCPUs.
     private static func best(for job: PlacementCandidate, among groups: [[NodeView]]) -> Choice? {
         let free = job.specification.type.requiresAllCPUs ? groups.map { $0.filter { !overcommits(job, $0) } } : []
         for views in free + groups where !views.isEmpty {

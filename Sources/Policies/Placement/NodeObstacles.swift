@@ -7,7 +7,7 @@ import ClusterState
 package struct NodeObstacles: Sendable {
     private var found: [(node: NodeID, obstacle: UnschedulableReason)]
     private let hasNodes: Bool
-    /// The first node that the job names and that does not exist, and the one that was probably meant.
+    /// The first unknown node name in the job's constraints, and the closest existing name.
     private var unknown: (node: NodeID, closest: String?)?
     /// The shortage on the node that comes closest, if all nodes that lack capacity lack the same resource.
     private(set) var shortage: Shortage?
@@ -15,7 +15,7 @@ package struct NodeObstacles: Sendable {
     init(to job: PlacementCandidate, among nodes: [NodeView]) {
         hasNodes = !nodes.isEmpty
         found = nodes.compactMap { node in UnschedulableReason.first(to: job, on: node).map { (node.record.node, $0) } }
-        // Nodes that the job does not name are of no interest if one that it names exists.
+        // If one of the nodes that the job names exists, leave all other nodes out of the explanation.
         if found.contains(where: { $0.obstacle != .name }) { found.removeAll { $0.obstacle == .name } }
         let known = nodes.map(\.record.node.rawValue)
         unknown = job.specification.constraints.nodes.first { !known.contains($0.rawValue) }

@@ -152,7 +152,7 @@ package struct NodeView: Sendable {
         ) + 1e-6
     }
 
-    /// The CPU seconds of `work` that cannot be done in time beside `pinned` vCPUs.
+    /// The CPU seconds of `work` that cannot be done in time while `pinned` vCPUs are reserved for other jobs.
     ///
     /// A job that would be late even alone is ignored, because moving other jobs cannot help it.
     func excess(of work: [FluidDemand], beside pinned: Double) -> Double {
@@ -226,8 +226,8 @@ struct NodeCapacity: Sendable {
 
     /// The node's load as it affects a job: the larger of its CPU and memory fractions.
     ///
-    /// Best-effort jobs count a tenth for a job with a deadline, since they hardly disturb it. A GPU node gets a
-    /// penalty of 1 for a job without GPUs, so that it stays free while other nodes have capacity.
+    /// For a job with a deadline, best-effort load is weighted by 0.1, since it hardly slows that job. A GPU node gets
+    /// a penalty of 1 for a job without GPUs, so that it stays free while other nodes have capacity.
     func load(for job: PlacementCandidate) -> Double {
         guard vcpus > 0 else { return .infinity }
         let cpu = (committedVCPUs + bestEffortVCPUs * (job.isBestEffort ? 1 : 0.1)) / vcpus

@@ -7,11 +7,11 @@ import ClusterState
 /// ranked by `NodeScore`. If none meets it, the least loaded node is taken. A preference therefore never overrides a
 /// deadline, and a deadline never overrides a constraint.
 package enum Placement {
-    /// The most nodes per job that get the exact deadline test when none passes the cheap one.
+    /// The most nodes per job that get the exact deadline test when no node passes the quick test by mean CPU rates.
     static let exactLimit = 8
 }
 
-/// Which node a job should run on, and why; or why it can run nowhere now.
+/// The node chosen for a job, if any, with an explanation.
 package struct PlacementChoice: Sendable, Equatable {
     /// A node that cannot take the job, and the reason.
     package struct Refusal: Sendable, Equatable, CustomStringConvertible {
@@ -24,7 +24,7 @@ package struct PlacementChoice: Sendable, Equatable {
     package var node: NodeID?
     /// Whether the job is expected to meet its deadline; nil if there is no deadline or no node.
     package var meetsDeadline: Bool?
-    /// One sentence: why this node, or why none.
+    /// A sentence that explains the choice, or why no node can take the job.
     package var reason: String
     /// The nodes that cannot take the job, sorted by name.
     package var refusals: [Refusal]
@@ -156,9 +156,11 @@ private struct NodeScore {
     let index: Int
     let load: Double
     let tie: UInt64
-    /// The distance to the job's checkpoint.
+    /// The cost of restoring the job's checkpoint here; see `CheckpointLocation.distance(to:)`.
     private let distance: Double
-    /// If sites are ranked: the number of jobs to spread from at the site, then its rank, or last for a full node.
+    /// The site's score, if the job ranks sites: the number of similar jobs there, and then the site's rank.
+    ///
+    /// A full node gets the worst rank.
     private var site = (0, 0)
     /// With autoscaling: permanent nodes first, then machines in fleet order, then nodes without capacity.
     private let packingRank: Int
@@ -185,7 +187,7 @@ private struct NodeScore {
         let wanted = job.isBestEffort ? job.parallelism : job.rate
         let vcpus = max(0.01, capacity.vcpus)
         let hasCapacity = load + min(wanted, vcpus) / vcpus <= 1 + 1e-9
-        // Instances prefer permanent nodes too, but spread over machines instead of filling them.
+        // Service instances prefer permanent nodes too, but spread over autoscaled machines instead of filling them.
         let rank = job.role.spreadsOverMachines ? capacity.machineRank.map { _ in 0 } : capacity.machineRank
         packingRank = !packs ? 0 : hasCapacity || job.holdsCPU ? rank ?? -1 : .max
         isLargeEnough = capacity.vcpus >= size ?? .infinity && hasCapacity
@@ -193,7 +195,7 @@ private struct NodeScore {
             let name = nodes[index].record.site
             site = (sites[name] ?? 0, hasCapacity || job.holdsCPU ? ranking.rank(of: name) : .max)
         }
-        // A share goes to a GPU that is already in use, so that whole ones stay free.
+        // Prefer a GPU that is already in use for a fractional request, so that whole GPUs stay free.
         let split: Double = job.devices > 0 && nodes[index].splitsGPU(for: job) ? 1e6 : 0
         switch job.spread {
         case .nodes: keys = (alike, load + split, 0)

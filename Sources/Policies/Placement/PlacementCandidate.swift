@@ -7,7 +7,9 @@ package struct PlacementCandidate: Sendable {
     package let id: JobID
     @Boxed package private(set) var specification: JobSpecification
     package let submitted: Timestamp
-    /// The submitting user; if nil, the job cannot run on owned nodes.
+    /// The submitting user.
+    ///
+    /// If nil, the job cannot run on nodes that belong to a user.
     package private(set) var submitter: UserID?
     /// The time to which the durations are relative.
     var now: Timestamp
@@ -32,9 +34,13 @@ package struct PlacementCandidate: Sendable {
     private var isLeaving = false
     /// The IP address that the job already has.
     package let address: IPv4Prefix?
-    /// Identifies the jobs to spread apart: those with equal labels, or the instances of one service; otherwise empty.
+    /// A key shared by jobs that should be spread apart: jobs with equal labels, or instances of one service.
+    ///
+    /// It is empty for other jobs.
     private(set) var spreadKey: String
-    /// The role of its record; a submission that has none yet counts as an ordinary job.
+    /// The role of the job's record.
+    ///
+    /// A job that is not submitted yet counts as an ordinary job.
     private(set) var role = JobRole.job
     /// A hash of the job ID, for breaking ties.
     let seed: UInt64

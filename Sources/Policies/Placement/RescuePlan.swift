@@ -293,7 +293,7 @@ package struct RescuePlan: Sendable {
         return best
     }
 
-    /// Where the plan would free capacity in time for a job that is being submitted, and how long that may take.
+    /// The node on which preemption would free capacity in time for a new job, and the longest wait for that.
     static func preemption(
         admitting record: JobRecord,
         in state: ClusterState,
@@ -301,7 +301,7 @@ package struct RescuePlan: Sendable {
     ) -> (node: NodeID, wait: Duration)? {
         let now = record.submitted
         let usual = RescuePlan()
-        // A job that has just started is preempted later.
+        // Allow for a victim that has just started, and cannot be preempted before its minimum run time.
         let delay = usual.minimumRunTime + usual.gracePeriod * 2
         let context = Context(state: state, now: now, hosts: hosts(of: state, suspects: suspects, now: now))
         guard let job = PlacementCandidate(record, now: now).withRunTimeAsDemand.paused(for: delay),
@@ -312,7 +312,9 @@ package struct RescuePlan: Sendable {
         return (node, delay + option.pause)
     }
 
-    /// Whether time limits free enough capacity early enough, with a margin of 50 % on the job's work.
+    /// Whether other jobs reach their time limits early enough for this job to meet its deadline.
+    ///
+    /// The job's work is padded by 50 %.
     private func freesInTime(_ host: NodeJobs, for job: PlacementCandidate, now: Timestamp) -> Bool {
         guard let demand = job.demand else { return false }
         let width = min(demand.limit, host.view.record.vcpus.rawValue - host.view.committedVCPUs.rawValue)
@@ -359,7 +361,7 @@ package struct RescuePlan: Sendable {
         guard var holders = host.view.holders(ofGPUsFor: job, among: candidates.map(\.record.id), of: left) else {
             return nil
         }
-        // Those that must give up GPUs come first, since they free memory too.
+        // Evict the victims that must release GPUs first, since they free memory too.
         let first = candidates.filter { holders.contains($0.record.id) }
         let rest = candidates.filter { !holders.contains($0.record.id) && $0.candidate.memory > .zero }
         for victim in first + rest where missingMemory > 0 || holders.contains(victim.record.id) {

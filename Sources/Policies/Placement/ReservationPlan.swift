@@ -33,7 +33,7 @@ package enum ReservationPlan {
         for reservation in state.shares.reservations where reservation.end > now && reservation.start - now <= horizon {
             for node in reservation.nodes.compactMap(state.node) where node.state.isLive {
                 let jobs = jobs(conflictingWith: reservation, on: node, state, now: now)
-                // Time for all their memory at 50 MiB/s, and for a second try.
+                // Begin early enough to copy the jobs' memory at 50 MiB/s, with 30 s to spare for a retry.
                 let bytes = jobs.reduce(0) {
                     $0 + Double(($1.newestGoodCheckpoint?.raw ?? $1.memoryLimit ?? .gibibytes(1)).rawValue)
                 }
@@ -80,7 +80,7 @@ package enum ReservationPlan {
             let reason = "\(why) The job migrates to node \(to) and keeps running."
             return .migration(.beginMigration(MigrationOrder(job: job.id, to: to, by: nil, reason: reason, time: now)))
         }
-        // A member that cannot migrate takes its whole gang with it.
+        // If a gang member cannot migrate, its whole gang is evicted.
         return eviction(of: state.gang(of: job) ?? job, why: why, isDue: isDue, now: now)
     }
 
@@ -100,7 +100,8 @@ package enum ReservationPlan {
 
     /// The jobs that must leave a node for a reservation.
     ///
-    /// If only part of the node is reserved, the rest keeps jobs with deadlines first, then by priority, then by age.
+    /// If only part of the node is reserved, jobs stay as long as they fit in the rest. Jobs with deadlines are kept
+    /// first, and the others by priority and then age.
     private static func jobs(
         conflictingWith reservation: Reservation,
         on node: NodeRecord,
@@ -129,7 +130,7 @@ package enum ReservationPlan {
         var devices: Set<String> = []
         return jobs.filter { job in
             var need = ResourceVector(job.demand)
-            // A reservation needs whole GPUs, so the first share on a device counts for all of it.
+            // A reservation needs whole GPUs, so the first job that shares a GPU counts as using all of it.
             let ids = job.gpus(on: node.node)?.ids
             if let ids { need.gpus = Int64(Set(ids).subtracting(devices).count) * GPURequest.unitsPerDevice }
             need.milliCPUs = job.holdsCPU ? need.milliCPUs : 0

@@ -10,7 +10,9 @@ package enum GPUObstacle: Sendable, Equatable {
     /// The job's checkpoint was taken on other GPU models.
     case model([String])
     case unhealthy
-    /// Too little GPU memory is free; with `isKeptByAccount`, the request would fit beside another account's jobs.
+    /// Too little GPU memory is free.
+    ///
+    /// `isKeptByAccount` means that the request would fit if it could share a GPU with another account's jobs.
     case memory(free: ByteCount, total: ByteCount, wanted: ByteCount, isKeptByAccount: Bool)
 
     /// Finds an obstacle that remains even when all devices are healthy and free.

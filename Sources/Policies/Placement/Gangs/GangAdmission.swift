@@ -3,7 +3,7 @@ import ClusterState
 import Elasticity
 import Queueing
 
-/// Admission control for the deadlines of gangs and of GPU jobs with a declared run time.
+/// Admission control for the deadlines of gangs (multi-node jobs) and of GPU jobs with a declared run time.
 ///
 /// It simulates the queue with the new job, assuming that jobs without a time limit never end. A deadline is admitted
 /// only if it is met with a safety margin, and no admitted job that is still waiting becomes late.

@@ -1,7 +1,7 @@
 import JobModel
 import ClusterState
 
-/// Chooses the gangs to preempt on a node so that an admitted deadline is met.
+/// Chooses the gangs (multi-node jobs) to preempt on a node so that an admitted deadline is met.
 ///
 /// A member cannot be throttled like other best-effort jobs, so its whole gang is checkpointed and requeued. The search
 /// starts with all eligible gangs, and then spares each one that is not needed, largest first.
@@ -84,7 +84,7 @@ struct GangPreemption {
             }
     }
 
-    /// Time for the leader to act, and for a dump at 50 MiB/s.
+    /// The estimated time to preempt the gangs: 10 s for the leader to act, plus a memory dump at 50 MiB/s.
     private static func pause(of gangs: [JobRecord]) -> Duration {
         let bytes = gangs.reduce(0) { $0 + Double(($1.memoryLimit ?? .gibibytes(1)).rawValue) }
         return gangs.isEmpty ? .zero : .seconds(10 + bytes / Double(50 << 20))

@@ -1,12 +1,14 @@
 import JobModel
 import ClusterState
 
-/// How many members of a gang fit, compared with how many it needs.
+/// How many members of a gang (multi-node job) fit on the nodes, compared with how many it needs.
 package struct MemberShortage: Sendable {
     private let needed: Int
     private let fitting: Int
     private let spansSites: Bool
-    /// Whether the gang would fit on empty nodes; if not, `fitting` refers to empty nodes.
+    /// Whether the gang would fit if all nodes were empty.
+    ///
+    /// If false, `fitting` counts the members that fit on empty nodes.
     let isPossible: Bool
 
     init(_ job: JobSpecification, fitting: Int, isPossible: Bool) {

@@ -2,7 +2,8 @@ import JobModel
 import ClusterState
 import Queueing
 
-// Places the members of a gang. A waiting gang has one queue entry; once it is placed, each member has its own.
+// Places the members of a gang (multi-node job). A waiting gang has one queue entry. After placement, each member has
+// its own.
 extension Scheduler {
     /// Completes the queue entry of a gang, of an array or schedule of gangs, or of a member.
     func gangEntry(_ plain: QueueEntry, for record: JobRecord, _ settings: GangSettings) -> QueueEntry {
@@ -22,7 +23,9 @@ extension Scheduler {
         return withDeclaredRunTime(entry, for: record)
     }
 
-    /// Bounds an entry's duration by `objective.runTime`; a member uses its gang's.
+    /// Caps an entry's duration at `objective.runTime`.
+    ///
+    /// A gang member uses the run time of its gang.
     func withDeclaredRunTime(_ plain: QueueEntry, for record: JobRecord) -> QueueEntry {
         var entry = plain
         let gang = state.gang(of: record) ?? record
@@ -60,7 +63,8 @@ extension Scheduler {
         var choices = ([offer.nodes] + offer.alternatives).map { $0.map { nodeCache.queueNodes[$0].view } }
         nodeCache.refresh(Set(choices.joined()).sorted(), for: members[0], state, now: now)
         var first = members[0]
-        // Admission simulated gangs with the queue's own order of sites, so keep that while an admitted one waits.
+        // Ignore site preferences while a gang with an admitted deadline waits, because its admission assumed the
+        // queue's order of sites.
         first.siteRanking = waitingGangs.values.contains(true) ? nil : SiteRanking(for: record, in: state, now: now)
         if let ranking = first.siteRanking { choices = sorted(choices, by: ranking) }
         if let holders = members[0].checkpoint?.holders {
@@ -80,7 +84,7 @@ extension Scheduler {
         return nil
     }
 
-    /// Sorts placements by their worst site, so that the one that spans sites stays last.
+    /// Sorts placements by their worst site, so that a multi-site placement stays last.
     private func sorted(_ choices: [[Int]], by ranking: SiteRanking) -> [[Int]] {
         let ranks: [Int] = choices.map { $0.map { ranking.rank(of: nodeCache.views[$0].record.site) }.max() ?? 0 }
         return choices.indices.sorted { ranks[$0] < ranks[$1] }.map { choices[$0] }
@@ -95,7 +99,8 @@ extension Scheduler {
         var views = nodeCache.views
         var free = slots
         var nodes = [NodeID]()
-        // Admission simulated gangs with the queue's own order of nodes, so keep that while an admitted one waits.
+        // Prefer idle nodes only if no gang with an admitted deadline waits, because its admission assumed the queue's
+        // order of nodes.
         let sparesBestEffort = !waitingGangs.values.contains(true)
         for member in members {
             func rank(_ view: Int) -> (Int, Double, Int) {

@@ -36,7 +36,9 @@ struct AbsentMachines: Sendable {
         return (count >= shortage.missing ? reason(for: job, beside: []) : nil) ?? .members(shortage)
     }
 
-    /// A potential pilot whose allocation is too short for a job, unless a running pilot already shows that obstacle.
+    /// Returns a planned pilot (a node that runs as a batch job) whose allocation would be too short for the job.
+    ///
+    /// Returns none if a running pilot already provides that explanation.
     func pilots(tooShortFor job: PlacementCandidate, beside present: [NodeView]) -> [NodeView] {
         let isTooShort = { (view: NodeView) in
             view.capacity.isPilot && UnschedulableReason.first(to: job, on: view) == .allocationEnds

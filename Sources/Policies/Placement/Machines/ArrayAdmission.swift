@@ -104,7 +104,7 @@ extension Placement {
 
     /// Whether another array may be admitted.
     ///
-    /// Not while an admitted job is waiting: it counts on vCPUs that the tasks might hold by the time it starts.
+    /// No array is admitted while an admitted job waits, because the tasks might take the vCPUs that the job needs.
     private static func mayAdmitArray(in state: ClusterState, now: Timestamp) -> Bool {
         state.admittedArrays(at: now).count < admittedArrayLimit
             && !(state.activeJobs + state.jobs(in: .waitingDeadline)).contains {

@@ -15,12 +15,14 @@ struct ArrayDeadlines: Sendable {
     private var nextReview = Timestamp.epoch
     /// The message about the latest failure or delay.
     private var cause = ""
-    /// The arrays that have not been simulated since then, with the earliest deadline last.
+    /// The arrays that have not been simulated since the latest failure or delay, with the earliest deadline last.
     private var unchecked = [JobID]()
     /// The arrays that have been warned already.
     private var warned: Set<JobID> = []
 
-    /// The warnings and withdrawals that are due after a pass; `arrays` are all unfinished arrays.
+    /// The commands that warn late arrays or withdraw their guarantees after a pass.
+    ///
+    /// `arrays` lists all unfinished arrays.
     mutating func warnings(for arrays: some Sequence<JobID>, _ demand: Demand, _ pass: ScalingPass) -> [Command] {
         let state = pass.inventory.state
         let now = pass.inventory.now
@@ -82,7 +84,7 @@ extension MachineInventory {
     /// Pads a predicted time for variation in boots and for the latency of the leader and the provider.
     static func withSafetyMargin(_ seconds: Double) -> Double { 1.1 * seconds + 3 }
 
-    /// Projects the tasks of an array that lack only capacity; nil if the whole array waits for something else.
+    /// Predicts the end of an array whose tasks wait only for capacity; nil if the array waits for something else.
     func projection(of array: JobRecord, _ demand: Demand) -> Fleet.Projection? {
         let waiting = state.jobs(in: .children(of: array.id)).filter {
             $0.state == .queued && $0.assignment == nil && !$0.isOnHold && $0.notBefore ?? now <= now

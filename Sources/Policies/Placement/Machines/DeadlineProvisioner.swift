@@ -34,7 +34,7 @@ struct DeadlineProvisioner {
         allowances = inventory.classes.indices.map(inventory.fleet.allowance)
     }
 
-    /// The jobs that were admitted subject to a new machine, and wait only for that.
+    /// The jobs whose deadlines were admitted on condition that a machine is started, and that wait for nothing else.
     static func waiting(in state: ClusterState, now: Timestamp) -> [JobRecord] {
         let all = (state.activeJobs + state.jobs(in: .waitingDeadline)).filter {
             $0.awaitsMachine && RescuePlan.lacksOnlyCapacity($0, state, now: now)
@@ -112,7 +112,8 @@ struct DeadlineProvisioner {
             guard inventory.isHypothetical(number), !machine.isScaleUpDisabled, machine.jobCount == 0 else {
                 return false
             }
-            // A drain for an exhausted budget is not cancelled: the job would wait, and keep the machine from stopping.
+            // Skip a machine that drains because its budget is spent. The drain would continue, so the job would only
+            // wait and keep the machine from stopping.
             if inventory.records[number].power == .draining, fleet.isSpent(machine.classIndex) { return false }
             guard isNew(number) else { return true }
             let settings = fleet.classes[machine.classIndex]
@@ -163,7 +164,7 @@ extension NodeView {
 }
 
 extension Placement {
-    /// Admits a deadline subject to a machine that is not running yet, or returns nil if none would meet it.
+    /// Admits a deadline on condition that a machine is started, or returns nil if no machine would meet it.
     ///
     /// `without` is when the job would end on the existing nodes, if that is known.
     package static func admission(

@@ -69,18 +69,19 @@ struct MachineInventory {
     /// Why a machine must stop regardless of demand, or nil if it need not.
     func forcedReason(toStop number: Int) -> Order.Reason? {
         if records[number].reclaimed != nil { return .reclaimed }
-        // The maximum takes precedence: a machine that is only stopped may keep its disk, and so keep its class in use.
+        // Check the maximum before a manual stop: a manually stopped machine may keep its disk, which keeps its class
+        // in use.
         return isSurplus(number) ? .maximum : records[number].manualOverride == .stopped ? .asked : nil
     }
 
-    /// Whether a machine is beyond a maximum that was lowered.
+    /// Whether a machine exceeds its class's maximum, which happens when the maximum is lowered.
     func isSurplus(_ number: Int) -> Bool {
         let classIndex = fleet.machines[number].classIndex
         let numbers = fleet.machines(of: classIndex)
         let maximum = classes[classIndex].maximum
         guard !classes[classIndex].nodes.isEmpty else { return number - numbers.lowerBound >= maximum }
-        // In a class that lists its nodes, any may be on. Those started by hand are kept first, then the lowest
-        // indices.
+        // If a class lists its nodes by name, any of them may be running. Keep manually started machines first, then
+        // those with the lowest indices.
         func runs(_ one: Int) -> Bool {
             [.on, .draining].contains(records[one].power) && records[one].manualOverride != .stopped
         }
@@ -102,7 +103,9 @@ struct MachineInventory {
         return fleet.machines[number].power != .draining && (!isOn || awaitsNetwork(node, since: records[number].since))
     }
 
-    /// A node sets the cluster network up a moment after it has joined, and takes no job with an address until then.
+    /// Whether a node that has just joined is still setting up the cluster network.
+    ///
+    /// Until it finishes, it cannot take jobs that need an IP address.
     private func awaitsNetwork(_ node: NodeRecord, since joined: Timestamp) -> Bool {
         guard state.network.settings != nil, node.network == nil, node.state == .active, !node.isCordoned else {
             return false
@@ -154,7 +157,7 @@ struct MachineInventory {
                     isPlanned ? GPUDevice.planned(node.deviceCount, of: settings.gpuKind) : template?.gpuDevices
                 node.gpuDevices = devices?.prefix(node.deviceCount).map { device in
                     var device = device
-                    // A fault says nothing about the next machine of the class.
+                    // Do not copy another machine's GPU fault to a new machine.
                     if known == nil { device.fault = nil }
                     return device
                 }
@@ -164,7 +167,9 @@ struct MachineInventory {
         return state.supposing(hypothetical)
     }
 
-    /// The node that joined last since the class was configured, as a template for the next.
+    /// The class's most recently joined node, as a template for new machines.
+    ///
+    /// Nodes from before the class was last configured do not count.
     ///
     /// Without it, a job that does not fit the real nodes would start one machine after another.
     private func lastNode(of classIndex: Int) -> NodeRecord? {

@@ -7,7 +7,7 @@ package struct MachineObservation: Sendable {
     package var silences: [NodeID: Duration] = [:]
     /// Unresponsive nodes, which get no new jobs.
     package var suspects: Set<NodeID> = []
-    /// Nodes that must not be stopped, since they vote.
+    /// The Raft voters, which must not be stopped.
     package var voters: Set<NodeID> = []
     /// The providers' reports, each valid only while its machine is at the same step.
     package var reports: [MachineStep: MachineReport] = [:]

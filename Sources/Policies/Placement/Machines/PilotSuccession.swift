@@ -3,10 +3,11 @@ import ClusterState
 import Elasticity
 import Queueing
 
-/// Drains pilots before their allocations end, and requests successors for the jobs that outlast them.
+/// Drains pilots (nodes that run as batch jobs) before their allocations end, and requests successors for their jobs.
 ///
-/// One expected queue wait before a pilot's drain, each job that must move is assigned a destination that drains later
-/// or never. If there is none, a new pilot is requested. The drain begins on time even without a successor.
+/// Planning begins ahead of the drain by the expected wait in the batch queue. Each job that must migrate is assigned a
+/// destination that drains later or never. If there is none, a new pilot is requested. The drain begins on time even
+/// without a successor.
 struct PilotSuccession {
     /// An existing node or a planned machine, with the jobs that count on it.
     private struct Target {
@@ -46,7 +47,7 @@ struct PilotSuccession {
                 let destinations = jobs.map {
                     succession?.findDestination($0, leaving: number, at: drain, &pass, hypothetical) ?? .missing
                 }
-                // Drain early if the successor is already running, since it would waste core hours.
+                // Drain early if the successor is already running, because it wastes core hours while it idles.
                 let isWaiting = destinations.contains(.idleMachine) && !destinations.contains(.missing)
                 if isWaiting, (drain - now).inSeconds > inventory.fleet.idleTime(of: classIndex) { isDue = true }
             }
@@ -106,7 +107,7 @@ struct PilotSuccession {
         return machine.power == .booting ? .missing : machine.jobCount == 0 ? .idleMachine : .node
     }
 
-    /// The pilots of a class that wait in the queue and that no job counts on, then one that may be requested.
+    /// The possible successors in the same class: queued pilots that no job relies on yet, and then one new pilot.
     private func candidates(_ inventory: MachineInventory, like source: Int) -> [Int] {
         let fleet = inventory.fleet
         let classIndex = inventory.fleet.machines[source].classIndex

@@ -55,7 +55,7 @@ struct ScalingPass {
             receive(.joined, of: number, "Machine \(record.name) has joined after \((now - record.since).text).")
         case (.booting, .refused(let why)): fail(.refused, number, "The provider refuses \(record.name): \(why)")
         case (.booting, .failed(let why)): fail(.failed, number, "Machine \(record.name) has failed: \(why)")
-        // Destroy the machine: its disk is not worth keeping it running.
+        // Suspending failed. Destroy the machine rather than keep it running only to preserve its disk.
         case (.stopping, .failed(let why)) where record.suspends:
             audit(record, "Machine \(record.name) cannot be suspended: \(why)")
             apply(inventory.fleet.destroy(number, because: .failed, now: now.seconds))
@@ -69,7 +69,8 @@ struct ScalingPass {
             inventory.records[number].manualOverride = .stopped
             transition(number, as: .suspended, "Machine \(record.name) was stopped at its provider, and stays stopped.")
         case (.on, let report), (.draining, let report):
-            // Jobs may run on in a site that is cut off.
+            // Do not destroy a machine that an administrator cordoned, or whose site is partitioned and may still run
+            // jobs.
             let isExcused =
                 report != .gone
                 && (inventory.isCordonedByHand(number)

@@ -25,7 +25,7 @@ package struct ScalingPlan: Sendable {
     ///
     /// EC2 gives two minutes' notice.
     private static let migrationTimeout = Duration.seconds(20)
-    /// The migration timeout on a pilot, which may get only 30 s of notice.
+    /// The migration timeout on a pilot (a node that runs as a batch job), which may get only 30 s of notice.
     private static let pilotMigrationTimeout = Duration.seconds(3)
 
     private var scheduler = Scheduler()

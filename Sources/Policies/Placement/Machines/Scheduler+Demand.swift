@@ -4,7 +4,9 @@ import Elasticity
 import Queueing
 
 extension Scheduler {
-    /// The most tasks of one scheduled run to provision for in advance; the rest count when the run begins.
+    /// The most tasks of one scheduled run to provision for in advance.
+    ///
+    /// Further tasks create demand once the run begins.
     private static let scheduledTaskLimit = 1000
 
     /// Syncs to the state in which all machines have joined, and returns the demand for autoscaling.

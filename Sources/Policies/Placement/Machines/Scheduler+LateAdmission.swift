@@ -5,7 +5,9 @@ import Queueing
 // Late admission. The deadline of a scheduled run, or of a job with dependencies, is checked when the job becomes
 // ready, because only then is it known which jobs it competes with.
 extension Scheduler {
-    /// The most late admissions per plan; each scans all machines and simulates the admitted arrays.
+    /// The maximum number of late admissions per plan.
+    ///
+    /// Each is costly, because it scans all machines and simulates the admitted arrays.
     var admissionLimit: Int { admittedArrays.isEmpty ? 16 : 1 }
 
     /// Whether a job is eligible for late admission with a new machine.
