@@ -4,7 +4,8 @@ package import Raft
 
 /// A trust change in the stored log that is not known to be committed.
 ///
-/// That is mostly so for the last change before a stop: the commit index is written only along with later entries.
+/// This usually applies to the last change before a stop, because the commit index is persisted only with later
+/// entries.
 struct UnsettledTrust {
     let index: LogIndex
     let term: Term
@@ -27,13 +28,15 @@ struct UnsettledTrust {
 }
 
 extension Replica {
-    /// Read in place, because a caller's copy of the whole state would make the next change copy its tables.
+    /// The user table.
+    ///
+    /// Reading it here avoids copying the whole state, which would force copy-on-write at the next change.
     package var users: UserTable { state.users }
 
-    /// Read in place, like ``users``.
+    /// The invitation table, read without copying the whole state.
     package var invitations: InvitationTable { state.invitations }
 
-    /// The valid tokens of these jobs, by default of all.
+    /// The valid tokens of these jobs, or of all active jobs if `jobs` is nil.
     package func activeTokens(of jobs: [JobID]? = nil) -> [JobID: UserKey] {
         var tokens: [JobID: UserKey] = [:]
         for id in jobs ?? state.jobs(in: .active).map(\.id) { tokens[id] = state.job(id)?.activeToken }

@@ -3,7 +3,7 @@ package import ClusterState
 package import Raft
 import Storage
 
-/// What the leader sends to an owned node, which has no log.
+/// An update of a view: the part of the cluster state that the leader sends to a user-owned node, which has no log.
 package struct ViewUpdate: Sendable, Codable {
     /// The log index that this update reflects.
     var index: UInt64
@@ -12,7 +12,7 @@ package struct ViewUpdate: Sendable, Codable {
     var voters: [UInt64]
     var changes: ViewChanges
 
-    /// `group` is how the leader sees it.
+    /// Creates an update, where `group` is the leader's own Raft status.
     package init(_ changes: ViewChanges, at index: LogIndex, of group: ReplicaStatus) {
         self.changes = changes
         self.index = index
@@ -22,7 +22,7 @@ package struct ViewUpdate: Sendable, Codable {
     }
 }
 
-/// How the replica of an owned node asks the leader.
+/// The calls that an owned node's replica makes to the leader.
 package protocol ViewSource: Sendable {
     /// Proposes commands; the outcomes are visible once the view has reached the returned index.
     func propose(
@@ -34,25 +34,27 @@ package protocol ViewSource: Sendable {
     func records(of jobs: [JobID]) async throws -> [JobRecord]
 }
 
-/// What an owned node knows of the Raft group.
+/// An owned node's information about the Raft group.
 struct FollowedGroup {
     let source: any ViewSource
     var membership = Raft.Membership()
     var term = Term(rawValue: 0)
-    /// Nil while no updates come.
+    /// The leader; nil while no updates arrive.
     var leader: RaftMemberID?
     var contact: ContinuousClock.Instant?
 }
 
-// The replica of an owned node. It is no member of the Raft group, and its state is a view that the leader sends.
+// The replica of an owned node. It is not a member of the Raft group, and its state is a view that the leader sends.
 extension Replica {
-    /// Whether its state is a view.
+    /// Whether this replica holds an owned node's view instead of the full state.
     package var isView: Bool { followed != nil }
 
-    /// Makes it the replica of an owned node; before anything else uses it.
+    /// Turns this into an owned node's replica.
+    ///
+    /// Call it before any other use.
     package func becomeView(of source: any ViewSource) { followed = FollowedGroup(source: source) }
 
-    /// Takes in what the leader has sent.
+    /// Applies an update from the leader.
     package func follow(_ update: ViewUpdate) {
         guard !isClosed else { return }
         let voters = update.voters.map { RaftMemberID(rawValue: $0) }
@@ -68,7 +70,9 @@ extension Replica {
     /// Records that no more updates come.
     package func loseLeader() { followed?.leader = nil }
 
-    /// Of jobs that are not in the state, returns those that are not in the archive either.
+    /// Returns those of the given jobs that are not in the archive.
+    ///
+    /// The caller has already looked for them in the state.
     package func forgotten(among jobs: [JobID]) async throws -> [JobID] {
         guard let source = followed?.source else { return try await archive().unknown(among: jobs) }
         var known: Set<JobID> = []
@@ -86,7 +90,7 @@ extension Replica {
                 throw ReplicationError(isUnknown: false, description: "This agent has stopped; ask another one.")
             }
             let timeout = clock().duration(to: deadline(of: began))
-            // A task of its own: like any proposal, it goes on when its proposer is cancelled.
+            // An unstructured task, so that the proposal continues like any other if its proposer is cancelled.
             let asking = Task(name: "replica.forward") { try await source.propose(commands, timeout: timeout) }
             do {
                 let (outcomes, index) = try await asking.value

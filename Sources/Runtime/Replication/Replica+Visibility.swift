@@ -8,6 +8,6 @@ extension Viewer {
 }
 
 extension Replica {
-    /// Whose work the present caller may see.
+    /// The visibility rules for the current task's caller.
     package var visibility: Visibility { state.visibility(for: .present) }
 }

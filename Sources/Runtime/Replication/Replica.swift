@@ -17,7 +17,7 @@ package import Telemetry
 package actor Replica {
     /// The state after the last entry that was applied here.
     package private(set) var state: ClusterState
-    /// ``state`` with the index of that entry, which never falls.
+    /// The state together with its log index, which never decreases.
     package var indexedState: (state: ClusterState, index: UInt64) { (state, applied) }
     /// This node's Raft member ID.
     package nonisolated let member: RaftMemberID
@@ -26,7 +26,7 @@ package actor Replica {
     package nonisolated let idleBackoff = IdleBackoff()
 
     var node: RaftNode
-    /// Set on an owned node, whose `node` is in no group.
+    /// Set only on a user-owned node, which gets its state from the leader and is not in the Raft group.
     var followed: FollowedGroup?
     let store: any StateStoring
     let link: any RaftLink
@@ -47,9 +47,9 @@ package actor Replica {
     var applied: LogIndex
     var pace: SnapshotPace
     var wantsSnapshot = false
-    /// Jobs in the last snapshot that this process wrote.
+    /// The number of jobs in the last snapshot that this process wrote.
     var snapshotJobCount = Int.max
-    /// Writes a snapshot while the log goes on.
+    /// The task that is writing a snapshot in the background, if any.
     var snapshotting: Task<Void, Never>?
     /// The index up to which the log must be compacted without keeping entries for lagging members; nil once done.
     var forgetsThrough: LogIndex?
@@ -63,7 +63,7 @@ package actor Replica {
     var waitingReads: [ReadAnswer] = []
     var nextRead: UInt64 = 0
     private var ticker: (task: Task<Void, Never>, at: ContinuousClock.Instant)?
-    /// Why the last write did not succeed; nil when it did.
+    /// The error of the last log write; nil if it succeeded.
     package private(set) var lastFailure: (any Error)?
     /// Set when an entry cannot be decoded: the member then halts rather than diverge from the others.
     package private(set) var haltReason: String?
@@ -77,7 +77,9 @@ package actor Replica {
     /// When a quorum last confirmed this member as leader; its state was current until then.
     var ledUntil: ContinuousClock.Instant?
 
-    /// Proposals that may wait; more are refused at once.
+    /// The maximum number of pending proposals.
+    ///
+    /// Further ones are refused at once.
     let queueLimit = 10_000
     /// The last log index at startup; the previous process cannot have acted on a later entry.
     let firstLastIndex: LogIndex
@@ -89,10 +91,11 @@ package actor Replica {
     let shutdownTimeout: Duration = .seconds(1)
     var shutdownStart: ContinuousClock.Instant?
 
-    /// Reads what the store holds; throws when it cannot be read or was written by a newer version.
+    /// Loads the store, and throws if it is unreadable or was written by a newer version.
     ///
-    /// An empty store begins a cluster of its own when `founds`, and else waits for a leader to make it a member;
-    /// `seed` is different at every start; `summary` is what lists show of an archived job.
+    /// With an empty store, the replica bootstraps a new cluster if `founds` is set, and otherwise waits for a leader
+    /// to add it. `seed` must differ at every start. `summary` encodes the fields that listings show for an archived
+    /// job.
     package init(
         store: any StateStoring,
         link: any RaftLink = NoLink(),
@@ -270,7 +273,7 @@ package actor Replica {
         return outcome.acceptance
     }
 
-    /// Changes the state of an owned node.
+    /// Applies the leader's changes to the partial state of a user-owned node.
     func change(by changes: ViewChanges) {
         let jobs = state.follow(changes)
         listener?(jobs)
@@ -296,7 +299,7 @@ package actor Replica {
         } catch {
             return halt("The log cannot be read again after a failed write: \(error)")
         }
-        // Others may have what this member could not write.
+        // The outcome is unknown, because other members may have stored the entries that this one could not.
         let unknown = "It is not known whether the change was made: \(error)"
         proposals.endAll(with: isAlone ? error : ReplicationError(isUnknown: true, description: unknown))
         failReads()

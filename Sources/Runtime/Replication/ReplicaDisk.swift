@@ -5,11 +5,11 @@ import Storage
 
 /// The stored form of a replica's log and snapshots.
 enum ReplicaDisk {
-    /// Entries and bytes of log that compaction leaves, so that a member that was away for a moment needs no snapshot.
+    /// The number of entries and bytes that compaction keeps, so that a briefly absent member needs no snapshot.
     static let keptEntries = 1000
     static let keptBytes = 1 << 20
 
-    /// A store that was read.
+    /// The decoded contents of a store.
     struct Opened {
         var member: RaftMemberID
         var persisted: PersistedState
@@ -46,7 +46,7 @@ enum ReplicaDisk {
         return Opened(member: member, persisted: persisted, state: try state(of: persisted.snapshot))
     }
 
-    /// The state of a cluster of one whose log held bare commands.
+    /// Replays the log of a single-node release without Raft, whose entries are plain commands.
     private static func alone(_ stored: StoredState) throws -> (ClusterState, LogIndex) {
         var state = ClusterState()
         if let snapshot = stored.snapshot { state = try StateCoding.decode(ClusterState.self, from: snapshot.state) }

@@ -25,7 +25,7 @@ final class ReplicaHistory {
 
     var isEmpty: Bool { batch.isEmpty }
 
-    /// Adds what an accepted command decided, and which jobs it forgot.
+    /// Buffers an accepted command's decisions, and the jobs that it archived or pruned.
     func add(_ acceptance: Acceptance) {
         batch.decisions += acceptance.decisions
         batch.forgotten += acceptance.pruned
@@ -71,7 +71,9 @@ final class ReplicaHistory {
         }
     }
 
-    /// Waits for the writes that are under way; on a busy node the next has begun by then.
+    /// Waits for the writes in progress.
+    ///
+    /// On a busy node, another write may have begun when it returns.
     func settled() async {
         if writes > 0 { await withCheckedContinuation { waiters.append($0) } }
     }

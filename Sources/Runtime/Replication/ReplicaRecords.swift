@@ -6,8 +6,8 @@ package import Storage
 
 /// Buffers the audit, usage and provenance records of applied entries until they are written.
 ///
-/// After a crash they are produced again from the log. What a snapshot replaced before it was written is a gap, which
-/// is fetched from the voters.
+/// After a crash they are produced again from the log. If a snapshot has replaced their entries, the missing records
+/// form a gap, which is filled from the voters.
 struct ReplicaRecords {
     /// The limit on buffered records while writes fail.
     static let waitingLimit = 100_000
@@ -22,7 +22,7 @@ struct ReplicaRecords {
     /// Why the last write failed.
     var failure: String?
 
-    /// Takes the audit entries of a state that was not reached by applying the log.
+    /// Notes a jump to a snapshot's state, which may leave a gap, and buffers that state's audit entries.
     mutating func skip(to state: ClusterState, at index: LogIndex) {
         skipped = (index, state.lastAudit)
         add([], after: state, at: nil)
@@ -69,6 +69,8 @@ extension Replica {
         }
     }
 
+    /// Writes the buffered records.
+    ///
     /// A failure does not stop the log: it is reported, and the records wait for the next write.
     func writeRecords() async {
         let previous = records.writing

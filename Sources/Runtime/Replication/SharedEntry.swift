@@ -1,11 +1,15 @@
 import Storage
 
-/// One entry of the log with several commands, each of which is accepted or refused by itself; state version 10.
+/// A log entry with several commands, each of which is accepted or refused separately.
 ///
-/// Layout: the byte 3, then each ``LoggedCommand`` behind its length in two bytes, most significant first.
+/// Used since state format 10.
+///
+/// Layout: the byte 3, then each ``LoggedCommand`` prefixed with its length as two big-endian bytes.
 enum SharedEntry {
     private static let version: UInt8 = 3
-    /// A longer command has an entry of its own.
+    /// The maximum size of a shared entry.
+    ///
+    /// A longer command gets an entry of its own.
     private static let byteLimit = 32 << 10
 
     /// Packs neighbouring commands into as few entries as the limit allows.

@@ -5,9 +5,11 @@ import Raft
 /// That is when the log has grown by the size of the last snapshot, up to a bound, so the cost per entry does not grow
 /// with the state.
 struct SnapshotPace {
-    /// Entries from one snapshot to the next, unless they are long.
+    /// The minimum number of entries between snapshots, which is lowered when entries are large.
     private let interval: UInt64
-    /// The last entry that the newest snapshot holds; later than that after a failure.
+    /// The log index of the newest snapshot.
+    ///
+    /// A failed snapshot advances it too, to delay the retry.
     private(set) var index: LogIndex
     /// Bytes of the newest snapshot, and of the entries that were applied since.
     private(set) var byteCount: (last: Int, since: Int)
@@ -15,7 +17,7 @@ struct SnapshotPace {
     /// No snapshot is due before this entry.
     private var retry: LogIndex = 0
 
-    /// About what the default interval takes in entries of one command.
+    /// Roughly the bytes of log in one default interval when each entry holds one command.
     private static let longLog = 512 << 10
     private static let longestLog = 8 << 20
 

@@ -14,7 +14,7 @@ package enum Ticker {
 
     /// Sleeps until the next tick; throws when the task is cancelled.
     package static func wait(_ period: Duration) async throws {
-        // Set before the time is read, or the first wait of a process would end at the origin.
+        // Initialise the lazy origin before reading the time, or the first wait of a process would end at once.
         _ = origin
         try await Task.sleep(until: next(period, after: .now), clock: .continuous)
     }

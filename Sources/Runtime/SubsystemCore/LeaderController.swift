@@ -4,20 +4,24 @@ package import Logging
 package import Raft
 package import Replication
 
-/// A controller that runs on the leader: a reconcile pass takes a view, returns steps, and does no I/O.
+/// A controller that runs on the leader.
+///
+/// Its reconcile pass takes a ``LeaderView``, returns steps, and does no I/O.
 ///
 /// A controller keeps its state for one term. A pass whose proposals fail leaves that state unchanged.
 package protocol LeaderController: Sendable {
     /// The prefix of its log messages, such as `job.placement`.
     var name: String { get }
 
-    /// The time between two passes when nothing happens; a multiple of ``LeaderLoop/tickPeriod``, which is the default.
+    /// The interval between periodic passes.
+    ///
+    /// It must be a multiple of ``LeaderLoop/tickPeriod``, which is the default.
     var period: Duration { get }
 
-    /// The least time between two passes; none by default.
+    /// The minimum interval between passes, zero by default.
     var pause: Duration { get }
 
-    /// Whether a change of these jobs is worth a pass at once; by default it is not.
+    /// Whether a change to these jobs should trigger an immediate pass; false by default.
     func isConcerned(by jobs: [JobID], in state: ClusterState) -> Bool
 
     /// Runs one reconcile pass.
@@ -39,7 +43,7 @@ extension LeaderController {
     /// Only the clock starts a pass.
     package func isConcerned(by jobs: [JobID], in state: ClusterState) -> Bool { false }
 
-    /// Proposes them as they are.
+    /// Proposes the commands unchanged.
     package func propose(_ commands: [Command], to replica: Replica, in term: Term) async throws -> [Outcome] {
         try await replica.propose(commands, in: term)
     }
@@ -72,7 +76,7 @@ package enum LeaderStep: Sendable {
     case propose(Command, notice: Logger.Message? = nil, metadata: Logger.Metadata = [:])
     /// Declares a node lost, unless it has renewed its lease since the view was taken.
     case declareLost(NodeID)
-    /// Changes who is in the group or who votes.
+    /// Adds, removes, promotes or demotes Raft members.
     case changeMembers(MembershipChange, reason: String)
     /// Makes another voter the leader.
     case handOver(to: RaftMemberID)

@@ -57,7 +57,7 @@ package actor LeaderLoop: Service {
         }
     }
 
-    /// Runs every controller, due or not; right after the pass that is under way, if there is one.
+    /// Runs every controller, due or not, after any pass that is in progress.
     func pass() async {
         for index in slots.indices { (slots[index].isDue, slots[index].isQuiescent) = (true, false) }
         await passOverDue()
@@ -74,7 +74,7 @@ package actor LeaderLoop: Service {
         try? await replica.idleBackoff.wait(Self.tickPeriod, minding: concern)
     }
 
-    /// Nil if the loop must not idle, because other nodes, machines or pending jobs need timers.
+    /// The changes that must wake the idle loop; nil if it must keep ticking for other nodes, machines or pending jobs.
     func concern() async -> IdleBackoff.Concern? {
         guard await replica.leadingTerm != nil else { return .cluster }
         let state = await replica.state

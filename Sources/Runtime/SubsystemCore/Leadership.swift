@@ -27,7 +27,9 @@ package actor Leadership {
     /// Members whose certificates are being revoked, each with the time by which the replicated state will show it.
     private var shutOut: [RaftMemberID: ContinuousClock.Instant] = [:]
 
-    /// Nothing new is placed on a node that is silent for so long; it asks for its lease once a second.
+    /// No new jobs are placed on a node that has been silent for this long.
+    ///
+    /// Nodes renew their leases once a second.
     private let silenceLimit: Duration = .seconds(4)
 
     package init(
@@ -57,7 +59,8 @@ package actor Leadership {
         let heard = steady()
         await replica.wasAsked(by: node, pause: pause)
         if let end = await replica.lastIndexOfStalledSoleVoter, await !replica.state.isSettling {
-            // Nobody else can declare the node lost, and a later term counts its silence from its own beginning.
+            // A sole voter that cannot write may still renew leases. No other member can declare the node lost, and a
+            // new term restarts the node's timeout.
             guard !pendingLosses.contains(node) else { return nil }
             liveness?.heard(from: node, keeping: revision, pause: pause, at: heard)
             return end
@@ -113,7 +116,7 @@ package actor Leadership {
         return term
     }
 
-    /// What controllers see now; nil when that term is over.
+    /// The current input for the controllers; nil if this member no longer leads that term.
     func view(in term: Term) async -> LeaderView? {
         let suspects = await suspects()
         // The status is read first, so the state is at least as new as its applied index.
@@ -179,7 +182,7 @@ package actor Leadership {
             guard steady() < end, !Task.isCancelled, await replica.leadingTerm != nil else { return false }
             try? await Task.sleep(for: .milliseconds(20))
         }
-        // Longer than the revocation takes to reach every node; after that, the state excludes the member.
+        // Exclude the member for longer than the revocation takes to replicate. After that, the state excludes it.
         shutOut[member] = end + .seconds(10)
         while await replica.status.membership.isVoter(member) {
             guard steady() < end, !Task.isCancelled, await replica.leadingTerm != nil else {

@@ -8,7 +8,7 @@ package struct OwnNode: Sendable {
     package var role: NodeRole
     /// The user who owns the node; nil for a member of the cluster.
     package var owner: UserID?
-    /// As `uname -r` says it.
+    /// The kernel release, as printed by `uname -r`.
     package var kernel: String
     package var capabilities: [CapabilityReport]
     package var startedAt: ContinuousClock.Instant

@@ -7,13 +7,13 @@ package import ServiceLifecycle
 package struct Subsystem: Sendable {
     /// One word, in lower case.
     let name: String
-    /// The methods that it answers.
+    /// The RPC methods that the subsystem serves.
     package let routes: [Route]
     /// Its leader controllers; every term starts from these initial values.
     package let controllers: [any LeaderController]
     /// Its services on every agent; they start in this order, and stop in reverse.
     package let services: [any Service]
-    /// What is wrong with it now, for `godwit status`.
+    /// Returns the subsystem's current problems, for `godwit status`.
     let problems: @Sendable () async -> [Problem]
 
     package init(
@@ -53,7 +53,9 @@ package func repeatUntilShutdown(every period: Duration, _ body: @escaping @Send
     }
 }
 
-/// Runs `body` periodically, but less often when idle; it returns the ``IdleBackoff`` concern of its next pass.
+/// Runs `body` periodically, but less often when idle.
+///
+/// `body` returns the kind of change that should wake it, or nil to keep its period.
 package func repeatUntilShutdown(
     every period: Duration,
     unless idleBackoff: IdleBackoff,

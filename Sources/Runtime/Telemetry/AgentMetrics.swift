@@ -2,7 +2,7 @@ package import ClusterModel
 package import Metrics
 import Synchronization
 
-/// Every metric of the agent, each declared once with the sentence that Prometheus shows.
+/// The agent's metrics, each declared once with its Prometheus help text.
 package struct AgentMetrics: Sendable {
     private static let checkpointAge = "godwit_job_checkpoint_age_seconds"
     let registry: MetricsRegistry
@@ -82,7 +82,9 @@ package struct AgentMetrics: Sendable {
         )
     }
 
-    /// Sets the gauges of one job; without `checkpointAge` it has no checkpoint that outlives its node.
+    /// Sets the gauges of one job.
+    ///
+    /// `checkpointAge` is nil if the job has no checkpoint that would survive the loss of its node.
     package func setJob(
         name: String,
         user: UserID,
@@ -142,7 +144,7 @@ package struct AgentMetrics: Sendable {
         ("godwit_job_gpu_utilization_ratio", "Mean load that a job puts on its GPUs, 0 to 1."),
     ]
 
-    /// Only the last can be without a value.
+    /// The gauges in the order of `setJob`'s values, of which only the last may be nil.
     private static let jobGauges = [
         ("godwit_job_allocation_vcpus", "Guaranteed vCPUs of a job."),
         ("godwit_job_usage_vcpus", "vCPUs that a job used over the last samples."),

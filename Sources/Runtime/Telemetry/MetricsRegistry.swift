@@ -3,11 +3,10 @@ import Synchronization
 
 /// Keeps every metric in memory and renders them as Prometheus text (exposition format 0.0.4).
 ///
-/// The registry is the swift-metrics backend of the agent, so libraries that emit through swift-metrics appear beside
-/// the agent's own. A metric keeps at most `seriesLimit` label sets; further ones are counted in
-/// `godwit_metrics_dropped_total`.
+/// The registry is the agent's swift-metrics backend, so the metrics of libraries appear beside the agent's own. It
+/// keeps at most `seriesLimit` series in total, and counts further ones in `godwit_metrics_dropped_total`.
 package final class MetricsRegistry: MetricsFactory, Sendable {
-    /// The most label sets over all metrics.
+    /// The maximum number of series across all metrics.
     let seriesLimit: Int
     private let state = Mutex(State())
 

@@ -4,9 +4,9 @@ import Synchronization
 ///
 /// Writing never waits for a reader: one that is too slow is told how many lines it has missed.
 package final class RecentLines: Sendable {
-    /// Lines that follow each other, oldest first.
+    /// Consecutive lines, oldest first.
     package struct Batch: Sendable, Equatable {
-        /// Without line ends.
+        /// The lines, without line endings.
         package var lines: [String]
         /// Lines before these that were overwritten before the reader came to them.
         package var missedCount: Int
@@ -23,13 +23,15 @@ package final class RecentLines: Sendable {
 
     /// A longer line is cut, and ends in three dots.
     static let lineByteLimit = 8 << 10
-    /// A batch ends with the line that reaches this.
+    /// A batch ends with the line that brings it to this size.
     static let batchByteLimit = 32 << 10
     private let lineLimit: Int
     private let byteLimit: Int
     private let state = Mutex(State())
 
-    /// Keeps as many of the newest lines as fit both bounds, and the very newest in any case.
+    /// Creates a buffer for the newest lines that fit both limits.
+    ///
+    /// The last line is always kept.
     package init(lineLimit: Int = 5000, byteLimit: Int = 1 << 20) {
         self.lineLimit = lineLimit
         self.byteLimit = byteLimit

@@ -7,7 +7,9 @@ struct RepeatedLines: Sendable {
     static let limit = 10
     /// How long lines of one kind are counted together.
     static let period: Duration = .seconds(60)
-    /// Kinds that are remembered; then the oldest is forgotten, which at worst lets a line pass.
+    /// The maximum number of kinds tracked.
+    ///
+    /// Evicting the oldest kind can at worst let extra lines through.
     static let kindLimit = 256
 
     /// The lines of one kind since `began`.

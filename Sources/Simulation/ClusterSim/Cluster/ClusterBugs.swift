@@ -54,9 +54,9 @@ package struct ClusterBugs: OptionSet, Sendable {
     package static let takesJobsOfSilentNode = ClusterBugs(rawValue: 1 << 32)
     /// A deposed leader forwards its uncommitted decisions to the next leader.
     package static let handsDecisionsOn = ClusterBugs(rawValue: 1 << 33)
-    /// An agent thaws a container that its own, perhaps outdated, state gives it, although it has no lease.
+    /// An agent without a lease thaws a container because its possibly stale state still assigns the job to it.
     package static let thawsWithoutLease = ClusterBugs(rawValue: 1 << 38)
-    /// A leader counts a pause that a node announced as silence.
+    /// A leader counts a node's announced pause in lease renewals as silence.
     package static let takesPauseForSilence = ClusterBugs(rawValue: 1 << 37)
 
     // Sites.

@@ -4,7 +4,7 @@ import JobModel
 package struct ClusterProfile: Sendable {
     /// The families of faults.
     package enum Name: String, Sendable, CaseIterable {
-        /// Each seed draws one of the others.
+        /// The seed selects one of the other profiles.
         case mixed
         /// Only message delays, as a baseline.
         case calm
@@ -76,7 +76,8 @@ package struct ClusterProfile: Sendable {
         case crashAtCreation
         /// A busy node is partitioned until it is declared lost; then that leader is partitioned, and the node returns.
         case deposeAtLoss
-        /// The sites fall into two or three groups; a site that runs something, or the leader's, is cut off alone.
+        /// Partitions the sites into two or three groups, isolates a site that runs a job, or isolates the leader's
+        /// site.
         case cutSites, cutBusySite, cutLeadersSite
         /// The partition timeouts of busy sites are raised.
         case raiseTimes
@@ -90,7 +91,7 @@ package struct ClusterProfile: Sendable {
     /// The factor by which faults and jobs are lengthened to suit the default timeouts.
     var slowness: Int64 { name == .rest ? 25 : 1 }
 
-    /// Between two requests of one client, in nanoseconds.
+    /// The delay between two requests of one client, in nanoseconds.
     var clientPause: ClosedRange<Int64> { 20_000_000...(name == .rest ? 120_000_000_000 : 500_000_000) }
 
     /// A profile without faults, in which a round trip and a disk sync each take a millisecond.

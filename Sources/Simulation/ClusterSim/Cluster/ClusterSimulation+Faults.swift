@@ -26,7 +26,7 @@ extension ClusterSimulation {
         let awaitsRest = profile.name == .rest && !agents.contains { $0.raft?.isQuiescent == true }
         let fault = awaitsRest ? .mend : profile.faults[draw(0..<profile.faults.count)]
         statistics.faults[fault.rawValue, default: 0] += 1
-        // Half of the cuts last until a node is lost.
+        // About half of the partitions last long enough for a node to be declared lost.
         if profile.name == .rest, !awaitsRest { quietUntil = now + Int64(draw(0..<80_000)) * millisecond }
         switch fault {
         case .killAgent:

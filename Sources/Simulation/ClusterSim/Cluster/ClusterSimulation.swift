@@ -201,7 +201,7 @@ package final class ClusterSimulation {
 
     func mix(_ value: UInt64) { trace = (trace ^ value) &* 0x100_0000_01b3 }
 
-    /// Runs to the end and says what happened.
+    /// Runs the simulation to its end and returns the report.
     package func run() -> ClusterRunReport {
         for agent in agents { agent.start() }
         for client in clients.indices { schedule(.client(client), after: Int64(300 + 100 * client) * 1_000_000) }
@@ -317,7 +317,7 @@ package final class ClusterSimulation {
             statistics.lostMessages += 1
             return
         }
-        // Requests travel on connections, which lose what they carry when they break, and repeat nothing.
+        // Requests model TCP connections: they can be lost, but are never duplicated.
         let copies = packet.mayBeRepeated && draw(0..<1000) < profile.repeatPermille ? 2 : 1
         statistics.repeated += copies - 1
         for _ in 0..<copies {
@@ -385,7 +385,7 @@ package final class ClusterSimulation {
 
 /// The result of one run.
 package struct ClusterRunReport: Sendable {
-    /// Repeats the run, together with its options.
+    /// The seed that reproduces the run, given the same options.
     package let seed: UInt64
     package let profile: ClusterProfile.Name
     /// The number of agents.
@@ -405,7 +405,7 @@ package struct ClusterRunReport: Sendable {
 package struct ClusterStatistics: Sendable {
     /// Submissions that were acknowledged.
     package var jobs = 0
-    /// Requests of clients that were accepted, submissions among them.
+    /// Accepted client requests, including submissions.
     package var acknowledged = 0
     /// Reads that were answered.
     package var reads = 0
@@ -413,21 +413,21 @@ package struct ClusterStatistics: Sendable {
     package var containers = 0
     /// Containers that were frozen or killed because their node's lease had expired.
     package var fenced = 0
-    /// Frozen containers that ran on when the lease was renewed.
+    /// Frozen containers that resumed when the lease was renewed.
     package var thawed = 0
     /// Proposals that a node is lost.
     package var lost = 0
     /// Proposals that a site is cut off.
     package var cutOff = 0
-    /// Proposals that settle a site's partition timeout.
+    /// Proposals that complete a change of a site's partition timeout.
     package var settled = 0
     /// Terms that had a leader.
     package var terms = 0
-    /// Changes of who votes that the voter plan asked for.
+    /// Membership changes requested by the voter plan.
     package var voterChanges = 0
     /// Agents that were killed and machines that lost their power.
     package var crashes = 0
-    /// Snapshots that an agent took from another.
+    /// Snapshots that agents received from a leader.
     package var snapshots = 0
     /// Entries of the log that were committed.
     package var committed = 0

@@ -14,7 +14,8 @@ package struct LeaderStudy: Sendable, Encodable {
         case kill
         /// The leader's site, one of three with 20 ms one-way latency, is lost; measures the same as `kill`.
         case siteLoss
-        /// Like `siteLoss` with 150 ms, at which the built-in election timeout keeps no leader.
+        /// Like `siteLoss` with 150 ms of latency, at which the default election timeout is too short for a stable
+        /// leader.
         case farSiteLoss
         /// The leader's disk stalls for 5 s; measures the seconds until another node leads.
         case diskStall

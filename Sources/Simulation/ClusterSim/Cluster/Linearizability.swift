@@ -37,7 +37,7 @@ struct LinearizabilityChecker<Operation: RecordedOperation> {
     private var visited: Set<Place> = []
     private var done: [UInt64]
     private var finished = 0
-    /// Operations before this one are all done.
+    /// The number of operations that returned a result, all of which the search must place.
     private let answered: Int
     private var hasGivenUp = false
 
@@ -96,7 +96,9 @@ struct RegisterOperation: RecordedOperation, Sendable, Equatable {
     enum Kind: Sendable, Equatable {
         case submit
         case write(Int)
-        /// A cancellation that was accepted ends nothing yet.
+        /// Requests cancellation.
+        ///
+        /// The job may still be live after the request is accepted.
         case cancel
         case read
     }

@@ -6,7 +6,9 @@ import Raft
 struct SimulatedContainer {
     enum Phase: Equatable {
         case creating, running, stopping
-        /// Its supervisor has frozen it; `isDone` when its program would have ended meanwhile.
+        /// Frozen by its supervisor.
+        ///
+        /// `isDone` is set if the program would have exited in the meantime.
         case frozen(isDone: Bool)
         case gone(ContainerExit)
     }
@@ -49,7 +51,7 @@ extension SimulatedAgent {
         world.schedule(.beat(number, life: life), after: world.beatInterval)
     }
 
-    /// Proposes a command unless the same was proposed a moment ago.
+    /// Proposes a command, unless one with the key `what` was proposed within the last `pause`.
     func propose(
         _ command: Command,
         as what: String,
@@ -112,7 +114,7 @@ extension SimulatedAgent {
         // These agents do not migrate jobs; `MigrationSimulation` covers that.
         case .none, .receive: break
         case .wait(let until):
-            // Its last container may still be ending here.
+            // The job's previous container may still be stopping on this node.
             guard job.assignedNode == node, mayRun, until.map({ $0 <= wall }) ?? true,
                 !containers.contains(where: { $0.job == job.id && !$0.isGone && !$0.isForgotten })
             else { return }
@@ -213,7 +215,7 @@ extension SimulatedAgent {
     }
 
     private func stop(_ container: UInt64, with step: ContainerStep) {
-        // Frozen or dead within the time that fencing allows, on this machine's own clock.
+        // The container stops within the time that fencing allows, measured on this machine's clock.
         let longest = Int64(Double(world.fencing.stopTime.nanoseconds) * 0.9 / clock.rate)
         world.schedule(
             .container(number, container, step),

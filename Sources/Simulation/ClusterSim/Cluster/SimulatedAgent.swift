@@ -5,7 +5,7 @@ import Raft
 
 /// One agent: the real Raft, replicated state and fencing rule, driven by a model of the agent's I/O.
 ///
-/// A crash loses the process's fields. The disk and the containers belong to the machine.
+/// A crash resets the process's state, while the disk and the containers belong to the machine and survive.
 final class SimulatedAgent {
     let number: Int
     let node: NodeID
@@ -43,7 +43,7 @@ final class SimulatedAgent {
     var timing: TimingPlan
     /// The member that this leader is about to revoke.
     var excluded: RaftMemberID?
-    /// Since when each node has asked this leader without a break.
+    /// The start of each node's unbroken series of lease requests to this leader.
     var answeringSince: [NodeID: ContinuousClock.Instant] = [:]
     private var waiting: [LogIndex: (term: Term, requester: Requester)] = [:]
     private var reads: [UInt64: Requester] = [:]
@@ -55,13 +55,13 @@ final class SimulatedAgent {
     /// The uncommitted decisions from an earlier term of this agent.
     var staleDecisions: [(bytes: [UInt8], until: ContinuousClock.Instant)] = []
 
-    /// A process that runs `share` of each `period` only, in nanoseconds.
+    /// CPU starvation: the process runs for only `share` nanoseconds of each `period`.
     struct Starvation {
         var until: Int64
         var period: Int64
         var share: Int64
 
-        /// When it runs again; nil when it runs now.
+        /// The time at which the process runs again; nil if it is running now.
         func wake(after now: Int64) -> Int64? {
             let phase = now % period
             return now >= until || phase < share ? nil : now + period - phase

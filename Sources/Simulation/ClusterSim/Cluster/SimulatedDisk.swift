@@ -3,14 +3,14 @@ import Raft
 
 /// A disk that loses or tears what was not synced when its machine crashes.
 struct SimulatedDisk {
-    /// What one `Ready` wants persisted.
+    /// The data of one `Ready` that must be persisted.
     private struct Write {
         var snapshot: Snapshot?
         var hardState: HardState?
         var entries: [Entry]
     }
 
-    /// What survives a crash.
+    /// The synced data, which survives a crash.
     private(set) var durable: PersistedState
     private var unsynced: [Write] = []
     private let bugs: ClusterBugs
@@ -46,7 +46,7 @@ struct SimulatedDisk {
         return unfinished
     }
 
-    /// The log as it will be when everything is synced, and the entry before its first.
+    /// The log including unsynced writes, and the index that precedes its first entry.
     var log: (base: LogIndex, entries: [Entry]) {
         var base = durable.snapshot.metadata.index
         var entries = durable.entries
@@ -62,7 +62,7 @@ struct SimulatedDisk {
         return (base, entries)
     }
 
-    /// The term of an entry of that log; nil where it is compacted, or not there.
+    /// The term of an entry in `log`; nil if the entry is compacted or absent.
     func term(at index: LogIndex) -> Term? {
         func term(_ entries: [Entry], after base: LogIndex) -> Term? {
             guard index > base, index - base <= LogIndex(entries.count) else { return nil }

@@ -2,7 +2,8 @@ import JobModel
 import ClusterState
 
 extension ClusterSimulation {
-    /// Makes a workflow of a client's job: an array, a schedule, and jobs after the array and after one of its tasks.
+    /// Turns a client's job into a workflow: an array, a schedule, a job that depends on the array, and one that
+    /// depends on a task.
     func workflow(_ submission: Submission) -> Command {
         func job(_ name: String, _ change: (inout Submission) -> Void) -> Submission {
             var job = submission
@@ -43,7 +44,9 @@ extension ClusterSimulation {
 }
 
 extension SimulatedAgent {
-    /// The leader's commands for schedules, and with injected bugs for tasks, each with the key of its retry delay.
+    /// The leader's commands for due schedules, plus any task commands of injected bugs.
+    ///
+    /// Each is paired with the key that rate-limits its retries.
     func flowCommands(isNewLeadership: Bool) -> [(String, Command)] {
         var commands: [(String, Command)] = []
         for case .flow(.processDueRun(let job, let due, var next, let time)) in machine.state.dueRuns(at: wall) {

@@ -78,10 +78,10 @@ struct SimulatedClock {
     let offset: Int64
     /// Nanoseconds of this clock in a nanosecond of true time.
     let rate: Double
-    /// By how much the wall clock is wrong.
+    /// The error of the wall clock, in nanoseconds.
     let wallError: Int64
 
-    /// What the monotonic clock shows at a moment of true time.
+    /// The monotonic clock's reading at a moment of true time.
     func local(at now: Int64) -> ContinuousClock.Instant {
         origin + .nanoseconds(offset + Int64(Double(now) * rate))
     }
@@ -91,7 +91,7 @@ struct SimulatedClock {
         Int64(Double(origin.duration(to: instant).nanoseconds - offset) / rate) + 1000
     }
 
-    /// What the wall clock shows.
+    /// The wall clock's reading at a moment of true time.
     func wall(at now: Int64) -> Timestamp {
         Timestamp(rawValue: 1_700_000_000_000_000_000 + wallError + Int64(Double(now) * rate))
     }

@@ -7,9 +7,9 @@ package struct SimulatedClass: Sendable, Equatable {
     package var settings: MachineClass
     /// The number of machines that are on at the start, if more than the minimum.
     package var initial = 0
-    /// The most seconds by which a boot differs from the configured time.
+    /// The maximum deviation from the configured boot time, in seconds.
     package var spread = 0.0
-    /// Seconds from the order to stop until a machine costs nothing.
+    /// The seconds from a stop order until billing ends.
     package var shutdown = 0.0
     /// The provider refuses machines beyond this number.
     package var quota = Int.max
@@ -21,7 +21,7 @@ package struct SimulatedClass: Sendable, Equatable {
     package init(_ settings: MachineClass) { self.settings = settings }
 }
 
-/// The classes of a cluster, from a table with one line for each.
+/// The machine classes (node pools) of a cluster, from a table with one row per class.
 package struct ClassTable: Sendable {
     /// The columns and their meanings; the first four are required.
     package static let columns: [(name: String, meaning: String)] = [
@@ -136,7 +136,7 @@ package struct ClassTable: Sendable {
             milliCPUs: Int64((cpus * 1000).rounded()),
             memoryBytes: Int64(bytes),
             gpus: Int64(try row.count("gpus", limit: 1024) ?? 0) * GPURequest.unitsPerDevice,
-            // As `limits.containers` of an agent.
+            // Matches an agent's `limits.containers`.
             jobs: 1000
         )
         var settings = MachineClass(name: name, capacity: capacity, maximum: maximum, boot: boot)

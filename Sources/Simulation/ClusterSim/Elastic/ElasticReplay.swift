@@ -47,7 +47,7 @@ package struct ElasticReplay {
     /// The number of runs started so far.
     private var runCount = 0
     private var runningCount = 0
-    /// By machine: whether it has had a job since it joined.
+    /// Whether each machine has run a job since it joined.
     private var isSetUp: [Bool]
     private var onCount = 0
     private var times = Times()
@@ -167,7 +167,7 @@ package struct ElasticReplay {
         push(.submission, at: times.submission)
     }
 
-    /// Submits the next job, or the next block.
+    /// Submits the next job, or the next block: a group of jobs that arrive together after all earlier ones have ended.
     private mutating func submit() {
         let isBlock = jobs[submitted].submitted == nil
         repeat {

@@ -19,7 +19,7 @@ struct ReplayedMachines {
     var observation = MachineObservation()
     /// For each machine, the step whose order has been sent to the provider.
     var ordered: [Int: MachineStep] = [:]
-    /// Machines of classes that suspend, which have lost their disks.
+    /// Machines that were destroyed rather than suspended, and so need a full start.
     var destroyed: Set<Int> = []
     /// Machines that were asked for, and have not joined.
     var unjoined: Set<Int> = []
@@ -51,7 +51,7 @@ struct ReplayedMachines {
 }
 
 extension ClassSettings {
-    /// What an administrator would set for a line of the table.
+    /// Converts a row of the class table to the settings that an administrator would configure.
     fileprivate init(_ line: MachineClass) {
         self.init(name: String(line.name.lowercased().map { $0 == "_" ? "-" : $0 }), site: ReplayedMachines.site)
         provider = "simulated"
@@ -85,7 +85,7 @@ extension LeaderReplay {
             || state.machines.all.contains { $0.power == .stopping }
     }
 
-    /// Makes the cluster, with the machines that are on at the beginning.
+    /// Bootstraps the cluster with the machines that are on at the start.
     mutating func found() throws(Refusal) {
         let labels = [NodeRecord.issuerLabel, NodeRecord.label(provider: "simulated")]
         try register(ReplayedMachines.leader, vcpus: 1, memory: .gibibytes(1)) {
@@ -233,7 +233,7 @@ extension LeaderReplay {
         try apply(.node(.registerNode(node)))
     }
 
-    /// The agent of a machine ends, and the leader knows that at once.
+    /// Stops a machine's agent, and declares its node lost without waiting for a timeout.
     private mutating func silence(_ number: Int) throws(Refusal) {
         loseJobs(on: number)
         nodes[number] = nil

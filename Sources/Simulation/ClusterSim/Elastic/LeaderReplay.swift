@@ -5,8 +5,9 @@ import Placement
 import QoS
 import Queueing
 
-/// Replays a job trace through the real state, admission, scheduler, rescue and autoscaling, with a QoS controller per
-/// node.
+/// Replays a job trace through the real state, admission, scheduler, deadline rescue and autoscaler.
+///
+/// Each node has its own QoS controller.
 package struct LeaderReplay {
     enum Event {
         case answer(SimulatedProvider.Answer)
@@ -79,7 +80,7 @@ package struct LeaderReplay {
     /// Runs until all jobs have ended and scale-down is complete; `log` receives each decision.
     package consuming func run(log: ((Double, String) -> Void)? = nil) throws(TableProblem) -> ReplayReport {
         self.log = log
-        // Only a budget makes a job wait for weeks and yet start.
+        // A job that has waited for a week is stuck, unless it may be waiting for a new budget period.
         let hasBudget = machines.classes.contains { $0.dayBudget != nil || $0.monthBudget != nil }
         let stallLimit = (hasBudget ? ReplayStatistics.stuckAfter : 7 * 86400) + (jobs.map(\.length).max() ?? 0)
         do throws(Refusal) {
@@ -142,7 +143,8 @@ package struct LeaderReplay {
         for job in state.activeJobs + state.jobs(in: .waitingDeadline).prefix(100) {
             if let pauseEnd = job.notBefore, pauseEnd > now { next = min(next, seconds + (pauseEnd - now).inSeconds) }
             guard let deadline = job.deadline, deadline > now else { continue }
-            // Agents decide once a second; a twentieth of the time that is left is nearly as good, and far quicker.
+            // Real agents decide once a second. Stepping by a twentieth of the remaining time is nearly as accurate and
+            // much faster.
             next = min(next, seconds + max(1, (deadline - now).inSeconds / 20))
         }
         return max(next, seconds + 1e-3)

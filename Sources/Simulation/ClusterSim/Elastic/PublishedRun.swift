@@ -4,11 +4,11 @@ import Elasticity
 package struct PublishedRun: Sendable {
     /// The base name of the fixture files.
     package var name: String
-    /// What the paper reports.
+    /// The result that the paper reports.
     package var result: String
     /// The policy closest to the paper's.
     package var policy: ScalingPolicy
-    /// Changes of the classes that are worth a replay of their own.
+    /// Changes to the class table, each of which gets its own replay.
     package var variants: [String] = []
 
     /// Data analytics on Mesos, medical imaging, audio on a hybrid cluster, and ten calls of a function.
@@ -32,7 +32,8 @@ package struct PublishedRun: Sendable {
         ),
     ]
 
-    /// Replays with the published policy, with Godwit's and its own idle timeouts, and then with each variant.
+    /// Replays with the paper's policy, then with Godwit's policy and default idle timeouts, and then with each
+    /// variant.
     package func replay(_ trace: JobTrace, _ table: ClassTable) throws(TableProblem) -> [(String, ReplayReport)] {
         var runs = [(policy.rawValue, try ElasticReplay(trace, classes: table.classes(), policy: policy).run())]
         for variant in [nil] + variants {
@@ -44,8 +45,8 @@ package struct PublishedRun: Sendable {
         return runs
     }
 
-    /// A lower bound on the end of a trace of blocks, with all machines started at once and kept busy; nil for other
-    /// traces.
+    /// A lower bound on the makespan, with all machines started at once and kept busy; nil if the trace has submission
+    /// times.
     package static func earliestEnd(of trace: JobTrace, on classes: [SimulatedClass]) -> Double? {
         guard trace.jobs.allSatisfy({ $0.submitted == nil }) else { return nil }
         var seconds = trace.jobs.reduce(0) { $0 + $1.length }

@@ -60,7 +60,9 @@ package struct ReplayReport: Sendable, Codable, Equatable {
     package var deadlines = 0
     /// Jobs that met their deadline.
     package var deadlinesMet = 0
-    /// Deadlines that a cluster would have refused; their jobs ran all the same.
+    /// Deadlines that admission would have refused.
+    ///
+    /// Their jobs ran anyway.
     package var deadlinesRefused = 0
     /// Migrations that were made to meet a deadline.
     package var moves = 0
@@ -68,7 +70,7 @@ package struct ReplayReport: Sendable, Codable, Equatable {
     package var classes: [ClassUse] = []
     /// A time series of at most a few thousand samples.
     package var samples: [Sample] = []
-    /// Sentences on what was left out or changed.
+    /// Notes on the parts of the trace that were omitted or changed.
     package var notes: [String] = []
 
     /// The paid machine time of all classes.
