@@ -9,7 +9,9 @@ package struct GPUUse: Sendable, Equatable {
     /// The job's processes that are MPS clients.
     package var mpsClients: [Int32]
 
-    /// `isShared` says whether other jobs may cause the load of the device.
+    /// Sums up the usage of a job's processes.
+    ///
+    /// If `isShared`, the load of the whole device is not attributed to the job.
     package init(of processes: Set<Int32>, on device: DeviceSample, isShared: Bool) {
         let own = device.processes.filter { processes.contains($0.id) }
         // Bounded, so that a driver's invalid numbers cannot overflow the sum.

@@ -1,7 +1,9 @@
 package import ClusterModel
 internal import LinuxSystem
 
-/// The control daemon of NVIDIA's Multi-Process Service for one device, which the administrator runs.
+/// The control daemon of NVIDIA's Multi-Process Service (MPS) for one device.
+///
+/// The administrator starts it.
 package struct MPSDaemon: Sendable {
     /// The daemon's `CUDA_MPS_PIPE_DIRECTORY`.
     package let pipeFolder: String

@@ -9,7 +9,7 @@ package struct NVIDIATool: Sendable {
     /// Names the program; a name without a slash is looked for in `PATH`.
     package init(program: String = "nvidia-smi") { self.program = program }
 
-    /// Whether the program is there.
+    /// Whether `nvidia-smi` is installed.
     package var isInstalled: Bool { ProcessRunner.find(program) != nil }
 
     /// Queries devices and processes, with a timeout of 5 s for each.

@@ -13,7 +13,7 @@ extension NVML {
         var cards: [Int: Int] = [:]
     }
 
-    /// Has the driver queue the card's errors from now on; false if it cannot.
+    /// Subscribes to a card's XID errors; returns false on failure.
     func registerForErrors(_ device: godwit_nvml_device, card: Int) -> Bool {
         let key = Int(bitPattern: device)
         return events.withLock { events in
@@ -30,7 +30,7 @@ extension NVML {
         }
     }
 
-    /// The errors since the last call; it does not wait for any.
+    /// Returns the errors since the last call, without blocking.
     func takeErrors() -> [XIDError] {
         let events = events.withLock { $0 }
         guard let set = unsafe OpaquePointer(bitPattern: events.handle),

@@ -1,7 +1,8 @@
 internal import CNVML
 internal import ClusterModel
 
-// Limits of device memory per cgroup, from driver 615. A `cgroup` is a folder of the unified hierarchy.
+// Per-cgroup limits on device memory, which need driver 615 or later. Each `cgroup` parameter is a folder in the v2
+// hierarchy.
 extension NVML {
     func hasMemoryLimits(_ device: godwit_nvml_device, cgroup: String) -> Bool {
         guard let call: godwit_nvml_device_limits = unsafe symbol("nvmlDeviceGetMemoryLimits_v1") else { return false }

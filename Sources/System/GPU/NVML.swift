@@ -10,9 +10,9 @@ package enum GPUError: Error, Equatable, Sendable, CustomStringConvertible {
     case library(path: String, reason: String)
     /// A call to the library failed.
     case call(name: String, code: Int32, reason: String)
-    /// The driver has not answered within the time limit, and does not answer any more.
+    /// The driver did not respond within the timeout.
     case hanging(seconds: Int)
-    /// `nvidia-smi` said something unexpected.
+    /// `nvidia-smi` failed or printed unexpected output.
     case tool(reason: String)
 
     package var description: String {
@@ -69,7 +69,7 @@ package final class NVML: Sendable {
         unsafe dlclose(handle.pointer)
     }
 
-    /// The driver's version, such as `580.95.05`; nil when it does not tell.
+    /// The driver's version, such as `580.95.05`; nil if it is not reported.
     package var driverVersion: String? {
         guard let call: godwit_nvml_driver_version = unsafe symbol("nvmlSystemGetDriverVersion") else { return nil }
         return unsafe Self.text(80) { buffer, length in unsafe call(buffer, length) }
@@ -77,7 +77,8 @@ package final class NVML: Sendable {
 
     /// All devices that the driver shows; one that cannot be read has a `problem`.
     ///
-    /// A card in MIG mode is listed as its slices. Memory limits are probed with the cgroup folder `limitsCgroup`.
+    /// A card in MIG mode is listed as its MIG instances (slices). Support for memory limits is probed with the cgroup
+    /// folder `limitsCgroup`.
     package func devices(limitsCgroup: String? = nil) throws(GPUError) -> [DeviceSample] {
         guard let count: godwit_nvml_device_count = unsafe symbol("nvmlDeviceGetCount_v2") else {
             throw .library(path: "libnvidia-ml", reason: "it has no nvmlDeviceGetCount_v2")
@@ -173,7 +174,7 @@ package final class NVML: Sendable {
         var memory = godwit_nvml_memory()
         let code = unsafe call(device, &memory)
         guard code == GODWIT_NVML_SUCCESS else {
-            // Integrated GPUs have no memory of their own; everything else that fails here cannot be given to a job.
+            // Integrated GPUs have no dedicated memory. Any other error makes the device unusable for jobs.
             if code != GODWIT_NVML_NOT_SUPPORTED { note(failure: code, in: &sample) }
             return
         }
@@ -255,7 +256,9 @@ package final class NVML: Sendable {
 
     func symbol<Function>(_ name: String) -> Function? { unsafe Self.symbol(name, in: handle.pointer) }
 
-    /// The caller names the type that the header gives the function.
+    /// Looks up a function in the library.
+    ///
+    /// `Function` must be its type from the C header.
     private static func symbol<Function>(_ name: String, in library: UnsafeMutableRawPointer) -> Function? {
         guard let address = unsafe dlsym(library, name) else { return nil }
         return unsafe unsafeBitCast(address, to: Function.self)

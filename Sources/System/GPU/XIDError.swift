@@ -2,11 +2,11 @@ internal import ResourceSamples
 
 /// An error that NVIDIA's driver has reported.
 package struct XIDError: Sendable, Hashable {
-    /// Its number in NVIDIA's catalogue.
+    /// The XID number in NVIDIA's error catalogue.
     package var number: UInt64
     /// The index of the card.
     package var card: Int
-    /// The MIG instance; nil when it is about the whole card.
+    /// The affected MIG instance; nil if the whole card is affected.
     var instance: UInt32?
 
     package init(_ number: UInt64, card: Int, instance: UInt32? = nil) {
@@ -24,7 +24,7 @@ package struct XIDError: Sendable, Hashable {
         129, 130, 131, 132, 133, 134, 135, 137, 139, 141, 152, 153, 157, 160, 161,
     ]
 
-    /// The catalogue asks for a reset of the device or the machine; for 48 and 74 it has procedures of their own.
+    /// Errors for which NVIDIA's catalogue prescribes a device reset, a reboot or (for 48 and 74) a special procedure.
     private static let critical: [UInt64: String] = [
         46: "stopped processing", 48: "double-bit ECC error", 62: "microcontroller halt",
         64: "memory remapping failed", 74: "NVLink error", 79: "fallen off the bus", 95: "uncontained memory error",

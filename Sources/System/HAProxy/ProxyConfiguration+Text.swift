@@ -1,6 +1,8 @@
 // The files and runtime commands that make HAProxy serve a sanitized configuration.
 extension ProxyConfiguration {
-    /// haproxy.cfg; users' host names and paths are only in ``routeMap`` and ``certificateList(in:)``.
+    /// The content of haproxy.cfg.
+    ///
+    /// Users' host names and paths appear only in ``routeMap`` and ``certificateList(in:)``.
     func text(_ settings: ProxySettings, user: String, threads: Int) -> String {
         let folder = settings.folder
         func bind(_ port: Int) -> String {
@@ -81,7 +83,7 @@ extension ProxyConfiguration {
         return text
     }
 
-    /// The rules with which a frontend chooses a request's pool, and holds the request while that is empty.
+    /// The frontend rules that choose a request's pool, and hold the request while the pool has no server.
     private static func routing(in folder: String, repeatsIf condition: String = "FALSE") -> String {
         """
           log-format "%b %Tw %Tc %Tr %Ta"
@@ -98,9 +100,9 @@ extension ProxyConfiguration {
 
     /// The sections that send a GET once more after an empty response.
     ///
-    /// A backend has one retry count for failed connections and empty responses. With both in a pool, a request that
-    /// crashes its server would reach six of them. So a GET passes through the proxy twice, with a count for each.
-    /// The number of such GETs is bounded, since each needs a second connection.
+    /// A backend has a single retry count for failed connections and empty responses. If a pool retried both, a request
+    /// that crashes its server would crash six servers. So a GET passes through the proxy twice, with a separate retry
+    /// count for each kind of failure. The number of such GETs is bounded, because each needs a second connection.
     private static func repetition(in folder: String, user: String) -> String {
         """
         backend repeat
@@ -128,12 +130,15 @@ extension ProxyConfiguration {
             .map { "\($0.key) \(BackendName(owner: $0.owner))\n" }.joined()
     }
 
-    /// Each certificate serves only its route's host name, whichever other names it has.
+    /// The content of the crt-list file.
+    ///
+    /// It restricts each certificate to its route's host name, even if it covers other names.
     func certificateList(in folder: String) -> String {
         certificates.keys.sorted().map { "\(folder)/\($0) \($0)\n" }.joined()
     }
 
-    /// The runtime commands that turn the servers of a running process into ours: additions before removals.
+    /// The runtime commands that update a running proxy's servers to this configuration, with additions before
+    /// removals.
     func commands(from present: [ServerStatistics]) -> [String] {
         let byBackend = Dictionary(grouping: present, by: \.backend)
         var additions = [String]()
@@ -164,7 +169,7 @@ extension ProxyConfiguration {
         return additions + removals
     }
 
-    /// The commands that close an old worker's connections to servers that are gone or have another address.
+    /// The commands that close an old worker's connections to servers that were removed or have changed address.
     func shutdowns(in present: [ServerStatistics]) -> [String] {
         present.filter { row in
             guard row.inFlight > 0, let pool = pools.first(where: { $0.name == row.backend }) else { return false }

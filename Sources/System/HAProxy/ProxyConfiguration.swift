@@ -1,15 +1,17 @@
 package import ClusterModel
 
-/// What the proxy should serve.
+/// The desired pools, routes and certificates of the ingress proxy.
 package struct ProxyConfiguration: Sendable, Equatable {
     /// One instance of a service.
     package struct Server: Sendable, Equatable {
-        /// Unique within its pool.
+        /// The server's name, unique within its pool.
         package var name: String
         package var address: IPv4Address
         /// The port that the instance listens on.
         package var port: Int
-        /// Whether it gets new requests; a disabled server finishes those that it has.
+        /// Whether the server gets new requests.
+        ///
+        /// A disabled server finishes its current ones.
         package var isEnabled: Bool
 
         package init(name: String, address: IPv4Address, port: Int, isEnabled: Bool) {
@@ -24,9 +26,11 @@ package struct ProxyConfiguration: Sendable, Equatable {
 
     /// Servers that share the requests of some routes, or the connections to a port.
     package struct Pool: Sendable, Equatable {
-        /// Who the pool belongs to; statistics are added up by this name.
+        /// The service that the pool belongs to.
+        ///
+        /// Statistics are grouped by this name.
         package var owner: String
-        /// Nil for HTTP.
+        /// The listening port of a TCP pool; nil for an HTTP pool.
         package var tcpPort: Int?
         /// Whether TCP connections begin with a PROXY protocol header.
         package var sendsProxyProtocol: Bool
@@ -60,7 +64,9 @@ package struct ProxyConfiguration: Sendable, Equatable {
 
     package var pools: [Pool] = []
     package var routes: [Route] = []
-    /// The chain and key in PEM, by host name; a nil value keeps what an earlier agent has stored for the host.
+    /// The certificate chain and key in PEM, by host name.
+    ///
+    /// A nil value keeps the certificate that is already on disk.
     package var certificates: [String: String?] = [:]
 
     package init() {}
@@ -72,7 +78,9 @@ package struct ProxyConfiguration: Sendable, Equatable {
         return structure
     }
 
-    /// The configuration without names that could be read as syntax or as a path; a second defence after the parsers.
+    /// The configuration without entries whose names could inject HAProxy syntax or a file path.
+    ///
+    /// This is a second line of defence after input validation.
     var sanitized: Self {
         func isPlain(_ text: String, also marks: String) -> Bool {
             (1...2000).contains(text.utf8.count) && text.utf8.first != UInt8(ascii: ".")
@@ -112,9 +120,9 @@ extension BackendName {
     }
 }
 
-/// What the administrator has configured.
+/// The node's ingress settings.
 package struct ProxySettings: Sendable {
-    /// Where the proxy's files and sockets are; only root may enter it.
+    /// The folder for the proxy's files and sockets, accessible only to root.
     package var folder: String
     /// The address to listen on.
     package var address: String

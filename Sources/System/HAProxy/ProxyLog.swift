@@ -20,7 +20,7 @@ final class ProxyLog: Sendable {
         try SystemThread.start(name: "godwit-proxy") { self.read(notify) }
     }
 
-    /// The latencies since the last call, by owner.
+    /// Returns each service's latency histogram since the last call.
     func takeLatencies() -> [String: [Int: Int]] { latencies.withLock { exchange(&$0, with: [:]) } }
 
     /// Ends the thread.
@@ -31,7 +31,7 @@ final class ProxyLog: Sendable {
             var watched = [pipe.rawValue, closing.rawValue].map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
             guard unsafe poll(&watched, 2, -1) > 0 else { continue }
             guard watched[1].revents == 0 else { return }
-            // Lines are written whole, and this is all that the pipe holds, so none is cut.
+            // Lines are written atomically and this read drains the whole pipe, so no line is split.
             guard let bytes = try? pipe.read(upTo: 1 << 16) else { continue }
             let lines = String(decoding: bytes, as: UTF8.self).split(separator: "\n").compactMap(ProxyLogLine.init)
             latencies.withLock {
@@ -40,7 +40,7 @@ final class ProxyLog: Sendable {
                 }
             }
             if !lines.isEmpty { notify(lines.contains(.waiting)) }
-            // Under load, one pass handles many lines.
+            // Pause so that lines are read in batches under load.
             usleep(5000)
         }
     }

@@ -10,7 +10,7 @@ package actor ProxyProcess {
     package enum Event: Sendable {
         /// Requests have ended.
         case traffic
-        /// A request is being held.
+        /// A request is waiting because its pool has no server.
         case waiting
         /// The proxy has ended; the next ``ProxyProcess/apply(_:)`` starts it again.
         case ended
@@ -18,7 +18,7 @@ package actor ProxyProcess {
 
     /// The result of ``ProxyProcess/apply(_:)``.
     package struct Outcome: Sendable, Equatable {
-        /// What is not served, one sentence each.
+        /// One message for each part of the configuration that is not being served.
         package var problems: [String] = []
         /// False if the caller should apply the configuration again.
         package var isSettled = true
@@ -29,7 +29,7 @@ package actor ProxyProcess {
     private let sockets: ProxySockets
     private var log: ProxyLog?
     private var watching: (master: ProcessIdentity, task: Task<Void, any Error>)?
-    /// The structure that the current worker has; nil for an adopted one.
+    /// The ``ProxyConfiguration/structure`` that the current worker has loaded; nil if an earlier agent started it.
     private var loaded: ProxyConfiguration?
     private var failure: (structure: ProxyConfiguration, message: String, count: Int, until: ContinuousClock.Instant)?
     /// The certificates that were tried, by host name, and whether HAProxy accepts them.
@@ -63,7 +63,7 @@ package actor ProxyProcess {
         do {
             try prepare()
             outcome.problems = try await dropUnusableCertificates(&configuration)
-            // A reload fails as a whole for one port that is taken.
+            // A single port in use would make the whole reload fail.
             let taken = takenPorts(of: configuration)
             configuration.pools.removeAll { $0.tcpPort.map(taken.contains) == true }
             outcome.problems += taken.map { "TCP port \($0) is in use by another program, so its route is not served." }
@@ -73,7 +73,7 @@ package actor ProxyProcess {
             }
             guard let master else { return outcome }
             watch(master)
-            // Also after a failed reload: the old worker must not keep a server that is gone.
+            // Update the servers even after a failed reload, so that the old worker stops using removed ones.
             let isDone = try await tryOnThread { [sockets, configuration] in
                 let commands = configuration.commands(from: try sockets.servers())
                 try sockets.run(commands)
@@ -87,7 +87,7 @@ package actor ProxyProcess {
         return outcome
     }
 
-    /// The traffic since the last sample, by owner; empty while no proxy runs, and nil while it does not answer.
+    /// Returns each service's traffic since the last sample; empty if no proxy runs, and nil if it does not respond.
     package func sample() async -> [String: PoolSample]? {
         guard master != nil else { return [:] }
         let answers = try? await tryOnThread { [sockets] in try (sockets.allServers(), sockets.waiting()) }
@@ -114,7 +114,7 @@ package actor ProxyProcess {
         watching = nil
     }
 
-    /// Ends the proxy and its connections, also if an earlier agent started it, and removes its files.
+    /// Stops the proxy and its connections, even if an earlier agent started it, and removes its files.
     package func stop() {
         detach()
         if let master { bestEffort("stop HAProxy") { try Pidfd(of: master).signal(SIGTERM) } }
@@ -149,7 +149,7 @@ package actor ProxyProcess {
             throw ProxyFailure("HAProxy cannot use \(folder): set folders.runtime to a short path of plain characters.")
         }
         for path in [folder, certificateFolder, folder + "/jail"] { try FileSystem.createFolder(path, mode: 0o700) }
-        // It is the root of the worker, which connects to a socket in it.
+        // The worker is chrooted to this folder, and must be able to reach the sockets in it.
         guard unsafe chmod(folder + "/jail", 0o711) == 0 else {
             throw SystemError.last("set the mode of", folder + "/jail")
         }
@@ -158,7 +158,7 @@ package actor ProxyProcess {
     }
 
     private func takenPorts(of configuration: ProxyConfiguration) -> [Int] {
-        // From the file, which also tells the ports of an adopted proxy.
+        // The proxy's own ports are read from a file, because an earlier agent may have started it.
         let own = master == nil ? [] : ((try? FileSystem.readText(folder + "/ports")) ?? "").split(separator: " ")
         return configuration.pools.compactMap(\.tcpPort).filter { port in
             [settings.httpPort, settings.httpsPort].contains(port)
@@ -166,7 +166,9 @@ package actor ProxyProcess {
         }
     }
 
-    /// Stores the certificates that HAProxy accepts; a host whose new one it refuses keeps its old one.
+    /// Stores the certificates that HAProxy accepts, and returns a message for each rejected one.
+    ///
+    /// A host whose new certificate is rejected keeps its old one.
     private func dropUnusableCertificates(_ configuration: inout ProxyConfiguration) async throws -> [String] {
         if settings.httpsPort == 0 { configuration.certificates = [:] }
         verdicts = verdicts.filter { configuration.certificates.keys.contains($0.key) }
@@ -199,7 +201,7 @@ package actor ProxyProcess {
         return problems
     }
 
-    /// Starts or reloads the proxy; says why if it cannot.
+    /// Starts or reloads the proxy; returns an error message on failure.
     private func load(_ configuration: ProxyConfiguration) async -> String? {
         let structure = configuration.structure
         if let failure, failure.structure == structure, .now < failure.until { return failure.message }

@@ -44,7 +44,7 @@ struct ProxySockets: Sendable {
             }
     }
 
-    /// How many requests are held, by owner.
+    /// The number of requests that are waiting for a server, by service.
     func waiting() throws -> [String: Int] {
         try ask("show waiting", at: "admin").split(separator: "\n").reduce(into: [:]) { counts, line in
             let words = line.split(separator: " ")
@@ -63,14 +63,14 @@ struct ProxySockets: Sendable {
         }
     }
 
-    /// Sends each old worker the commands that follow from its servers.
+    /// Sends each old worker the commands that `commands` computes from that worker's servers.
     func runInOldWorkers(_ commands: ([ServerStatistics]) -> [String]) throws {
         for (worker, rows) in try allServers().dropFirst() {
             for command in commands(rows) { _ = try ask("@!\(worker) \(command)", at: "master") }
         }
     }
 
-    /// Has the master start a new worker from the files; false if it keeps the old one, or has died.
+    /// Asks the master to reload the configuration files; returns false if it keeps the old worker or has died.
     func reload(_ master: ProcessIdentity) throws -> Bool {
         let before = try processes()
         _ = try? ask("reload", at: "master")
@@ -138,7 +138,7 @@ private func call(
     }
 }
 
-/// Why the proxy does not serve what it should, as a sentence.
+/// A proxy error, described in a full sentence.
 struct ProxyFailure: Error, CustomStringConvertible {
     let description: String
 

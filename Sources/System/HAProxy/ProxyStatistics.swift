@@ -1,22 +1,22 @@
-/// What the proxy has seen of one owner's pools since the last sample.
+/// The traffic of one service's pools since the last sample.
 package struct PoolSample: Sendable, Equatable {
     /// The traffic of one server, in all pools and processes.
     package struct Server: Sendable, Equatable {
-        /// Whether the current process sends it new requests.
+        /// Whether the current worker sends new requests to the server.
         package var isEnabled = false
         /// Requests and connections that are open now.
         package var inFlight = 0
         /// The requests since the last sample.
         package var requests = 0
-        /// Failed connections and responses, and responses with a status from 500.
+        /// The number of failed connections, failed responses and 5xx responses.
         package var errors = 0
 
         package init() {}
     }
 
-    /// By the servers' names.
+    /// The traffic by server name.
     package var servers: [String: Server] = [:]
-    /// Requests that are held now.
+    /// The number of requests that are waiting for a server.
     package var waiting = 0
     /// A histogram of the milliseconds until a response began, rounded up to two significant digits.
     package var latencies: [Int: Int] = [:]
@@ -37,7 +37,7 @@ struct ServerStatistics: Equatable {
     /// For how long the proxy's own check has been failing.
     var secondsDown = 0
 
-    /// Reads the servers of pools; nil unless the text is such a table.
+    /// Parses the output of `show stat`, keeping only the servers of pools; returns nil for any other text.
     static func parse(_ text: String) -> [Self]? {
         let rows = text.utf8.split(separator: UInt8(ascii: "\n")).map {
             $0.split(separator: UInt8(ascii: ","), omittingEmptySubsequences: false)
@@ -72,13 +72,15 @@ struct CounterHistory {
         var server: String
     }
 
-    /// Nil while the counters of an adopted process are not known.
+    /// The counters at the previous sample; nil until the first sample of a proxy that an earlier agent started.
     private var last: [Key: ServerStatistics]?
 
     /// Notes that a new proxy has started, whose counters begin at zero.
     mutating func reset() { last = [:] }
 
-    /// Takes the tables of all processes, the current one first; gives the samples by owner.
+    /// Computes each service's sample from the tables of all workers.
+    ///
+    /// The current worker's table must come first.
     mutating func sample(_ tables: [(worker: Int32, rows: [ServerStatistics])]) -> [String: PoolSample] {
         var samples: [String: PoolSample] = [:]
         var seen: [Key: ServerStatistics] = [:]
@@ -115,7 +117,7 @@ enum ProxyLogLine: Equatable {
             return
         }
         guard let backend = words.first.flatMap(BackendName.init) else { return nil }
-        // The times in the queue, to connect, until the response's head, and in all; -1 for a step that failed.
+        // The queue, connect, response header and total times; -1 marks a step that failed.
         let times = words.dropFirst().compactMap { Int($0) }
         var latency: Int?
         if times.count == 4, times[1] >= 0 { latency = times[2] < 0 ? times[3] : times[0] + times[1] + times[2] }

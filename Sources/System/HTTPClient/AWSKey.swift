@@ -1,13 +1,13 @@
-/// An access key of AWS, with which requests to EC2 and S3 are signed.
+/// An AWS access key for signing EC2 and S3 requests.
 package struct AWSKey: Sendable {
-    /// The public part, which requests carry.
+    /// The access key ID, which is sent with each request.
     package let id: String
-    /// The part that signs them.
+    /// The secret access key, which signs requests.
     package let secret: String
-    /// Only temporary keys have one.
+    /// The session token; nil unless the key is temporary.
     package let sessionToken: String?
 
-    /// Reads the variables of AWS's programs; nil when the key is missing or malformed.
+    /// Reads the standard `AWS_` environment variables; returns nil if the key is missing or malformed.
     package init?(variables: [String: String]) {
         guard let id = variables["AWS_ACCESS_KEY_ID"], !id.isEmpty,
             let secret = variables["AWS_SECRET_ACCESS_KEY"], !secret.isEmpty,

@@ -1,7 +1,7 @@
 internal import LinuxSystem
 internal import Synchronization
 
-/// HTTP through libcurl, on threads of its own that exist only while there are requests.
+/// An HTTP client that runs libcurl on dedicated threads, which exit when no request is waiting.
 package final class CurlClient: HTTPClient {
     /// The client that providers share, so that its thread limit covers them all.
     package static let shared = CurlClient()
@@ -30,7 +30,9 @@ package final class CurlClient: HTTPClient {
     private let threadLimit: Int
     private let state = Mutex<(waiting: [Call], threadCount: Int)>(([], 0))
 
-    /// Requests beyond `threadLimit` wait in their order, which counts towards `timeLimit`.
+    /// Creates a client.
+    ///
+    /// Requests beyond `threadLimit` are queued, and their time in the queue counts towards `timeLimit`.
     package init(timeLimit: Duration = .seconds(60), answerLimitBytes: Int = 8 << 20, threadLimit: Int = 32) {
         self.timeLimit = timeLimit
         self.answerLimitBytes = answerLimitBytes

@@ -89,7 +89,7 @@ final class CurlTransfer {
             guard isSet else { return false }
         }
         if request.isDirect { texts.append((CURLOPT_PROXY, "")) }
-        // Numbers first: the size of the body says how much of it is copied.
+        // Set the numeric options first, because CURLOPT_COPYPOSTFIELDS copies CURLOPT_POSTFIELDSIZE bytes.
         return numbers.allSatisfy { unsafe godwit_curl_set_number(handle, $0.0, $0.1) == CURLE_OK }
             && texts.allSatisfy { unsafe godwit_curl_set_text(handle, $0.0, $0.1) == CURLE_OK }
     }
@@ -141,7 +141,9 @@ final class CurlTransfer {
         return unsafe Unmanaged<CurlTransfer>.fromOpaque(context).takeUnretainedValue()
     }
 
-    /// How many bytes were taken; fewer than all end the transfer.
+    /// Handles received data, and returns the number of bytes consumed.
+    ///
+    /// A short count makes libcurl abort the transfer.
     private func receive(_ buffer: UnsafeRawBufferPointer, isHeader: Bool) -> Int {
         let bytes = unsafe [UInt8](buffer)
         if !isHeader, answer.isSuccess, let sink = request?.sink { return sink(answer, bytes) ? bytes.count : 0 }

@@ -2,12 +2,14 @@ import ClusterModel
 
 /// Sends HTTP requests; tests substitute scripted responses.
 package protocol HTTPClient: Sendable {
-    /// Any status is an answer. An error is `refused` only when nothing was sent and asking again would not help.
+    /// Sends a request and returns the response, whatever its status code.
+    ///
+    /// An error is `refused` only if nothing was sent and a retry would not help.
     func send(_ request: HTTPRequest) async throws(HTTPError) -> HTTPAnswer
 }
 
 extension HTTPClient {
-    /// A client that gives all its requests this ``HTTPRequest/refusal``.
+    /// Returns a client that applies this address check (``HTTPRequest/refusal``) to every request.
     package func refusing(_ refusal: (@Sendable (String, UInt16) -> String?)?) -> any HTTPClient {
         RefusingClient(client: self, refusal: refusal)
     }
@@ -35,7 +37,9 @@ package struct HTTPError: Error, Sendable, Equatable, CustomStringConvertible {
     }
 
     package var kind: Kind
-    /// One line with the remedy, where there is one; never a secret.
+    /// A one-line message, with a remedy if there is one.
+    ///
+    /// It never contains a secret.
     package var description: String
 
     package init(_ kind: Kind, _ description: String) {
@@ -51,7 +55,7 @@ package struct HTTPError: Error, Sendable, Equatable, CustomStringConvertible {
 package struct HTTPRequest: Sendable {
     /// A key with which the request is signed by AWS's Signature Version 4.
     package struct Signature: Sendable, Equatable {
-        /// Such as `us-east-1:ec2`.
+        /// The region and service, such as `us-east-1:ec2`.
         package var scope: String
         /// The access key's id.
         package var key: String
@@ -65,32 +69,36 @@ package struct HTTPRequest: Sendable {
         }
     }
 
-    /// In capitals.
+    /// The HTTP method, in upper case.
     package var method: String
-    /// With http or https.
+    /// An http or https URL.
     package var url: String
-    /// By name.
+    /// The header values, by name.
     package var headers: [String: String]
-    /// Nil sends none.
+    /// The request body, if any.
     package var body: String?
     package var signature: Signature?
-    /// PEM with the CAs to trust instead of the system's.
+    /// The path of a PEM file with the CAs to trust instead of the system's.
     package var caFile: String?
     /// The CAs to trust, as PEM text.
     package var caText: String?
     /// Whether to bypass the proxies in the environment.
     package var isDirect = false
-    /// `USER:PASSWORD`; no other host gets it after a redirect.
+    /// The credentials, as `USER:PASSWORD`.
+    ///
+    /// They are not sent to another host after a redirect.
     package var login: String?
     /// Whether up to ten redirects are followed, none of them from https to http.
     package var followsRedirects = false
-    /// How long a transfer may stand still before it is given up.
+    /// How long a transfer may stall before it is aborted.
     package var silenceLimit = Duration.seconds(60)
     /// A streamed body; `read` returns at most the requested number of bytes, or nil to abort.
     package var source: (byteCount: Int64, read: @Sendable (Int) -> [UInt8]?)?
     /// Streams a successful response's body, without buffering or a size limit; returning false aborts.
     package var sink: (@Sendable (HTTPAnswer, [UInt8]) -> Bool)?
-    /// Says why nothing may be sent to an IP address and port, or nil; asked for each connection, also of a redirect.
+    /// Checks the IP address and port of each connection, including redirects.
+    ///
+    /// It returns the reason for denying the connection, or nil to allow it.
     package var refusal: (@Sendable (String, UInt16) -> String?)?
 
     package init(_ method: String, _ url: String, headers: [String: String] = [:], body: String? = nil) {
@@ -103,9 +111,9 @@ package struct HTTPRequest: Sendable {
 
 /// An HTTP response.
 package struct HTTPAnswer: Sendable {
-    /// Such as 200.
+    /// The status code, such as 200.
     package var status: Int
-    /// Keyed by lower-case name.
+    /// The header values, by lower-case name.
     package var headers: [String: String]
     /// The raw bytes.
     package var body: [UInt8]
@@ -135,7 +143,7 @@ package func percentEncoded(_ text: String) -> String {
     return String(decoding: result, as: UTF8.self)
 }
 
-/// The text that a part of a URL stands for; nil unless it is percent-encoded UTF-8.
+/// Decodes a URL component; returns nil unless it is valid percent-encoded UTF-8.
 ///
 /// In a query, a plus sign stands for a space.
 package func percentDecoded(_ text: some StringProtocol, isQuery: Bool = false) -> String? {
@@ -156,7 +164,9 @@ package func percentDecoded(_ text: some StringProtocol, isQuery: Bool = false) 
     return String(validating: bytes, as: UTF8.self)
 }
 
-/// A URL to which paths can be added; nil unless it is http or https without a user, which would show in errors.
+/// Validates an http or https base URL, and removes its trailing slashes.
+///
+/// Returns nil if it has a query, a fragment, or credentials, which would leak into error messages.
 package func baseURL(_ text: String) -> String? {
     guard let url = URLParts(http: text), !url.afterAuthority.contains(where: { "@?#".contains($0) }) else {
         return nil

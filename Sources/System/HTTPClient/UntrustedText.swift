@@ -7,7 +7,7 @@ internal import ClusterModel
 package func printable(_ words: String, hiding secrets: [String] = []) -> String {
     let limit = 300
     let window = 12
-    // A little more than is shown, so that a secret is still recognised where the cut goes through it.
+    // Scan past the limit, so that a secret that straddles the cut is still recognised.
     let bytes = Array(words.utf8.prefix(limit + window))
     var isHidden = [Bool](repeating: false, count: bytes.count)
     for secret in Set(secrets + secrets.map(percentEncoded)).map({ Array($0.utf8) }) {

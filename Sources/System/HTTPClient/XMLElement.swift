@@ -2,17 +2,17 @@ internal import CExpat
 
 /// An element of an XML document, without its attributes.
 package struct XMLElement {
-    /// The name in its tag.
+    /// The tag name.
     package var name = ""
-    /// The characters directly inside it.
+    /// The text directly inside the element.
     package var text = ""
-    /// In the order of the document.
+    /// The child elements, in document order.
     package var children: [XMLElement] = []
 
-    /// The first child of a name; an empty element where there is none.
+    /// The first child with this name, or an empty element if there is none.
     package subscript(name: String) -> XMLElement { children.first { $0.name == name } ?? XMLElement() }
 
-    /// The first element of a name at any depth.
+    /// The first element with this name at any depth.
     package func descendant(_ name: String) -> XMLElement? {
         for child in children {
             if let found = child.name == name ? child : child.descendant(name) { return found }
@@ -46,7 +46,7 @@ package struct XMLElement {
     }
 
     private final class Builder {
-        /// The first stands for the document.
+        /// The stack of open elements, with a placeholder for the document at the bottom.
         var open = [XMLElement()]
 
         static func at(_ context: UnsafeMutableRawPointer?) -> Builder? {

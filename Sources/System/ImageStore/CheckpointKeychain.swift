@@ -1,7 +1,7 @@
 package import ClusterModel
 internal import Synchronization
 
-/// The checkpoint keys that this node has at the moment.
+/// The checkpoint encryption keys that this node currently holds.
 ///
 /// The store encrypts with a job's newest key, and decrypts with the key that a checkpoint names.
 package final class CheckpointKeychain: Sendable {
@@ -12,8 +12,10 @@ package final class CheckpointKeychain: Sendable {
     package struct Key: Sendable {
         let number: UInt64
         let bytes: [UInt8]
-        /// Whether the key belongs to one job; nodes with copies then lack it, so checkpoints get an unencrypted
-        /// outline.
+        /// Whether the key belongs to a single job.
+        ///
+        /// Nodes that only store copies lack such a key, so its checkpoints include an unencrypted outline of their
+        /// index for verification.
         let isPerJob: Bool
 
         /// Takes `keyByteCount` random bytes and a number other than 0.

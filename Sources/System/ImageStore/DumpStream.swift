@@ -35,7 +35,7 @@ package struct DumpPiece: Sendable, Equatable {
         self.stored = stored
     }
 
-    /// A region that was encoded into `output`; nil when it holds only zeros.
+    /// Wraps a region that was encoded into `output`; returns nil if the region is all zeros.
     init?(
         file: Int,
         _ encoded: RegionCodec.Encoded,
@@ -91,10 +91,12 @@ package final class DumpReader: Sendable {
         }
     }
 
-    /// How many regions there are to read; those that turn out to be zeros give no piece.
+    /// The number of regions to read.
+    ///
+    /// All-zero regions produce no piece.
     package var regionCount: Int { regions.count }
 
-    /// The pieces of up to `count` regions from the given one on.
+    /// Reads and encodes up to `count` regions, starting at index `first`.
     package func pieces(from first: Int, count: Int) async throws -> [DumpPiece] {
         let wanted = Array(regions[min(first, regions.count)..<min(first + count, regions.count)])
         let sources = sources

@@ -3,7 +3,7 @@ internal import ClusterModel
 internal import Glibc
 internal import LinuxSystem
 
-/// Where a checkpoint is extracted to.
+/// The destination folder and files of a checkpoint extraction.
 final class ExtractionTarget: Sendable {
     private let index: ImageIndex
     private let imagesFolder: String
@@ -80,7 +80,7 @@ final class ExtractionTarget: Sendable {
         }
     }
 
-    /// Makes folders and files, each with its length and for now with mode 0600.
+    /// Creates the folders, and the files at their final size with a temporary mode of 0600.
     private func create() throws {
         try FileSystem.createFolder(imagesFolder, mode: 0o700)
         guard unsafe chmod(imagesFolder, 0o700) == 0 else {
@@ -103,7 +103,7 @@ final class ExtractionTarget: Sendable {
         return try PositionedFile(path, O_WRONLY)
     }
 
-    /// Gives everything its mode; folders last and from the inside out, since they may forbid writing.
+    /// Sets the final modes, children before their folders, because a folder's mode may deny access.
     private func finish() throws {
         for file in index.files.reversed() {
             guard let path = path(of: file) else { continue }

@@ -2,8 +2,9 @@ package import ClusterModel
 internal import Synchronization
 
 extension ImageStore {
-    /// The data of a checkpoint that is being written; nil if there is none, or it is unencrypted and so stays on its
-    /// node.
+    /// Returns a reader for a checkpoint that is still being written, if there is one.
+    ///
+    /// Unencrypted checkpoints have no reader, because they never leave their node.
     package func growing(_ job: JobID, _ generation: CheckpointGeneration) -> GrowingImage? {
         guard let place = try? place(job, generation) else { return nil }
         return growing.withLock { $0[place] }

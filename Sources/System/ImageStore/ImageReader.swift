@@ -50,14 +50,17 @@ final class ImageReader: Sendable {
     /// The encryption of the checkpoint's own data; nil if it is unencrypted, or only its outline is readable.
     let sealing: ImageSealing?
     let place: CheckpointLocation
-    /// The image's own data, then that of each source.
+    /// The checkpoint's own data file, followed by the files that it shares with earlier generations.
     private let data: [PositionedFile]
     private let sealings: [ImageSealing?]
 
     /// The largest accepted index; 2 GiB would describe terabytes of images.
     private static let indexByteLimit = 1 << 31
 
-    /// Opens a checkpoint; with `orOutline`, one whose key is missing can be opened for verification only.
+    /// Opens a checkpoint.
+    ///
+    /// With `orOutline`, a checkpoint whose key is missing is opened through the unencrypted outline of its index,
+    /// which allows only verification.
     init(_ place: CheckpointLocation, keychain: CheckpointKeychain, orOutline: Bool = false) throws {
         self.place = place
         var bytes: [UInt8]
@@ -99,7 +102,7 @@ final class ImageReader: Sendable {
             throw Self.unreadable(place, error)
         }
         for source in index.sources {
-            // Reuse the index's key if possible, because a lent key may have left the keychain by now.
+            // Reuse the index's key if possible, because a temporary per-job key may have left the keychain by now.
             let isAlike = sealing == nil || source.key == sealing?.key
             seals.append(try isAlike ? sealing?.sealing(of: source) : Self.sealing(of: source, place, keychain))
         }
@@ -340,7 +343,7 @@ final class ImageReader: Sendable {
         let output = try target?.open(chunk.file)
         for number in chunk.regions {
             let region = file.regions[number]
-            // Zeros need no writing: the file has its length, so they are a hole.
+            // The file was created sparse at its full length, so zeros need not be written.
             if region.encoding == .zero { continue }
             guard let output else {
                 try check(number, in: file, with: buffers)

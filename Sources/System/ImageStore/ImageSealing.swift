@@ -82,7 +82,8 @@ struct ImageSealing: Sendable {
     /// The index file: magic, form (2), zero (6), the key's number (8), the salt (32), all little-endian; then the
     /// sealed index and its tag.
     ///
-    /// Form 2 has the outline with its length (8) before the sealed index, and ends with XXH64 of all the rest (8).
+    /// Form 2 adds the unencrypted outline, preceded by its length (8), before the sealed index. It ends with an XXH64
+    /// of all preceding bytes (8). Sizes are in bytes.
     func sealed(index: ImageIndex) throws -> [UInt8] {
         var bytes = Self.magic
         bytes += Self.bytes(of: UInt64(hasOutline ? Self.forms.outlined : Self.forms.bare))
@@ -110,7 +111,7 @@ struct ImageSealing: Sendable {
         bytes.reversed().reduce(0) { $0 << 8 | UInt64($1) }
     }
 
-    /// Whether a file begins as a sealed index does.
+    /// Whether a file starts with the magic number of an encrypted index.
     static func isSealed(_ file: [UInt8]) -> Bool { file.starts(with: magic) }
 
     /// Decrypts an index file; with `orOutline` and a missing key, returns the unencrypted outline instead.
@@ -265,8 +266,9 @@ struct ImageSealing: Sendable {
 }
 
 extension ImageIndex {
-    /// The index without content hashes, which could confirm a guess of the content; it suffices to verify stored
-    /// bytes.
+    /// The part of the index that may be stored unencrypted, which is enough to verify the stored bytes.
+    ///
+    /// Content hashes are omitted, because they could confirm a guess of the content.
     fileprivate var outline: ImageIndex {
         var outline = self
         for file in files.indices {

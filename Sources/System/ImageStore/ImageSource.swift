@@ -63,7 +63,7 @@ struct SourceFile: Sendable {
 
     static let regionBytes = UInt64(ImageIndex.regionBytes)
 
-    /// Everything to store, sorted as an index must be.
+    /// Lists the files and folders to store, sorted bytewise by name as the index requires.
     static func scan(_ source: ImageSource) throws -> [SourceFile] {
         var found: [SourceFile] = []
         guard FileSystem.status(source.imagesFolder, followingLinks: true)?.kind == .folder else {
@@ -140,7 +140,7 @@ struct SourceFile: Sendable {
             mode: UInt16(status.mode & 0o7777),
             size: UInt64(clamping: status.size.rawValue)
         )
-        // Looking for holes costs an open and two seeks; a small file is read as quickly.
+        // Reading a small file is as fast as searching it for holes, which costs an open and two seeks.
         if file.size <= regionBytes {
             file.regions = file.size == 0 ? [] : [0..<1]
             return file

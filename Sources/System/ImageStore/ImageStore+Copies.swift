@@ -90,7 +90,7 @@ package final class OutgoingImage: Sendable {
 
     deinit { store.endReading(place) }
 
-    /// Up to `limit` bytes of the data files from `offset` on; none at their end.
+    /// Reads up to `limit` bytes of the concatenated data files at `offset`; empty at the end.
     package func read(from offset: UInt64, limit: Int) async throws -> [UInt8] {
         try await WorkerThreads.run { [self] _ in
             guard let part = data.first(where: { $0.range.contains(offset) }) else { return [] }

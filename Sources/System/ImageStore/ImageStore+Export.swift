@@ -117,7 +117,7 @@ package final class ExportedImage: Sendable {
 
     deinit { store.endReading(place) }
 
-    /// The next bytes of the tar, about 256 KiB; none at its end.
+    /// Returns the next 256 KiB or less of the tar; empty at the end.
     ///
     /// - Throws: `ImageStoreError` with code `damaged` when a region is not what was written.
     package func next() async throws -> [UInt8] {

@@ -60,9 +60,9 @@ extension ImageStore {
 
     /// Extracts a checkpoint's files, verifying every byte, and returns its index.
     ///
-    /// `imagesFolder` must be empty or absent; it gets mode 0700. The archive of the writable layer goes to
-    /// `layerArchive`, where nothing may be; without that path it is only checked. On any error the files written are
-    /// removed again.
+    /// `imagesFolder` must be empty or absent, and gets mode 0700. The writable layer's archive is written to
+    /// `layerArchive`, which must not exist yet. If that is nil, the archive is only verified. On any error, the
+    /// extracted files are removed.
     @discardableResult
     package func extract(
         _ job: JobID,

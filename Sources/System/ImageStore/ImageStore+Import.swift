@@ -160,9 +160,9 @@ package final class ArchivedImage: Sendable {
 
     /// The metadata of a complete archive.
     package struct Content: Sendable, Equatable {
-        /// The description, JSON.
+        /// The checkpoint's description, as JSON.
         package var description: [UInt8]
-        /// The job's document, JSON.
+        /// The job's specification, as JSON.
         package var document: [UInt8]
         /// The catalog record of the original checkpoint.
         package var record: CheckpointRecord

@@ -5,7 +5,7 @@ internal import LinuxSystem
 internal import Synchronization
 
 extension ImageStore {
-    /// Compresses images and archive into a new generation; when the call returns, it survives a crash of the machine.
+    /// Compresses a dump's images and layer archive, and stores them durably as a new checkpoint generation.
     ///
     /// The source files are left in place. On an error the new generation is removed, and earlier ones are unchanged.
     ///
@@ -149,7 +149,7 @@ private final class ImageWriter: Sendable {
     private let place: CheckpointLocation
     private let files: [SourceFile]
     private let data: PositionedFile
-    /// Nil while the cluster has no checkpoint key.
+    /// The checkpoint's encryption; nil if the cluster has no checkpoint key.
     private let sealing: ImageSealing?
     /// The view for concurrent readers; nil for an unencrypted checkpoint.
     let growing: GrowingImage?

@@ -10,7 +10,7 @@ internal import Synchronization
 /// `damaged`. The folder is renamed into place after it has been flushed, so a crash leaves a generation either
 /// complete or absent. All I/O runs on worker threads, outside Swift's cooperative pool.
 package final class ImageStore: Sendable {
-    /// The folder; mode 0700, since images hold whatever the job had in memory.
+    /// The store's folder, which has mode 0700 because checkpoints contain the jobs' memory.
     package let folder: String
     package let configuration: ImageStoreConfiguration
     /// The encryption keys; without a key, checkpoints are stored unencrypted.
@@ -26,7 +26,7 @@ package final class ImageStore: Sendable {
     /// Serializes the creation and removal of job folders, so that none is removed just before it is used.
     private let folders = Mutex(())
 
-    /// Opens a store, makes its folder if there is none, and clears away what a crash left half done.
+    /// Opens a store, creating its folder if necessary, and removes partial files left by a crash.
     ///
     /// Only one process may have it open; a second one is refused.
     package init(
@@ -91,12 +91,12 @@ package final class ImageStore: Sendable {
         return space.available > configuration.reserve + configuration.reserve
     }
 
-    /// What all checkpoints together occupy; data that several share counts once.
+    /// The total size of all checkpoints, counting shared data once.
     package func totalStoredBytes() async throws -> ByteCount {
         try await WorkerThreads.run { _ in try self.occupiedNow() }
     }
 
-    /// Removes a checkpoint; when the call returns, it is gone for good.
+    /// Removes a checkpoint durably.
     package func remove(_ job: JobID, _ generation: CheckpointGeneration) async throws {
         let place = try place(job, generation)
         try await WorkerThreads.run { _ in try self.removeNow(place) }
@@ -138,7 +138,9 @@ package final class ImageStore: Sendable {
         }
     }
 
-    /// Marks a checkpoint as damaged, durably, so that no restore takes it again; the first reason stays.
+    /// Durably marks a checkpoint as damaged, so that no restore uses it again.
+    ///
+    /// An existing mark keeps its reason.
     package func markDamaged(_ job: JobID, _ generation: CheckpointGeneration, reason: String) async throws {
         let place = try place(job, generation)
         try await WorkerThreads.run { _ in
@@ -185,7 +187,7 @@ extension ImageStore {
         }
     }
 
-    /// Makes the folder in which a generation is written, and the job's when there is none.
+    /// Creates the temporary folder for a new generation, and the job's folder if it is missing.
     func makeFolders(for place: CheckpointLocation) throws {
         let parent = FileSystem.parent(of: place.path)
         try folders.withLock { _ in
@@ -199,7 +201,7 @@ extension ImageStore {
 
     /// Removes an unfinished generation, and the job's folder if that is then empty.
     ///
-    /// What cannot be deleted now is cleared at the next opening.
+    /// Files that cannot be deleted now are removed when the store is next opened.
     func discardPartial(_ place: CheckpointLocation) {
         bestEffort("remove a partial checkpoint", of: place.job) { try FileSystem.removeAll(place.partialPath) }
         dropFolder(of: place)
@@ -215,7 +217,7 @@ extension ImageStore {
         }
     }
 
-    /// What the catalog says of one generation; nil when it vanished meanwhile.
+    /// Builds the catalog record of one generation; nil if it has just been removed.
     private func record(_ place: CheckpointLocation) -> CheckpointRecord? {
         var record = CheckpointRecord(
             job: place.job,

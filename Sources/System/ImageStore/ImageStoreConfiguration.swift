@@ -5,7 +5,7 @@ internal import Glibc
 package struct ImageStoreConfiguration: Sendable, Equatable {
     /// Threads that compress or decompress one checkpoint; 1...64, default one per core.
     package var workerThreads: Int
-    /// LZ4's own trade of speed against size: 1 (smallest) to 65,537; default 1.
+    /// LZ4's acceleration factor, from 1 (smallest output, the default) to 65,537 (fastest).
     package var acceleration: Int
     /// Whether each region gets a SHA-256 of its content; default false.
     ///
@@ -13,13 +13,14 @@ package struct ImageStoreConfiguration: Sendable, Equatable {
     package var contentHashes: Bool
     /// The disk space to keep free; default 256 MiB.
     ///
-    /// A checkpoint that would take it is refused before it is written.
+    /// A checkpoint that would use this space is refused before it is written.
     package var reserve: ByteCount
-    /// Added to the nice value of the worker threads, 0...19; default 5, so that the agent itself is never late because
-    /// of them.
+    /// The nice value of the worker threads, 0...19.
+    ///
+    /// The default of 5 keeps them from delaying the rest of the agent.
     package var niceness: Int
 
-    /// Makes a configuration; values out of range are taken to the nearest one in range.
+    /// Creates a configuration, clamping each value to its range.
     package init(
         workerThreads: Int? = nil,
         acceleration: Int = 1,
@@ -40,7 +41,7 @@ package enum StoreStep: Sendable, Equatable {
     /// The temporary folder exists.
     case partialCreated
     case dataCreated
-    /// Some regions were written; their end is in bytes of the data file.
+    /// Some regions were written, ending at byte `end` of the data file.
     case dataWritten(end: UInt64)
     case dataSynchronized
     case indexWritten

@@ -5,7 +5,7 @@ package import LinuxSystem
 
 /// A failure of the image store, with a message that names the cause and the remedy.
 package struct ImageStoreError: Error, Sendable, CustomStringConvertible {
-    /// What kind of failure it is; decides what the agent does next.
+    /// The kind of failure, which determines how the agent reacts.
     package enum Code: Sendable, Equatable {
         /// There is no such checkpoint.
         case notFound
@@ -27,7 +27,7 @@ package struct ImageStoreError: Error, Sendable, CustomStringConvertible {
     }
 
     package var code: Code
-    /// One or two sentences for people.
+    /// A human-readable message of one or two sentences.
     package var message: String
     package var cause: SystemError?
 
@@ -59,7 +59,7 @@ extension ImageStoreError {
         )
     }
 
-    /// Translates what `decode` found in a file of a checkpoint.
+    /// Converts an error from decoding a checkpoint's index or header.
     static func undecodable(_ place: CheckpointLocation, _ error: ImageIndexError) -> ImageStoreError {
         guard case .futureVersion = error else { return damaged(place, "\(error)") }
         return ImageStoreError(

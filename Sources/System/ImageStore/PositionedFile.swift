@@ -70,7 +70,7 @@ final class PositionedFile: Sendable {
 
     /// The next stretch at or after `offset` that holds data; nil when only a hole is left.
     ///
-    /// File systems that know no holes answer with the whole file.
+    /// File systems without sparse files report the whole file as data.
     func data(from offset: UInt64) throws(SystemError) -> Range<UInt64>? {
         // Swift's Glibc module lacks `SEEK_DATA` and `SEEK_HOLE`.
         let seekData: Int32 = 3

@@ -18,7 +18,7 @@ internal import LinuxSystem
         package var storedPages: UInt64
         /// The length of the output, which never exceeds the input's; 0 for an all-zero region.
         package var storedLength: Int
-        /// XXH64 of the stored bytes; 0 when none are.
+        /// The XXH64 of the stored bytes; 0 if nothing is stored.
         package var checksum: UInt64
         package var contentHash: ContentHash?
         /// Whether the same content is stored already, so that nothing was written.
@@ -160,7 +160,7 @@ internal import LinuxSystem
         return pages
     }
 
-    /// The present pages side by side; without a copy when all are present.
+    /// Concatenates the selected pages, without copying if all pages are selected.
     private func pack(_ raw: UnsafeRawBufferPointer, pages: UInt64) -> UnsafeRawBufferPointer {
         let pageCount = (raw.count + ImageIndex.pageBytes - 1) / ImageIndex.pageBytes
         if pages.nonzeroBitCount == pageCount { return unsafe raw }

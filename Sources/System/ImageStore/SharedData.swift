@@ -13,7 +13,7 @@ final class SharedBase: Sendable {
     let reader: ImageReader
     /// Maps new pages to the earlier ones at the same address; nil if either page map has an unknown format.
     let alignment: PageAlignment?
-    /// The new source number of each of the earlier generation's data files, its own first; 0 for a dropped file.
+    /// Maps the earlier generation's source numbers to the new generation's; 0 means that the data file is dropped.
     private let numbers: [UInt16]
     /// The earlier generation's files by name.
     private let files: [String: Int]
@@ -114,7 +114,9 @@ extension ImageStore {
         return SharedBase(reader, sources: kept.map { all[$0] }, numbers: numbers, alignment: alignment)
     }
 
-    /// The referenced bytes of each data file, its own first; a partly used extent counts in proportion to its pages.
+    /// The number of referenced bytes in each data file, by source number.
+    ///
+    /// A partly used extent counts in proportion to its used pages.
     static func liveBytes(of index: ImageIndex) -> [UInt64] {
         var taken: [StoredExtent: UInt64] = [:]
         for region in index.files.lazy.flatMap(\.regions) {

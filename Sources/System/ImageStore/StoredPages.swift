@@ -131,8 +131,8 @@ package final class StoredPages: Sendable {
 
     /// Appends 1 to `pageCount` pages of a process, starting at `address`, and returns their number.
     ///
-    /// Blocks on the disk, and on another thread that reads. Throws `ImageStoreError` with code `damaged` when the
-    /// stored bytes are not what was written, and `unsuitable` when no such page was left out.
+    /// It blocks on disk I/O and on concurrent reads. It throws `ImageStoreError` with code `damaged` if the stored
+    /// bytes are corrupt, and `unsuitable` if the page is not one of the deferred pages.
     package func read(
         process: UInt64,
         address: UInt64,

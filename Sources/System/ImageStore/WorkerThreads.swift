@@ -4,7 +4,8 @@ internal import Synchronization
 
 /// Dedicated threads for blocking or CPU-heavy work.
 ///
-/// Swift's cooperative pool has one thread per core for the whole agent, so compression there would delay resizes.
+/// Swift's cooperative pool has one thread per core for the whole agent, so compression there would delay urgent work
+/// such as resizing containers.
 enum WorkerThreads {
     private final class Work: Sendable {
         let niceness: Int
@@ -108,7 +109,7 @@ enum WorkerThreads {
     }
 }
 
-/// Set once, when the caller does not want the result any more.
+/// Tells a worker thread that the calling task was cancelled.
 final class CancellationFlag: Sendable {
     private let value = Atomic(false)
     func set() { value.store(true, ordering: .relaxed) }

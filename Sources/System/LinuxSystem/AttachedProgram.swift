@@ -40,7 +40,7 @@ package final class BlockingStream: Sendable {
         }
     }
 
-    /// False when the other side has hung up.
+    /// Waits for a poll(2) event; returns false if the other side has hung up.
     @discardableResult
     private func wait(for event: Int32) -> Bool {
         var query = pollfd(fd: descriptor.rawValue, events: Int16(event), revents: 0)
@@ -140,7 +140,7 @@ package final class AttachedProgram: Sendable {
         _ size: TerminalSize,
         isRaw: Bool
     ) throws(SystemError) -> (BlockingStream, BlockingStream) {
-        // A write that blocks would not end when the other side is closed.
+        // Use O_NONBLOCK, because a blocked write would not return when the other side closes.
         let own = BlockingStream(try OwnedDescriptor(opening: "/dev/ptmx", O_RDWR | O_NOCTTY | O_NONBLOCK))
         var isLocked: Int32 = 0
         var modes: termios = termios()

@@ -5,7 +5,7 @@ package enum BundledPrograms {
         .map { FileSystem.parent(of: FileSystem.parent(of: $0)) }
         .flatMap { FileSystem.exists($0 + "/lib/ld.so") && FileSystem.exists($0 + "/libexec/runc") ? $0 : nil }
 
-    /// Where the package has them, and where `install-criu` and `install-wireguard` put them for a build from source.
+    /// The installation folders: the package's, then the one used by `install-criu` and `install-wireguard`.
     private static let installed = ["/usr/lib/godwit", "/opt/godwit"]
 
     /// The candidate paths of CRIU, in order of preference.
@@ -20,21 +20,25 @@ package enum BundledPrograms {
     /// A search path with the archive's programs first.
     package static func searchedFirst(in path: String) -> String { archive.map { "\($0)/libexec:\(path)" } ?? path }
 
-    /// The CA certificates for the archive's libraries, which know only Debian's place; nil outside the archive.
+    /// The CA bundle to pass to the archive's libraries, which by default look only at Debian's path.
     ///
-    /// The machine's own come first, since they include those of its site.
+    /// It is nil unless Godwit runs from the archive.
+    ///
+    /// The machine's own bundle is preferred, because it includes the site's CAs.
     package static let certificates: String? = archive.map { archive in
         ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem"]
             .first { FileSystem.exists($0) } ?? archive + "/share/ca-certificates.crt"
     }
 
-    /// The archive's copy of a file or folder that the machine lacks; nil when the machine has it, or there is none.
+    /// The archive's copy of a path that the machine lacks; nil if the path exists or there is no archive.
     package static func substitute(for path: String) -> String? {
         guard let archive, !FileSystem.exists(path), let name = path.split(separator: "/").last else { return nil }
         return "\(archive)/share/\(name)"
     }
 
-    /// What to do about a missing program, without a full stop; `installer` fetches it for a build from source.
+    /// The advice for a missing program, without a full stop.
+    ///
+    /// `installer` is the script that installs the program for a build from source.
     package static func remedy(_ installer: String = "install-criu") -> String {
         if archive != nil { return "Unpack Godwit's archive again, which carries it" }
         return FileSystem.exists(installed[0])

@@ -34,7 +34,7 @@ extension Cgroup {
     ///
     /// The cgroup is also thawed, because frozen processes cannot die on v1.
     package func killAll() throws {
-        // One write that no fork can escape (Linux 5.14).
+        // cgroup.kill (Linux 5.14) also kills processes that are being forked concurrently.
         if hierarchy.mode == .v2, let folder = folder("freezer"), FileSystem.exists(folder + "/cgroup.kill") {
             try FileSystem.writeValue("1", to: folder + "/cgroup.kill")
             return
@@ -72,7 +72,9 @@ extension Cgroup {
         }
     }
 
-    /// Works with rmdir(2) from the leaves up: the files in a cgroup cannot be removed and need not be.
+    /// Removes a cgroup tree with rmdir(2), leaves first, and returns the first error.
+    ///
+    /// A cgroup's files cannot and need not be deleted.
     private static func failureOfRemovingTree(_ folder: String) -> SystemError? {
         // Try rmdir first: most cgroups have no children, and listing one examines dozens of files.
         guard unsafe rmdir(folder) != 0, FileSystem.exists(folder) else { return nil }

@@ -34,7 +34,7 @@ extension Cgroup {
 
     /// Moves all processes of another cgroup into this one, apart from `staying`.
     package func takeProcesses(of other: Cgroup, besides staying: Int32? = nil) throws {
-        // A process that forks meanwhile leaves a child behind, hence the rounds.
+        // Repeat, because a process that forks during the move leaves a child behind.
         for _ in 0..<10 {
             let left = try other.processes().filter { $0 != staying }
             if left.isEmpty { return }
@@ -49,8 +49,9 @@ extension CgroupSlice {
     /// The leaf for the processes that outlive the agent: shims, the name server, wireguard-go.
     static let helpers = "helpers"
 
-    /// Moves all other processes out of the agent's systemd service, where the next start would report each as left
-    /// over from an unclean termination.
+    /// Moves the helper processes out of the agent's systemd service.
+    ///
+    /// Otherwise systemd would report them as left over from an unclean termination at the next start.
     package func takeHelpersOfService() throws {
         // An agent that another service has started must leave that service's processes alone.
         guard ProcessRunner.environmentVariable("SYSTEMD_EXEC_PID") == "\(getpid())" else { return }

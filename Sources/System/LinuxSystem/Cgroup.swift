@@ -45,8 +45,8 @@ package struct Cgroup: Sendable, Equatable {
 
     /// Sets the share of CPU time under contention, in proportion to the allocation; idle time stays free for all.
     ///
-    /// v1: 1024 shares for a vCPU, in 2...262144. v2: weight 100 for a vCPU, in 1...10000; on machines with more than
-    /// 100 processors proportionally less, so that one cgroup can still be given all of them.
+    /// On v1 a vCPU is 1024 shares, clamped to 2...262144. On v2 it is a weight of 100, clamped to 1...10000. With more
+    /// than 100 processors the v2 weight is scaled down, so that an allocation of the whole machine stays in range.
     package func setCPUWeight(_ allocation: VCPUCount) throws(SystemError) {
         let (file, isUnified) = try file("cpu", v1: "cpu.shares", v2: "cpu.weight")
         try FileSystem.writeValue(Self.cpuWeight(allocation, isUnified: isUnified), to: file)

@@ -14,18 +14,18 @@ package struct CgroupHierarchy: Sendable, Equatable {
         case hybrid
     }
 
-    /// A controller and the hierarchy it is to be used in.
+    /// A controller and the hierarchy that it is mounted in.
     package struct Controller: Sendable, Equatable {
         /// The kernel's name for the controller, such as `cpu` or `memory`.
         package var name: String
         /// Where its hierarchy is mounted, an absolute path.
         package var mountPoint: String
-        /// Whether that is the hierarchy of version 2; it decides the names and units of the files.
+        /// Whether the controller is in the v2 hierarchy, which determines the names and units of its files.
         package var isUnified: Bool
     }
 
     package let mode: Mode
-    /// Sorted by name.
+    /// The available controllers, sorted by name.
     package let controllers: [Controller]
     /// Where version 2 is mounted, with or without useful controllers.
     package let unifiedMountPoint: String?
@@ -35,10 +35,12 @@ package struct CgroupHierarchy: Sendable, Equatable {
     /// runc creates cgroups in all of them, so cleanup must cover all of them.
     package let mountPoints: [String]
 
-    /// The controllers that containers of Godwit need or profit from; others are left to the container runtime.
+    /// The controllers that Godwit manages.
+    ///
+    /// The others are left to the container runtime.
     package static let wanted = ["cpu", "cpuacct", "freezer", "memory", "pids"]
 
-    /// Finds out what is mounted at and below a folder.
+    /// Detects the cgroup hierarchies that are mounted at or below a folder.
     ///
     /// - Parameters:
     ///   - root: where cgroups are mounted; another folder is for tests.
@@ -49,7 +51,7 @@ package struct CgroupHierarchy: Sendable, Equatable {
         let entries = try mounts ?? Machine.mounts()
         let below = entries.filter { $0.mountPoint == root || $0.mountPoint.hasPrefix(root + "/") }
         var found: [String: Controller] = [:]
-        // A later line of mountinfo covers an earlier one at the same place.
+        // A later mount hides an earlier one at the same mount point.
         let unified = below.last { $0.fileSystem == "cgroup2" }?.mountPoint
         let version1 = below.filter { $0.fileSystem == "cgroup" }
         for entry in version1 {

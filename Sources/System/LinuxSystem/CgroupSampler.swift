@@ -8,12 +8,12 @@ extension Cgroup {
     package func makeSampler() throws -> CgroupSampler { try CgroupSampler(self) }
 }
 
-/// Reads the counters of one cgroup as often as wanted, about 10 µs of processor time each.
+/// Samples the counters of one cgroup, at about 10 µs of CPU time per sample.
 ///
 /// Files stay open; a reading is a handful of pread(2) and no allocation.
 package final class CgroupSampler: Sendable {
     private let path: String
-    /// v1 `cpuacct.usage`; on v2 `cpu.stat` has it.
+    /// `cpuacct.usage` on v1; nil on v2, where the CPU time is in `cpu.stat`.
     private let usage: KernelFile?
     private let statistics: KernelFile?
     private let memory: KernelFile?
@@ -25,7 +25,9 @@ package final class CgroupSampler: Sendable {
     private let memoryLimits: [(peak: KernelFile, limit: KernelFile)]
     private let processes: KernelFile?
     private let pressure: KernelFile?
-    /// Hybrid only: whether the unified hierarchy, which has the pressure, holds the processes too.
+    /// `cgroup.events` in hybrid mode.
+    ///
+    /// It shows whether the processes are in the v2 hierarchy too, which pressure readings require.
     private let events: KernelFile?
     private let buffer = Mutex<[UInt8]>([UInt8](repeating: 0, count: 4096))
     /// The last full sample, and how often it has been reused.
@@ -97,7 +99,8 @@ package final class CgroupSampler: Sendable {
                 let events = try CgroupMemoryEvents(parsing: buffer.span.extracting(first: length))
                 sample.memoryKills = events.kills
                 if events.kills > 0 {
-                    // The kernel counts in batches of 64 pages, so the last ones before the limit may be missing.
+                    // The kernel charges memory in batches of 64 pages, so the peak can stay just below a limit that
+                    // was hit.
                     let slack: UInt64 = 1 << 20
                     sample.isMachineOutOfMemory =
                         try events.outOfMemory == 0

@@ -5,10 +5,9 @@ package import ResourceSamples
 
 /// The parent cgroup of all containers' cgroups.
 ///
-/// The default is a group of its own at the root (`/godwit`), as container engines with the cgroupfs driver have it: it
-/// stays when the agent's service is restarted, and the kernel's "no internal processes" rule cannot get in the way of
-/// that. Where the agent may only use the part of the tree that was delegated to it, ``delegated(in:memberships:)``
-/// puts containers beside the agent.
+/// The default is a top-level cgroup (`/godwit`), as in container engines with the cgroupfs driver. It survives a
+/// restart of the agent's service, and does not conflict with the kernel's "no internal processes" rule. If the agent
+/// may use only a delegated subtree, ``delegated(in:memberships:)`` puts containers beside the agent.
 package struct CgroupSlice: Sendable, Equatable {
     package let hierarchy: CgroupHierarchy
     /// The absolute path of the slice, which is the same in every hierarchy.
@@ -34,8 +33,8 @@ package struct CgroupSlice: Sendable, Equatable {
     /// Finds the agent's own cgroup in the unified hierarchy, moves the agent into a leaf `agent` of it, and uses the
     /// rest for containers.
     ///
-    /// For agents that own only a delegated subtree (`Delegate=yes`, or a container). Calling it again, also after a
-    /// restart that left the agent in the leaf, gives the same slice.
+    /// This is for agents that own only a delegated subtree (`Delegate=yes`, or a container). Repeated calls return the
+    /// same slice, even after a restart that left the agent in the leaf.
     ///
     /// - Parameters:
     ///   - hierarchy: version 2, or hybrid with useful controllers in the unified hierarchy.
@@ -73,7 +72,7 @@ package struct CgroupSlice: Sendable, Equatable {
         }
         let folder = mountPoint + home
         try FileSystem.createFolder("\(folder)/agent")
-        // A process that forks while its group is emptied leaves a child behind, hence the rounds.
+        // Repeat, because a process that forks during the move leaves a child behind.
         for _ in 0..<10 {
             let bytes = try FileSystem.read("\(folder)/cgroup.procs", limit: 16 << 20)
             let left = try CgroupValue.processes(parsing: bytes.span)
@@ -102,7 +101,7 @@ package struct CgroupSlice: Sendable, Equatable {
             }
             Self.makeTraversable(of: path, below: place.mountPoint)
             if place.isUnified { try enableControllers(mountPoint: place.mountPoint) }
-            // Before Linux 5.11 a v1 memory group counts those below it only when told so, and only while it has none.
+            // Before Linux 5.11, hierarchical memory accounting on v1 must be enabled before the cgroup has children.
             let counting = folder + "/memory.use_hierarchy"
             if !place.isUnified, let value = try? FileSystem.readLine(counting), value == "0" {
                 try FileSystem.writeValue("1", to: counting)
@@ -124,7 +123,8 @@ package struct CgroupSlice: Sendable, Equatable {
 
     /// Enables the wanted controllers from the root of the hierarchy down to this slice.
     ///
-    /// Each level can only give what it was given (Documentation/admin-guide/cgroup-v2.rst, "Top-down Constraint").
+    /// A cgroup can enable only the controllers that its parent has enabled (Documentation/admin-guide/cgroup-v2.rst,
+    /// "Top-down Constraint").
     private func enableControllers(mountPoint: String) throws {
         let wanted = hierarchy.controllers.filter { $0.isUnified && CgroupHierarchy.wanted.contains($0.name) }.map(
             \.name
@@ -186,7 +186,7 @@ package struct CgroupSlice: Sendable, Equatable {
     /// The limit that an administrator has set for all containers together.
     package var memoryLimit: ByteCount? { try? Cgroup(hierarchy: hierarchy, path: path).memoryLimit() }
 
-    /// Whether a memory limit can forbid swap too; without the kernel's accounting of swap it cannot.
+    /// Whether memory limits cover swap too, which requires swap accounting in the kernel.
     package var limitsSwap: Bool {
         let own = Cgroup(hierarchy: hierarchy, path: path)
         let file = try? own.file("memory", v1: "memory.memsw.limit_in_bytes", v2: "memory.swap.max")

@@ -2,9 +2,9 @@ internal import CLinux
 package import ClusterModel
 internal import Glibc
 
-/// The clock of dates and deadlines.
+/// `CLOCK_REALTIME`, for dates and deadlines.
 package enum WallClock {
-    /// The present moment; steps when an administrator or NTP sets the clock.
+    /// The current time, which jumps when an administrator or NTP sets the clock.
     package static func now() -> Timestamp { Timestamp(rawValue: readNanoseconds(CLOCK_REALTIME)) }
 }
 
@@ -13,7 +13,7 @@ package enum MonotonicClock {
     /// Nanoseconds since some moment at boot.
     package static func nanoseconds() -> Int64 { readNanoseconds(CLOCK_MONOTONIC) }
 
-    /// How long the call took.
+    /// Runs `body` and returns how long it took.
     package static func measure<Failure: Error>(_ body: () throws(Failure) -> Void) throws(Failure) -> Duration {
         let start = nanoseconds()
         try body()

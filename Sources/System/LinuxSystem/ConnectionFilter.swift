@@ -19,11 +19,11 @@ package final class ConnectionFilter: Sendable {
         self.allows = allows
     }
 
-    /// Answers the call that has made the listener readable.
+    /// Allows or denies the pending connect(2); call this when `listener` is readable.
     func answerNext() {
         var call = godwit_connect()
         var address = [UInt8](repeating: 0, count: 16)
-        // It fails when the caller was interrupted meanwhile.
+        // This fails if the child's connect(2) was interrupted in the meantime.
         guard unsafe godwit_next_connect(listener.rawValue, &call, &address) == 0 else { return }
         var isAllowed = call.address_length == 0 || call.port == Self.dnsPort
         if !isAllowed, call.address_length > 0 {

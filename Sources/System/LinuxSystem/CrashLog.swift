@@ -4,7 +4,7 @@ internal import Synchronization
 
 /// The recent crashes of a program, each with the `CurrentJob` of the thread that crashed.
 ///
-/// A signal handler appends one line for each, so a program that is killed leaves none.
+/// A signal handler appends one line per crash, so a program that is killed leaves no record.
 package struct CrashLog: Sendable {
     private static let descriptor = Atomic<Int32>(-1)
     private static let signals = [SIGILL, SIGTRAP, SIGSEGV, SIGBUS, SIGFPE, SIGABRT]
@@ -30,7 +30,7 @@ package struct CrashLog: Sendable {
     /// Whether there was no crash.
     package var isEmpty: Bool { lines.isEmpty }
 
-    /// The jobs that at least two crashes name; one may be a coincidence.
+    /// The jobs involved in at least two crashes, since a single crash may be a coincidence.
     package var repeatedJobs: [JobID] {
         Set(lines).filter { job in !job.isEmpty && lines.count { $0 == job } > 1 }.sorted().map {
             JobID(rawValue: String($0))
@@ -57,13 +57,13 @@ package struct CrashLog: Sendable {
     }
 
     private static func record(_ number: Int32) {
-        // Ends the process if the crash has left a lock that this code needs.
+        // The alarm kills the process if this handler deadlocks on a lock that the crashed code held.
         alarm(5)
         let file = descriptor.exchange(-1, ordering: .relaxed)
         var job = CurrentJob.id?.rawValue ?? ""
         _ = job.withUTF8 { unsafe write(file, $0.baseAddress, $0.count) }
         _ = unsafe write(file, "\n", 1)
-        // The shipped programs print no backtrace, so their log would end without a word.
+        // Release builds print no backtrace, so without this line their log would not show the crash.
         let notice: StaticString = "Program crashed with a fatal signal.\n"
         _ = unsafe write(STDERR_FILENO, notice.utf8Start, notice.utf8CodeUnitCount)
         var previous = previousActions[signals.firstIndex(of: number) ?? 0]

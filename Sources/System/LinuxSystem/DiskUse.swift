@@ -2,7 +2,7 @@ package import ClusterModel
 
 /// An amount of the two things that a file system can run out of: space and inodes.
 package struct DiskUse: Sendable, Equatable {
-    /// The space for which ext4 has one inode by default; it converts reserves of space into inodes.
+    /// The default bytes-per-inode ratio of ext4, used to convert a space reserve into an inode reserve.
     package static let bytesPerFile: Int64 = 16 << 10
     /// No space and no inodes.
     package static let zero = DiskUse(bytes: 0, files: 0)
@@ -28,7 +28,7 @@ package struct DiskUse: Sendable, Equatable {
     /// Measures only the space of the paths.
     package static func bytes(of paths: [String]) async -> Int64? { await count("--block-size=1", in: paths) }
 
-    // du(1) counts hard links once, and knows no limit on the length of paths. It goes on when files vanish.
+    // Runs du(1), which counts hard links once, handles paths of any length, and tolerates files that vanish.
     private static func count(_ unit: String, in paths: [String], _ timeout: Duration = .seconds(60)) async -> Int64? {
         guard !paths.isEmpty else { return 0 }
         let result = try? await ProcessRunner.run(
@@ -41,7 +41,7 @@ package struct DiskUse: Sendable, Equatable {
         return result.outputText.split(separator: "\n").last.flatMap { Int64($0.prefix(while: \.isNumber)) }
     }
 
-    /// Whether it is at least another amount, in both space and inodes.
+    /// Whether this amount is at least `other`, in both space and inodes.
     package func covers(_ other: DiskUse) -> Bool { bytes >= other.bytes && files >= other.files }
 
     package static func + (left: Self, right: Self) -> Self {
@@ -71,7 +71,7 @@ extension FileSystem.Space {
     package var free: DiskUse { DiskUse(bytes: available.rawValue, files: freeFiles) }
 }
 
-/// Runs `body`, and cancels it when `check` throws, which is called ten times a second.
+/// Runs `body` while calling `check` ten times a second, and cancels `body` if `check` throws.
 ///
 /// Use it around programs that unpack, because a small archive can expand to fill any disk.
 package func withSpaceCheck<Value: Sendable>(

@@ -18,7 +18,7 @@ package final class FileLease: Sendable {
         guard godwit_close_gate(file.rawValue) == 0 else { return nil }
     }
 
-    /// Whether the kernel cannot have broken the lease yet.
+    /// Whether it is still too early for the kernel to have broken the lease.
     package var hasHeld: Bool { ContinuousClock.now < end }
 
     /// Blocks until another process tries to open the file; false on a timeout.

@@ -10,7 +10,7 @@ extension FileSystem {
         package let status: Status
     }
 
-    /// A path and all below it, each folder before its content; links are listed and not followed.
+    /// Lists a tree, each folder before its content, without following symbolic links.
     ///
     /// Throws for more than a million entries or an unreadable one, so that nothing is silently omitted.
     package static func tree(at root: String) throws(SystemError) -> [TreeEntry] {

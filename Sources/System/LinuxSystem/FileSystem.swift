@@ -27,13 +27,13 @@ package enum FileSystem {
     /// Space of the file system that holds a path.
     package struct Space: Equatable, Sendable {
         package var total: ByteCount
-        /// What an ordinary user may still write; root may be able to write more.
+        /// The space available to ordinary users, which excludes blocks reserved for root.
         package var available: ByteCount
         /// The number of inodes; very large on a file system without a limit.
         package var totalFiles: Int64
         /// The number of free inodes.
         package var freeFiles: Int64
-        /// Whether it lives in memory (tmpfs or ramfs).
+        /// Whether the file system is in memory (tmpfs or ramfs).
         package var isMemory: Bool
     }
 
@@ -86,7 +86,7 @@ package enum FileSystem {
 
     /// Replaces a file so that a crash at any moment leaves either the old content or the new, never a part.
     ///
-    /// Temporary file in the same folder, fsync, rename, fsync of the folder.
+    /// It writes and syncs a temporary file in the same folder, renames it, and syncs the folder.
     package static func writeAtomically(
         _ bytes: [UInt8],
         to path: String,
@@ -109,13 +109,13 @@ package enum FileSystem {
         try synchronizeFolder(of: path)
     }
 
-    /// Closes a program that was written, and waits up to 30 s until it can be run.
+    /// Closes a newly written executable, and waits up to 30 s until it can be run.
     ///
-    /// A child that another thread starts has a copy of each descriptor until it runs its own program, and a file that
-    /// is open for writing cannot be run (ETXTBSY). A lock lasts exactly as long as the last of those copies.
+    /// A child that another thread spawns holds a copy of the descriptor until it calls exec, and a file that is open
+    /// for writing cannot be run (ETXTBSY). So this takes a flock(2) lock, which is released when the last copy closes.
     package static func closeEverywhere(_ file: consuming OwnedDescriptor, path: String) throws(SystemError) {
         let watcher = try OwnedDescriptor(opening: path, O_RDONLY)
-        // A file system without locks is no reason to fail.
+        // Skip the wait if the file system does not support locks.
         guard flock(file.rawValue, LOCK_EX | LOCK_NB) == 0 else { return }
         _ = consume file
         for _ in 0..<30_000 {
@@ -224,7 +224,7 @@ package enum FileSystem {
         return .converting(raw)
     }
 
-    /// Where a symbolic link leads; nil when there is none.
+    /// The target of a symbolic link; nil if the path is not a link.
     package static func linkTarget(_ path: String) -> String? {
         var buffer = [UInt8](repeating: 0, count: Int(PATH_MAX))
         let count = unsafe buffer.withUnsafeMutableBytes { bytes in
@@ -234,7 +234,7 @@ package enum FileSystem {
         return count > 0 ? String(decoding: buffer[..<count], as: UTF8.self) : nil
     }
 
-    /// Whether something is at a path, links followed.
+    /// Whether a path exists, following symbolic links.
     package static func exists(_ path: String) -> Bool { unsafe access(path, F_OK) == 0 }
 
     /// Whether a path can be run by this process.
@@ -274,9 +274,9 @@ package enum FileSystem {
     }
 }
 
-/// Extended attributes of a file itself, links not followed.
+/// Accesses a file's extended attributes, without following symbolic links.
 package enum ExtendedAttributes {
-    /// The names on a file, sorted; empty when the file system has none.
+    /// A file's sorted attribute names; empty if the file system does not support attributes.
     package static func names(of path: String) throws(SystemError) -> [String] {
         let bytes: [UInt8]
         do throws(SystemError) {
@@ -312,7 +312,7 @@ package enum ExtendedAttributes {
         _ = try retrying("remove attribute \(name) of", path) { unsafe godwit_remove_attribute(path, name) }
     }
 
-    /// Asks for the size, then for the bytes, and again when the value grew in between.
+    /// Queries a value's size and then reads it, retrying if the value grew in between.
     private static func growing(
         _ operation: String,
         _ path: String,

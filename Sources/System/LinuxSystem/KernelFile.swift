@@ -22,7 +22,7 @@ package final class KernelFile: Sendable {
         }
     }
 
-    /// Reads from the beginning into a buffer of the caller.
+    /// Reads the file from its start into `buffer`.
     ///
     /// - Parameter buffer: as long as the file can become; what does not fit is not read.
     /// - Returns: how many bytes came.

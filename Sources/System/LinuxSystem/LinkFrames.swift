@@ -54,7 +54,7 @@ package struct FrameSocket: ~Copyable, Sendable {
         }
     }
 
-    /// Closes it on another thread, since the kernel takes 10 to 20 ms for that (an RCU grace period).
+    /// Closes the socket on another thread, because closing takes 10 to 20 ms (an RCU grace period).
     package consuming func closeInBackground() {
         let number = socket.release()
         do { try SystemThread.start(name: "godwit-close") { _ = Glibc.close(number) } } catch {

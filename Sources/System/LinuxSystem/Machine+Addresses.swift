@@ -1,8 +1,10 @@
 internal import Glibc
 
 extension Machine {
-    /// The IP addresses of this machine by which others may reach it, as text: IPv4 before IPv6, in the kernel's order;
-    /// neither loopback nor link-local ones, and only of interfaces that are up (getifaddrs(3)).
+    /// The IP addresses at which other machines may reach this one.
+    ///
+    /// IPv4 comes before IPv6, each in the order of getifaddrs(3). Loopback and link-local addresses, and interfaces
+    /// that are down, are omitted.
     package static func addresses() -> [String] {
         var first: UnsafeMutablePointer<ifaddrs>?
         guard unsafe getifaddrs(&first) == 0 else { return [] }
@@ -31,7 +33,9 @@ extension Machine {
         return four + six
     }
 
-    /// The one of ``addresses()`` from which the kernel would send to an IP address; no packet is sent.
+    /// The source address that the kernel would use to reach `host`, if it is in ``addresses()``.
+    ///
+    /// No packet is sent.
     package static func address(toward host: String) -> String? {
         var hints = unsafe addrinfo()
         unsafe hints.ai_flags = AI_NUMERICHOST

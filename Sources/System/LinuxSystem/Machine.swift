@@ -59,7 +59,7 @@ package enum Machine {
     /// The host name as the kernel has it.
     package static var hostName: String { (try? FileSystem.readLine("/proc/sys/kernel/hostname")) ?? "" }
 
-    /// Processors that this process may run on: what taskset, a cpuset or the service manager left it.
+    /// The number of processors that this process may use, as restricted by taskset, a cpuset or the service manager.
     package static var processorCount: Int {
         let usable = Int(godwit_usable_cpu_count())
         return usable > 0 ? usable : max(1, Int(sysconf(Int32(_SC_NPROCESSORS_ONLN))))
@@ -83,7 +83,9 @@ package enum Machine {
         #endif
     }
 
-    /// Instruction set extensions that all processors have, sorted: what a checkpoint's destination must offer too.
+    /// The sorted CPU flags that all processors have.
+    ///
+    /// A node needs the same flags to restore this machine's checkpoints.
     package static func processorFlags() throws(SystemError) -> [String] {
         let text = try FileSystem.readText("/proc/cpuinfo", limit: 32 << 20)
         var common: Set<Substring>?
@@ -94,7 +96,7 @@ package enum Machine {
         return (common ?? []).map(String.init).sorted()
     }
 
-    /// The processor's name as /proc/cpuinfo tells it; nil where it does not (some ARM machines).
+    /// The processor's model name from /proc/cpuinfo; nil if it is missing, as on some ARM machines.
     package static func processorName() throws(SystemError) -> String? {
         let text = try FileSystem.readText("/proc/cpuinfo", limit: 32 << 20)
         return text.split(separator: "\n").first { $0.hasPrefix("model name") }
