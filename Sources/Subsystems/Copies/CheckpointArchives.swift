@@ -116,7 +116,7 @@ package actor ArchiveUploads {
         return !uploads.isEmpty
     }
 
-    /// Appends a chunk, and returns the number of bytes received; after the last chunk also the archive.
+    /// Appends a chunk, and returns the number of bytes received and, after the last chunk, the archive.
     ///
     /// - Throws: `RPCFailure`, after which the upload must start again.
     package func take(

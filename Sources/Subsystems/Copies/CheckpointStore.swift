@@ -1,7 +1,9 @@
 package import Checkpointing
 package import ClusterModel
 
-/// Where complete checkpoints are kept: the boundary between the agent and its image store.
+/// The agent's interface to the checkpoints stored on this node.
+///
+/// A generation is one numbered checkpoint of a job.
 package protocol CheckpointStore: Sendable {
     /// Compresses the images and the writable layer, and stores them atomically and durably.
     ///
@@ -16,7 +18,7 @@ package protocol CheckpointStore: Sendable {
     ) async throws -> CheckpointRecord
     /// Explains that the checkpoint disk is not mounted, with the remedy; nil if it is.
     ///
-    /// Meanwhile nothing can be stored, and a checkpoint that is not found does not count as lost.
+    /// While the disk is absent, nothing can be stored, and a checkpoint that is not found does not count as lost.
     func absence() async -> String?
     /// Every complete generation, by job.
     func catalog() async throws -> [CheckpointRecord]
@@ -57,7 +59,9 @@ package protocol CheckpointStore: Sendable {
     ) async throws -> any OutgoingCopy
     /// Opens a generation that is still being written; nil if there is none.
     func growing(job: JobID, generation: CheckpointGeneration) -> (any CopyData)?
-    /// Starts receiving a copy; this call and its result throw `CopyProblem`.
+    /// Starts receiving a copy.
+    ///
+    /// This method and those of the returned copy throw `CopyProblem`.
     ///
     /// With `sharing`, the copy reuses the data of earlier generations on this node.
     func incoming(
@@ -65,14 +69,18 @@ package protocol CheckpointStore: Sendable {
         generation: CheckpointGeneration,
         sharing: Bool
     ) async throws -> any IncomingCopy
-    /// Opens a generation for export as a tar archive; this call and its result throw `ImageStoreError`.
+    /// Opens a generation for export as a tar archive.
+    ///
+    /// This method and those of the returned archive throw `ImageStoreError`.
     func export(
         job: JobID,
         generation: CheckpointGeneration,
         description: [UInt8],
         document: [UInt8]
     ) async throws -> any OutgoingArchive
-    /// Starts importing an archive; throws a `CopyProblem` if space is short, and its result throws `ImageStoreError`.
+    /// Starts importing an archive.
+    ///
+    /// Throws a `CopyProblem` if space is short. The methods of the returned archive throw `ImageStoreError`.
     func receiveArchive() async throws -> any IncomingArchive
     /// The disk use of all checkpoints, and its limit; nil if it cannot be measured now.
     func space() async -> (used: ByteCount, bound: ByteCount)?
@@ -95,7 +103,7 @@ package struct JobGeneration: Hashable, Sendable {
 package struct ExtractedImages: Sendable {
     /// Whether the writable layer was not empty.
     package var hasLayer: Bool
-    /// The memory that was left out; nil when all of it is there.
+    /// The source of the memory pages left out for a lazy restore; nil if all pages were extracted.
     package var pages: (any PageSource)?
 
     package init(hasLayer: Bool, pages: (any PageSource)? = nil) {

@@ -9,7 +9,7 @@ import Transport
 struct CopyController: LeaderController {
     let name = "checkpoint.copy"
     let period = Duration.seconds(1)
-    /// Jobs change all the time, and most changes are not about checkpoints.
+    /// The minimum delay between passes, since jobs change constantly and few changes concern checkpoints.
     let pause = Duration.milliseconds(100)
     private let plan = CopyPlan()
 
@@ -41,7 +41,7 @@ package struct CheckpointKeyController: LeaderController {
         secret: (Int) throws -> [UInt8]
     ) throws -> [LeaderStep] {
         let sending = try state.keyring.map { try GossipKeyring.decode($0.secret.bytes.span).sendingNumber }
-        // A single node has no gossip key yet, so its checkpoint key is paired with the first future one.
+        // A single node has no gossip key yet, so use the number that its first one will have.
         let gossipKey = sending ?? GossipKeyring.firstNumber
         var steps: [LeaderStep] = []
         // Once secrets are encrypted in the state, the controller of `Secrets` creates the keys.

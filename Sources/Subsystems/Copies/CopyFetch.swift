@@ -53,7 +53,7 @@ actor CopyFetch {
         metrics: CopyMetrics? = nil,
         onCorruptSource: @escaping @Sendable (NodeID, String) async -> Void
     ) {
-        // The index file may also contain the outline, with which a node without the key verifies it.
+        // Doubled because the index file may also hold an outline, which lets a node without the key verify the copy.
         indexLimit = 2 * ImageIndex.encodedByteLimit(raw: raw)
         core = CopyTransfer(sources: sources, limits: limits, now: .now)
         self.sources = sources

@@ -3,7 +3,7 @@ package import ClusterModel
 import ImageStore
 import Secrets
 
-/// The data of a complete or growing checkpoint, opened for another node.
+/// The data of a checkpoint that is complete or still being written (growing), opened for another node.
 package protocol CopyData: Sendable {
     /// Returns up to `limit` bytes from `offset`, and waits for bytes that are not written yet.
     ///
@@ -31,7 +31,7 @@ package protocol IncomingCopy: Sendable {
     var kept: UInt64 { get }
     /// Checks the index against the catalog's `seal`, and returns the length of the data.
     func begin(index: [UInt8], seal: ImageSeal) async throws -> UInt64
-    /// Writes data; that of a growing checkpoint arrives before the index.
+    /// Writes data, which for a growing checkpoint arrives before the index.
     func write(_ bytes: [UInt8], at offset: UInt64) async throws
     /// Checks every region and makes the copy durable.
     func finish() async throws -> CheckpointRecord

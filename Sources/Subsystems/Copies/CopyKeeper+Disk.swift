@@ -114,7 +114,7 @@ extension CopyKeeper {
     }
 }
 
-// Checks that somebody asked for.
+// On-demand verification of copies, and the handling of damage.
 extension CopyKeeper {
     /// Returns the running check of a copy, or starts one.
     func beginCheck(_ job: JobID, _ generation: CheckpointGeneration) -> RunningCheck {
@@ -159,6 +159,6 @@ extension CopyKeeper {
         return false
     }
 
-    /// The node label that tells the leader that there is no space for copies; empty while there is.
+    /// The node label that tells the leader that this node has no space for copies; empty if it has space.
     package nonisolated var labels: [Label] { isFull ? [CopyPlan.fullLabel] : [] }
 }

@@ -12,11 +12,12 @@ extension CopyKeeper {
 
     /// Refuses a checkpoint to a node that will neither keep it nor run its job.
     ///
-    /// Encryption is not enough: before state format 8, every node had the key. A growing checkpoint is exempt, because
-    /// it is encrypted with its job's own key and is sent before the leader has chosen its holders.
+    /// Encryption is not enough: before state format 8, every node had the key. A checkpoint that is still being
+    /// written is exempt, because it is encrypted with its job's own key and is sent before the leader has chosen its
+    /// holders.
     nonisolated func requireNeed(of caller: NodeID, isOwned: Bool, for request: CopyRequest) async throws {
         guard !request.isGrowing || isOwned else { return }
-        // The caller may have applied its assignment a moment before this node does.
+        // Retry, because the caller may have applied the log entry with its assignment before this node has.
         for _ in 0..<100 {
             let state = await replica.state
             let job = state.job(request.job)

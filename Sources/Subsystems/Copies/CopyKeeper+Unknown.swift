@@ -18,7 +18,7 @@ extension CopyKeeper {
         }
     }
 
-    /// The checkpoints with a verdict; nil while the disk is absent or the state is behind.
+    /// The stored checkpoints with this verdict; nil while the disk is unmounted or the local replica lags.
     func checkpoints(_ verdict: DataVerdict, among stored: [CheckpointRecord]) async -> [CheckpointRecord]? {
         guard await images.absence() == nil else { return nil }
         do { try await unknownJobs.update(checkpointed: Set(stored.map(\.job))) } catch { logNotes(error) }

@@ -37,13 +37,13 @@ package struct CopySettings: Sendable {
     var retry: Duration = .seconds(10)
     /// How long a copy is retried before it is declined, so that the leader asks another node.
     var retryTimeout: Duration = .seconds(120)
-    /// The timeout for announcing a growing checkpoint to a node.
+    /// The timeout for announcing to a node that a checkpoint is being written.
     var offerTimeout: Duration = .seconds(5)
-    /// How long the data of a growing checkpoint is kept if the leader does not request the copy.
+    /// How long data received during the writing of a checkpoint is kept if the leader does not request the copy.
     var earlyTimeout: Duration = .seconds(30)
     /// Throws if a job's owner stores too much on this node.
     package var requireSpace: @Sendable (JobID) async throws -> Void = { _ in }
-    /// The file of ``UnknownJobs``; nil in memory.
+    /// The file in which ``UnknownJobs`` saves its notes; nil keeps them in memory.
     package var unknownJobsPath: String?
     /// The jobs that have logs on this node.
     package var jobsWithLogs: @Sendable () async throws -> [JobID] = { [] }
@@ -75,9 +75,9 @@ package actor CopyKeeper: CopySource, Service {
     private var retries: CopyRetries
     /// Damaged copies that are about to be deleted; they must not satisfy a new request meanwhile.
     var condemned: Set<Key> = []
-    /// Files that the state had deleted at the last pass.
+    /// Checkpoints that the last sweep found on disk although they are deleted from the catalog.
     var strays: Set<Key> = []
-    /// Files that were missing at the last pass.
+    /// Checkpoints of the catalog that the last sweep did not find on disk.
     var missing: Set<Key> = []
     var scrub: ScrubPlan
     /// The requested verifications that are running.
@@ -300,7 +300,9 @@ package actor CopyKeeper: CopySource, Service {
         }
     }
 
-    /// Declines a copy; the leader asks another node, and this one again later.
+    /// Declines a copy, so that the leader asks another node.
+    ///
+    /// It may ask this node again later.
     private func decline(_ key: Key, because reason: String) async {
         metrics?.declined.increment()
         logger.warning(
@@ -425,6 +427,6 @@ package actor CopyKeeper: CopySource, Service {
 }
 
 extension ClusterState {
-    /// If this is false, no copy is wanted on any node.
+    /// A cheap precheck: if it is false, no node needs to fetch a copy.
     fileprivate var hasActiveJobsAndCheckpoints: Bool { count(of: .active) > 0 && count(of: .checkpointed) > 0 }
 }

@@ -21,7 +21,9 @@ struct CopyRequest: Sendable, Equatable {
     var isGrowing = false
 }
 
-/// A part of a copy: the lengths come with the first one, the index before the data.
+/// One message of a transfer.
+///
+/// The first one carries the lengths, and the index is sent before the data.
 struct CopyPiece: Sendable, Equatable {
     var indexLength: UInt64 = 0
     var dataLength: UInt64 = 0
@@ -56,7 +58,9 @@ package final class CopySender: Sendable {
     private let now: @Sendable () -> ContinuousClock.Instant
     private let sleep: @Sendable (Duration) async throws -> Void
 
-    /// The most concurrent transfers; further receivers retry.
+    /// The most concurrent transfers.
+    ///
+    /// Further requests are refused and must be retried.
     static let limit = 8
     /// The size of a message; a few of them fill a stream's flow control window.
     private static let pieceByteCount = 256 << 10

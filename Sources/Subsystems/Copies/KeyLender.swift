@@ -4,7 +4,7 @@ import ClusterState
 import ImageStore
 import Secrets
 
-/// Gives the image store the key of a job for as long as one operation takes.
+/// Gives the image store a job's encryption key for the duration of one operation.
 struct KeyLender: Sendable {
     let keychain: CheckpointKeychain
     /// Returns the cluster's keys from the replicated state.

@@ -1,4 +1,4 @@
-/// The event loop of one operation of a state machine: merges the results of its effects with its deadline.
+/// The event loop that drives one operation's state machine with the results of its effects and with its timer.
 package struct OperationEvents<Event: Sendable>: Sendable {
     private let stream: AsyncStream<Event>
     private let continuation: AsyncStream<Event>.Continuation

@@ -5,10 +5,11 @@ import LinuxSystem
 import Raft
 package import Replication
 
-/// Distinguishes jobs that the state has never had from those that it has purged, which have no record either.
+/// Distinguishes jobs that the cluster state has never known from jobs that it has purged.
 ///
-/// When a node gets another state, it notes the jobs on its disk that this state lacks. Any other job on the disk has
-/// come through this state, so its absence from it means that it was purged.
+/// Neither kind has a record, but only the data of purged jobs may be deleted. When a node's state is replaced, the
+/// node notes the jobs on its disk that the new state lacks. Any other job on the disk was once in this state, so a
+/// missing record means that it was purged.
 package actor UnknownJobs {
     /// The name and owner of a checkpoint's job, which its files do not contain.
     package struct Title: Sendable, Codable, Equatable {
@@ -26,7 +27,7 @@ package actor UnknownJobs {
 
     private let node: NodeID
     private let replica: Replica
-    /// Nil keeps the notes in memory.
+    /// The file for the notes; nil keeps them in memory.
     private let path: String?
     private let jobsWithLogs: @Sendable () async throws -> [JobID]
     private var notes: Notes
@@ -42,7 +43,9 @@ package actor UnknownJobs {
         notes = bytes.flatMap { try? JSONDecoder().decode(Notes.self, from: Data($0)) } ?? Notes()
     }
 
-    /// The unknown jobs; nil while the disk has not been compared with the present state, and nothing may be deleted.
+    /// The unknown jobs; nil until the disk has been compared with the current state.
+    ///
+    /// Nothing may be deleted while this is nil.
     package var all: Set<JobID>? {
         get async {
             guard await replica.isCurrent(on: node), await stateName == notes.state, hasCompared else { return nil }
@@ -53,12 +56,16 @@ package actor UnknownJobs {
     /// The name and owner of a job that has checkpoints here.
     package func title(of job: JobID) -> Title? { notes.titles[job] }
 
-    /// Identifies this node's state: a member gets a new number with each new database, and an owned node has none.
+    /// Identifies this node's state by its lineage and Raft member ID.
+    ///
+    /// The member ID changes with each new database. A user-owned node has none, and uses 0.
     private var stateName: String {
         get async { await "\(replica.isView ? 0 : replica.member.rawValue)/\(replica.state.lineage)" }
     }
 
-    /// Compares the disk with the state, if that is a new one; `checkpointed` are the jobs with checkpoints here.
+    /// Compares the disk with the state if the state has been replaced.
+    ///
+    /// `checkpointed` holds the jobs that have checkpoints on this node.
     func update(checkpointed: Set<JobID>) async throws {
         guard await replica.isCurrent(on: node) else { return }
         let name = await stateName
@@ -99,7 +106,7 @@ package actor UnknownJobs {
 }
 
 extension Replica {
-    /// Whether this node's state has caught up with the leader's, so that what it lacks is not merely still to come.
+    /// Whether this replica has caught up with the leader, so that a missing record is not just replication lag.
     package func isCurrent(on name: NodeID) -> Bool {
         if isAlone { return true }
         guard let record = state.node(name), record.state == .active, leader != nil else { return false }

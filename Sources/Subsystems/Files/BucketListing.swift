@@ -10,7 +10,7 @@ package struct BucketListing: Sendable {
 
     private let storage: ObjectStorage
     private let place: StoragePlace
-    /// Nil after the last page.
+    /// The continuation token; nil after the last page.
     private var continuation: String? = ""
 
     /// `secret` is the value of the user's secret with this `name`.
@@ -26,7 +26,9 @@ package struct BucketListing: Sendable {
 
     private var prefix: String { place.key.isEmpty ? "" : place.key + "/" }
 
-    /// The next objects, named relative to the prefix, with nil for each whose name is not UTF-8; nil at the end.
+    /// Returns the next page of objects, named relative to the prefix; nil after the last page.
+    ///
+    /// An element is nil if the object's name is not UTF-8.
     package mutating func next(through http: any HTTPClient) async throws -> [SourceObject?]? {
         guard continuation != nil else { return nil }
         var bucket = place
@@ -56,7 +58,7 @@ package struct BucketListing: Sendable {
         var times: [String: Timestamp] = [:]
         for _ in 0..<Self.pageLimit {
             guard let page = try await listing.next(through: http) else { return times }
-            // No job has written any other name, and it could lead a request out of the prefix.
+            // Skip invalid names, which no job can have written and which could escape the prefix in a request.
             for case let object? in page where FunctionCall.Input.isName(object.name) {
                 times["/" + object.name] = object.arrived
             }
@@ -77,7 +79,7 @@ package struct BucketListing: Sendable {
         else { return nil }
         let size = max(0, Int64(element["Size"].text) ?? 0)
         let tag = element["ETag"].text.filter { $0 != "\"" }
-        // Some servers change the time when a tag is set, so it counts only where there is no ETag.
+        // Use the time only if there is no ETag, because some servers update it when an object is tagged.
         return SourceObject(
             name: String(decoding: key.utf8.dropFirst(prefix.utf8.count), as: UTF8.self),
             version: "\(tag.isEmpty ? String(arrived.rawValue) : String(tag.prefix(200))) \(size)",

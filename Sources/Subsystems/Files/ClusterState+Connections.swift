@@ -3,7 +3,7 @@ package import JobModel
 import LinuxSystem
 
 extension ClusterState {
-    /// The check of every connection that a node makes for a job; nil unless the job is isolated.
+    /// Returns the filter for the connections that a node opens on a job's behalf; nil unless the job is isolated.
     ///
     /// `account` is the job's `isolatedAccount`.
     package func connectionRefusal(

@@ -61,12 +61,12 @@ struct Download: Sendable {
         _ progress: Progress
     ) async throws -> Bool {
         var request = plain
-        // Without a version, the rest could be that of another file.
+        // Resume only with a known ETag or date, or the remaining bytes could come from a different file.
         let version = entry[note: "version"] ?? ""
         let offset = version.isEmpty ? 0 : entry.partSize
         if offset > 0 {
             request.headers["Range"] = "bytes=\(offset)-"
-            // S3 does not know If-Range.
+            // S3 does not support If-Range.
             request.headers[Self.isTag(version) ? "If-Match" : "If-Range"] = version
         } else if let unless {
             request.headers[Self.isTag(unless) ? "If-None-Match" : "If-Modified-Since"] = unless
@@ -153,7 +153,7 @@ extension FileProblem {
 }
 
 extension HTTPAnswer {
-    /// The text of the first element of a name, in the flat XML that S3 answers with.
+    /// The text of the first element with this name, in the flat XML of an S3 response.
     func element(_ name: String) -> String? {
         let text = text
         return text.firstRange(of: "<\(name)>").map { String(text[$0.upperBound...].prefix { $0 != "<" }) }

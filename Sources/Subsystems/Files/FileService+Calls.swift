@@ -17,7 +17,7 @@ extension FileService {
         let path: String
     }
 
-    /// Files in a call's folder from which a restarted agent learns how far the result has come.
+    /// Marker files in a call's folder, which tell a restarted agent whether the result has been stored.
     private enum Marker: String {
         /// The result is complete on this node.
         case storing
@@ -34,7 +34,7 @@ extension FileService {
         "\(try requireNodeFiles().callsFolder)/\(call)/\(marker.rawValue)"
     }
 
-    /// The inputs and the output folder of a call's container, and `environment` with the variables that name them.
+    /// Returns the input files and output folder of a call's container, and `environment` extended with their paths.
     func supplies(
         ofCall job: JobRecord,
         environment: [JobSpecification.EnvironmentVariable]
@@ -112,7 +112,7 @@ extension FileService {
     package func storeResult(_ folder: String, of id: JobID) async throws -> [String] {
         let job = try await record(id)
         var specification = job.specification
-        // Only a destination needs the names of the inputs.
+        // Decrypt the input names only if there is an output destination, which needs them.
         if specification.files.output != nil {
             specification = try await retryingDuringElections { try await secrets.specification(of: job) }
         }
@@ -128,7 +128,7 @@ extension FileService {
         let storing = try path(of: .storing, for: job.id)
         let stored = try path(of: .stored, for: job.id)
         guard !FileSystem.exists(stored) else { return [] }
-        // On a full disk the result matters more than the markers.
+        // The markers are best effort, so that a full disk does not prevent storing the result.
         bestEffort("mark a result as being stored", of: job.id) {
             try FileSystem.createFolder(FileSystem.parent(of: storing), mode: 0o700)
             if !FileSystem.exists(storing) { _ = try FileSystem.create(storing, mode: 0o600) }
@@ -138,8 +138,9 @@ extension FileService {
         return warnings
     }
 
-    /// Delivers a result; a repeated delivery has the same time or ETag, so it does not trigger the next function
-    /// again.
+    /// Delivers a result.
+    ///
+    /// A repeated delivery has the same time or ETag, so it does not trigger a downstream function twice.
     private func deliver(
         _ folder: String,
         of job: JobRecord,
@@ -168,7 +169,7 @@ extension FileService {
 
     // MARK: Warm calls
 
-    /// Posts the input of a warm call to its function's service, and stores the answer as its result.
+    /// Runs a warm call, which posts its input to a running service and stores the response as its result.
     package func callService(for id: JobID) async throws -> [String] {
         let job = try await record(id)
         let specification = try await retryingDuringElections { try await secrets.specification(of: job) }
@@ -191,7 +192,7 @@ extension FileService {
             let part = "\(folder).part"
             let type = try await post(input, to: path, for: job, answerAt: part)
             var name = inputs.count > 1 ? "result-\(number)" : "result"
-            // All calls store into one folder then, so the names must differ.
+            // With flat results all calls share one folder, so name each result after its input.
             if function.results == .flat, specification.files.output != nil, let input { name = input.name }
             do throws(SystemError) {
                 let target = "\(folder)/\(name).\(Self.extensions[type] ?? "bin")"
@@ -211,7 +212,7 @@ extension FileService {
         let type = Shared("")
         let status = try await caller.send(job.id) { [self] endpoint in
             var request = HTTPRequest("POST", "http://\(endpoint)\(path)", body: input == nil ? "" : nil)
-            // Without `Expect`, for which a simple server would let libcurl wait a second.
+            // Suppress `Expect`, because libcurl waits a second for a server that ignores it.
             request.headers = ["Content-Type": "application/octet-stream", "Expect": "", "Godwit-Call": "\(job.id)"]
             request.isDirect = true
             request.silenceLimit = .seconds(86400)

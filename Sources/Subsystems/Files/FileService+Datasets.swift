@@ -12,7 +12,7 @@ package struct Bucket: Sendable {
     fileprivate let listing: BucketListing
     fileprivate let http: any HTTPClient
 
-    /// Hands over every object, and nil for one whose name is not UTF-8.
+    /// Calls `take` with each object, or with nil if its name is not UTF-8.
     package func list(_ take: (SourceObject?) throws -> Void) async throws {
         var listing = listing
         // A server could send empty pages for ever.
@@ -23,7 +23,9 @@ package struct Bucket: Sendable {
         throw FileProblem("the server's listing does not end")
     }
 
-    /// Tries once to stream an object; a missing one has no bytes, and no error has its name.
+    /// Streams an object without retries.
+    ///
+    /// A missing object reads as empty. Errors never contain the object's name.
     package func read(_ name: String, _ take: @escaping @Sendable ([UInt8]) throws -> Void) async throws {
         let failure = Shared<(any Error)?>(nil)
         do {
@@ -39,9 +41,11 @@ package struct Bucket: Sendable {
     }
 }
 
-// The rules for connections and for the disk, as they apply to data sets.
+// Applies the network policy and the disk limits to data set transfers.
 extension FileService {
-    /// Opens storage for a user; one who `isConfined` reaches only what their isolated jobs may.
+    /// Opens a bucket for a user.
+    ///
+    /// A confined user may connect only where their isolated jobs may.
     package func bucket(
         _ place: StoragePlace,
         key: [UInt8],
@@ -51,7 +55,7 @@ extension FileService {
     ) async throws -> Bucket {
         let isIsolated = await replica.state.access.isEnforced(.privacy) && isConfined
         var account = isIsolated ? AccountID(rawValue: user.rawValue) : nil
-        // The containers of a group with the user's name are not that user's.
+        // A group account may have the user's name. Do not let a non-member reach that group's containers.
         if let own = account, await !replica.state.shares.rules(of: own).hasMember(user) {
             account = ShareAccount.standard
         }

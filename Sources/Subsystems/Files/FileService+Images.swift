@@ -37,7 +37,7 @@ extension FileService {
         return .with { $0.isOnNode = isOnNode }
     }
 
-    /// Adds the present digest to the reference of an image in a registry, on the leader.
+    /// Pins a registry reference to its current digest; runs on the leader.
     package func pinned(_ reference: String, for job: JobSpecification, of owner: UserID) async throws -> String {
         var access = ImageAccess()
         await connect(
@@ -104,7 +104,7 @@ extension FileService {
         }
     }
 
-    /// Whether a digest is that of the image which this node has for a job.
+    /// Whether `digest` identifies this node's packed copy of the job's image.
     func isPacked(_ digest: String, for job: JobRecord) async -> Bool {
         guard let image = await nodeFiles?.cachedImage(of: job) else { return false }
         return (try? packed(image, for: job))?[note: "known"] == digest
@@ -179,7 +179,9 @@ extension FileService {
         throw notFound
     }
 
-    /// Whether a node is trusted to supply a job's image; by tampering with it, it could read all of the job's data.
+    /// Whether a node is trusted to supply a job's image.
+    ///
+    /// A tampered image could read all of the job's data.
     private static func maySupplyImage(_ other: NodeRecord, to job: JobSpecification) -> Bool {
         let hasNothing =
             job.environment.isEmpty && job.mounts.isEmpty && job.container.furtherCapabilities.isEmpty

@@ -14,7 +14,8 @@ import Synchronization
 import TLS
 import Transport
 
-// Output that could not be stored. Users ask the leader, which checks them and instructs the nodes that keep it.
+// Kept output is job output that stays on a node because it could not be stored at its destination. Users send their
+// requests to the leader, which authorizes them and instructs the nodes that have the output.
 extension FileService {
     /// Bounds of one reply.
     private static let listLimit = (count: 1000, bytes: 512 << 10)
@@ -33,7 +34,7 @@ extension FileService {
         let user = UserID(rawValue: call.peer.commonName)
         let others = state.nodes.filter { other in
             guard other.node != node else { return false }
-            // An owned node learns nothing of what other users ask, and cannot make up output for them.
+            // Skip nodes owned by unrelated users, which must not see the request or be able to forge output.
             guard let owner = other.owner, owner.user != user, call.peer.right != .admin else { return true }
             return owner.account.flatMap(state.shares.account)?.hasMember(user) == true
         }
@@ -69,7 +70,7 @@ extension FileService {
         var sent: Set<String> = []
         let outputs = try await named(by: request, replies.call).outputs
         for kept in outputs { try await requireResidency(of: kept, for: replies.call) }
-        // Two nodes have it while it is moved.
+        // Skip duplicates, since two nodes have the output while it is being moved.
         for kept in outputs where sent.insert(kept.id).inserted {
             guard kept.node != node.rawValue else {
                 try await mappingErrors {
@@ -98,7 +99,7 @@ extension FileService {
     }
 
     func retryKept(_ request: WireKeptOutputRequest, _ call: RPCCall) async throws -> WireKeptOutputReply {
-        // A folder of the user's choice would bypass what the submission has checked.
+        // Allow only S3, because a folder chosen now would bypass the path checks made at submission.
         guard request.to.isEmpty || StoragePlace(text: request.to) != nil else {
             throw RPCFailure(.invalid, "write --to s3://BUCKET/PREFIX; for a folder use `godwit output fetch`")
         }
@@ -109,12 +110,14 @@ extension FileService {
         }
     }
 
-    /// Stores kept output again; destination, owner and permissions come from the job's record, never from its holder.
+    /// Retries storing kept output.
+    ///
+    /// Destination, owner and permissions come from the job's record, never from the node that has the output.
     private func store(_ kept: inout WireKeptOutput, as request: WireKeptOutputRequest) async throws {
         guard let job = try await replica.job(JobID(rawValue: kept.job)), job.submitter.rawValue == kept.user,
             let nodeFiles
         else { throw RPCFailure(.notFound, "the record of its job was deleted; use `godwit output fetch`") }
-        // What a later attempt has stored is not replaced.
+        // An earlier attempt gets its own subfolder, so that it does not overwrite the output of a later one.
         let isLast = job.incarnation.rawValue == kept.incarnation
         let names = job.outputSubfolders + (isLast ? [] : ["attempt-\(kept.incarnation)"])
         let output = job.specification.files.output
@@ -172,11 +175,11 @@ extension FileService {
         kept.reason = ""
     }
 
-    /// The kept output that a request names; there is at least one.
+    /// Finds the kept output that a request names, and throws if there is none.
     private func named(by request: WireKeptOutputRequest, _ call: RPCCall) async throws -> WireKeptOutputReply {
         guard !request.job.isEmpty else { throw RPCFailure(.invalid, "name a job; `godwit output list` shows them") }
         var found = try await listKept(request, call)
-        // A name means the caller's own job if there is one, and only reading is shared.
+        // Prefer the caller's own job. Only administrators may do more than fetch another user's output.
         let own = found.outputs.filter { $0.user == call.peer.commonName }
         if await replica.visibility.isPrivate, !own.isEmpty || call.method != .keptFetch && call.peer.right != .admin {
             found.outputs = own
@@ -286,7 +289,7 @@ extension FileService {
         return reply
     }
 
-    /// Describes kept output for other nodes; the job's record replaces a description that could not be written.
+    /// Describes kept output for other nodes, using the job's record if the description could not be saved.
     private func description(ofKept id: String) async throws -> WireKeptOutput {
         var kept = try requireNodeFiles().keptOutputs.description(of: id)
         if kept.user.isEmpty, let job = try await replica.job(JobID(rawValue: kept.job)) {

@@ -10,14 +10,14 @@ import Transport
 
 // An upload is acknowledged only when a quorum of the voters has it, like an entry of the log.
 extension FileService {
-    /// Returns when enough other voters have a copy of an upload that is here.
+    /// Copies a local upload to the other voters, and returns once a quorum has it.
     func replicate(_ digest: String, of owner: UserID) async throws {
         let voters = await otherVoters()
         guard voters.allSatisfy({ $0.knows(.earlyUploadReplicas) }) else { return }
         var request = WireFileFetchRequest(digest, of: owner)
         request.replicate = true
         request.isLimited = store[shareOf: owner] != nil
-        // A minute, and the time that the file takes at 100 kB/s.
+        // Allow a minute, plus the transfer time at 100 kB/s.
         let size = store.entry(digest, of: owner).contentSize
         let timeout = Duration.seconds(60 + size / 100_000)
         try await withThrowingTaskGroup(of: Void.self) { [request] group in
@@ -26,7 +26,7 @@ extension FileService {
                     _ = try await self.link.call(.fileFind, request, on: voter.node, timeout: timeout)
                 }
             }
-            // The others resume their copies when a job needs the file.
+            // Once a quorum has the file, cancel the other copies. They resume when a job needs the file.
             defer { group.cancelAll() }
             var missing = (voters.count + 1) / 2
             var reason = ""
@@ -40,7 +40,7 @@ extension FileService {
         }
     }
 
-    /// Copies an upload from the leader that asks for it.
+    /// Copies an upload from the leader, at the leader's request.
     func takeReplica(_ request: WireFileFetchRequest, _ call: RPCCall) async throws {
         let owner = try await entry(ofUserIn: request, call).owner
         await limitStorage(of: owner, isLimited: request.isLimited)
@@ -64,7 +64,7 @@ extension FileService {
         }
     }
 
-    /// The upload that another voter names by its user.
+    /// Finds an upload by user and digest, which only a voter may request.
     func entry(ofUserIn request: WireFileFetchRequest, _ call: RPCCall) async throws -> FileStore.Entry {
         let caller = try call.request.callingNode()
         guard await replica.votes(caller) else {

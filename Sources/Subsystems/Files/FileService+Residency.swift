@@ -31,7 +31,7 @@ extension FileService {
     }
 }
 
-/// Connects only to some networks, and never through a proxy, which could pass a request on to any server.
+/// An HTTP client that connects only to `networks`, and never through a proxy, which could forward to any server.
 private struct SiteStorageClient: HTTPClient {
     let client: any HTTPClient
     let sites: [SiteID]

@@ -11,7 +11,7 @@ import Synchronization
 import TLS
 import Transport
 
-// The results of direct calls. Users ask the leader, which checks them and reads from the node that keeps the result.
+// The results of direct function calls. The leader authorizes the user, and reads from the node that keeps the result.
 extension FileService {
     /// The size limit of a file list, which must fit into one RPC frame.
     private static let resultListBytes = 900 << 10
@@ -54,7 +54,9 @@ extension FileService {
         }
     }
 
-    /// A call that the caller may not see is answered as a missing one.
+    /// Finds a completed call.
+    ///
+    /// A call that the user may not see gives the same error as a missing one.
     private func completedCall(_ reference: String, _ call: RPCCall) async throws -> JobRecord {
         var found = try await replica.job(JobID(rawValue: reference))
         if found == nil { found = try? await replica.resolve(reference) }
@@ -68,7 +70,7 @@ extension FileService {
         let name = job.specification.name
         try await replica.requireResidency(of: job, on: node, for: call)
         if !job.state.isFinal, job.specification.allowedSites != nil {
-            // A follower answers in place of a leader at another site, and learns of the end a moment later.
+            // If the leader is outside the job's sites, a follower answers. Wait for it to learn that the call ended.
             let id = job.id
             _ = try? await replica.state(on: node) { $0.job(id)?.state.isFinal != false }
             job = try await replica.job(id) ?? job
@@ -76,7 +78,7 @@ extension FileService {
         guard job.state == .completed else {
             throw RPCFailure(.conflict, "\(name) is \(job.state.rawValue), and only a completed call has a result")
         }
-        // The function's owner has chosen its callers, who need no grant of their own.
+        // Check the data set grants of the function's owner, since the callers whom the owner allows need none.
         try await replica.requireDatasetAccess(to: job, for: call.request, as: job.submitter, at: now())
         if let output = job.specification.files.output {
             throw RPCFailure(.conflict, "\(name) was started by its trigger; its result is in \(output.destination)")
@@ -84,7 +86,7 @@ extension FileService {
         return job
     }
 
-    /// Asks the call's node, and then the voters: one of them has taken over the results of a machine that has gone.
+    /// Reads a result from the call's node, or else from the voters, which collect the results of stopped machines.
     private func readResult(
         of job: JobRecord,
         _ selection: WireKeptOutputOrder,

@@ -43,7 +43,7 @@ struct FlowSubmitter: Sendable {
 
     /// A new workflow, followed by its jobs.
     func workflow(_ name: String, of jobs: [Submission], steps: [WorkflowStep]) -> [Submission] {
-        // It never runs, but every job has an image.
+        // The workflow's own record never runs, but a specification requires an image.
         let specification = JobSpecification(name: name, kind: .batch, image: jobs[0].specification.image)
         var parent = submission(of: specification, by: jobs[0].submitter)
         parent.time = jobs[0].time - .nanoseconds(1)
@@ -80,7 +80,8 @@ struct FlowSubmitter: Sendable {
 
     /// Adds what the state machine cannot look up: dependencies on archived jobs, and a schedule's first run.
     ///
-    /// `earlier` are the jobs before it in the same submission. For a restart, `before` has its previous dependencies.
+    /// `earlier` holds the preceding jobs of the same request. For a restart, `before` holds the job's previous
+    /// dependencies.
     func resolved(
         _ submission: Submission,
         after earlier: [Submission],
@@ -159,7 +160,7 @@ struct FlowSubmitter: Sendable {
         on condition: JobSpecification.Dependency.Condition,
         for owner: UserID
     ) async throws -> DependencyStatus {
-        // When an administrator restarts a job, the name means what it means to the job's owner.
+        // Resolve the name as the job's owner, even when an administrator restarts the job.
         let viewer = Viewer(user: owner, seesAll: Viewer.present.seesAll)
         let found = try await replica.resolve(reference, for: viewer)
         // A mistyped name such as `a` may match the prefix of some job's ID.

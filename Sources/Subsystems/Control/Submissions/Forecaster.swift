@@ -30,12 +30,12 @@ struct Forecaster: Sendable {
         let place = (trial.start?.node ?? trial.laterNode).flatMap(state.node)
         let admission = await controller.admission(of: job, on: place, beside: trial.competitors, at: moment)
         var forecast = SubmissionForecast(admission, trial)
-        // A job that waits can only get this node, so its files are checked here.
+        // On a standalone agent even a waiting job will run on this node, so its paths can be checked here.
         if state.isStandalone { forecast.node = place?.node }
         return await controller.estimator.completed(forecast, for: job, by: user)
     }
 
-    /// What becomes of the first task of an array that depends on nothing; nil for any other submission.
+    /// Simulates scheduling the first task of an array that may start at once; nil for any other submission.
     func dryRun(ofArray submission: Submission, isThorough: Bool = false) async -> DryRun? {
         let job = submission.specification
         guard job.array != nil, !job.startsOnEvent, !job.startsHeld, job.notBefore == nil else {

@@ -12,8 +12,8 @@ import Transport
 
 /// Finds out before a job is accepted whether its image or a mount source is missing.
 ///
-/// A path counts as missing only if every node that could supply it says so. A node that does not answer, one of an
-/// earlier release and a machine that is still to be started may all have it.
+/// A path counts as missing only if every node that could supply it says so. Unreachable nodes, older agents and
+/// autoscaled machines that have not started yet are all assumed to have it.
 struct PathCheck: Sendable {
     /// A path without which a job cannot start.
     struct MissingPath {
@@ -21,7 +21,7 @@ struct PathCheck: Sendable {
         /// The node that lacks it; nil if several were asked.
         var node: NodeID?
 
-        /// A sentence about a job that is called `subject` in it.
+        /// The error message, which refers to the job as `subject`.
         func message(for subject: String) -> String {
             "There is no \(path) on \(node.map { "node \($0)" } ?? "any node"), and \(subject) cannot start without it."
         }
@@ -37,11 +37,13 @@ struct PathCheck: Sendable {
 
     var route: Route { Route(.pathCheck, answer) }
 
-    /// `place` is the node that the job will start on, if that is known.
+    /// Returns a missing path of the job, if any.
+    ///
+    /// `place` is the node that the job will start on, if known.
     func missingPath(of job: JobSpecification, on place: NodeID?) async -> MissingPath? {
         guard !job.pathsOnNode.isEmpty else { return nil }
         let state = await replica.state
-        // Owned nodes are not told which paths jobs use, and one of them may have these.
+        // User-owned nodes must not learn which paths jobs use, so they are not asked and may have these paths.
         let mayBeOnOwnedNode = state.nodes.contains {
             $0.state != .left && $0.owner?.admits(job, of: Viewer.present.user) == true
         }
@@ -50,7 +52,7 @@ struct PathCheck: Sendable {
         guard place != nil || !Self.mayGetAbsentNode(job, state) else { return nil }
         let mounts = job.mounts.map(\.source)
         let active = others.filter { $0.state == .active }.map(\.node)
-        // A node gets an image from any other. Usually one of the first two has it, and the rest need not be asked.
+        // Any node can supply an image. Ask this node and the job's node first, since one of them usually has it.
         let likely = [[node], active.filter { $0 == place }]
         let image = Array(job.pathsOnNode.dropLast(mounts.count))
         if let absent = await missingPath(of: image, among: likely + [active.filter { $0 != place }]) { return absent }

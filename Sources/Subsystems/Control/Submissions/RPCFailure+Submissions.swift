@@ -2,8 +2,8 @@ import ClusterState
 import JobModel
 import Transport
 
-// Refusals of a submission that have a reason code. The CLI of 0.4.0 recognises them by `--allow-infeasible`, "can
-// never run here" and "`notify.".
+// Submission errors that carry a reason code. The 0.4.0 CLI recognises them by text, so their messages must keep
+// `--allow-infeasible`, "can never run here" and "`notify.".
 extension RPCFailure {
     /// The job asks for more than this single node has.
     static func neverRuns(_ job: String, on node: NodeID, _ problem: String) -> RPCFailure {
@@ -17,7 +17,7 @@ extension RPCFailure {
     /// The job would miss its deadline or could not start; `job` is nil for a workflow, an array or a schedule.
     static func infeasible(_ job: String?, cause: Reason?, _ explanation: String) -> RPCFailure {
         let outcome = job.map { "'\($0)' was not submitted" } ?? "nothing was submitted"
-        // More time helps only where time is what is missing.
+        // Suggest a later deadline only if the deadline is the cause.
         let remedy = cause?.code == .deadlineTooEarly ? "Allow more time, or submit it" : "Submit it"
         return RPCFailure(
             .conflict,
@@ -33,7 +33,7 @@ extension RPCFailure {
 }
 
 extension Reason {
-    /// The details of the cause, with that cause's code under the name `cause`.
+    /// An `infeasible` reason that keeps the details of `cause`, and stores its code in `names["cause"]`.
     fileprivate static func infeasible(_ cause: Reason?) -> Reason {
         var reason = cause ?? Reason(.infeasible)
         reason.code = .infeasible

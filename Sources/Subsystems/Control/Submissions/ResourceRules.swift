@@ -1,7 +1,7 @@
 package import JobModel
 import Transport
 
-/// What administrators have set for the memory and processes of every job.
+/// The default memory limit and the maximum process count that administrators have set for all jobs.
 package struct ResourceRules: Sendable {
     private let defaultMemory: ByteCount
     private let processLimit: Int
@@ -12,7 +12,7 @@ package struct ResourceRules: Sendable {
         self.processLimit = processLimit
     }
 
-    /// Fills in the default, and refuses too many processes.
+    /// Fills in the default memory limit, and refuses a job that asks for too many processes.
     func admit(_ job: JobSpecification) throws(RPCFailure) -> JobSpecification {
         guard job.hasContainer else { return job }
         guard job.resources.processLimit <= processLimit else {

@@ -60,7 +60,7 @@ struct RestartHandler: Sendable {
             _ = try await checks.admit(record.specification, .restart(of: record.submitter, checksShares: false), call)
             let positions = try indices.map { try record.positions(ofTasks: $0) }
             _ = try tasks.restart(onlyFailed: request.onlyFailed, positions: positions, as: record.id)
-            // First, so that nothing is restarted when one of them cannot be.
+            // Prepare the dependents first, so that nothing is restarted if one of them cannot be.
             dependents = try await self.dependents(of: record, [], tasks: tasks, restart)
             let command = FlowCommand.restartTasks(
                 job: record.id,
@@ -92,7 +92,7 @@ struct RestartHandler: Sendable {
     func trigger(_ request: WireJobTriggerRequest, _ call: RPCCall) async throws -> WireJobTriggerReply {
         let schedule = try await lookup.ownJob(request.job, call)
         let acceptance = try await replica.commit(.flow(.trigger(job: schedule.id, by: call.user, time: now())))
-        // A request that was repeated after a change of leader has started the newest run.
+        // A request retried after a failover submits nothing, because its first attempt started the newest run.
         let newest = try await replica.job(schedule.id)?.flow?.schedule?.last ?? 0
         let run = try await replica.resolve((acceptance.submitted ?? schedule.id.child(newest)).rawValue)
         return .with {
@@ -113,9 +113,11 @@ struct RestartHandler: Sendable {
         var forDependent: Restart { Restart(onlyFailed: false, indices: nil, given: given, call: call) }
     }
 
-    /// The jobs that are being restarted, by which their dependents are found.
+    /// The jobs that are being restarted, used to find their dependents.
     private struct Restarted {
-        /// The jobs by name; an array has its task table after the restart.
+        /// The jobs by name.
+        ///
+        /// For an array, `tasks` is the task table as it will be after the restart.
         private var jobs: [String: (indices: TaskIndices?, tasks: TaskTable?)] = [:]
 
         mutating func add(_ job: JobSpecification, tasks: TaskTable?) { jobs[job.name] = (job.array?.indices, tasks) }
@@ -129,7 +131,7 @@ struct RestartHandler: Sendable {
         func precedes(_ job: JobRecord) -> Bool { job.flow?.awaited?.contains(where: contains) == true }
     }
 
-    /// The newest job of a step: it may have been restarted alone since its workflow's end.
+    /// The newest job of a workflow step, which may have been restarted on its own after the workflow ended.
     private func job(of step: WorkflowStep, in workflow: JobRecord) async throws -> JobRecord {
         let job = try await replica.resolve("\(workflow.submitter)/\(step.name)")
         return job.parent == workflow.id ? job : try await replica.resolve(step.job.rawValue)
@@ -151,7 +153,8 @@ struct RestartHandler: Sendable {
             let job = try await job(of: step, in: workflow)
             guard job.state.isFinal, restarted.precedes(job) else { continue }
             var dependent = try await resubmission(job, after: all, restart.forDependent)
-            // A live array is not among the submissions, and the state looks at it when this one is submitted.
+            // Clear the stale result of a live array, which is not resubmitted. The state machine rechecks the array
+            // when the dependent is submitted.
             for (position, awaited) in (dependent.flow?.awaited ?? []).enumerated() where restarted.contains(awaited) {
                 dependent.flow?.awaited?[position].end = nil
             }
@@ -179,9 +182,9 @@ struct RestartHandler: Sendable {
             hasFailed = hasFailed || !isDone && !step.isSkipped
             let isKept = restart.onlyFailed && job.state == .completed && !follows
             if !isKept {
-                // An array that has failed by itself repeats only its failed tasks, unless its input changes.
+                // A failed array repeats only its failed tasks, unless a step that it depends on runs again.
                 let new = try await resubmission(job, after: all, follows ? restart.forDependent : restart)
-                // It would be skipped again, and what came after it has no reason to run twice.
+                // Leave out a step that would be skipped again, so that its dependents do not run twice.
                 let isBroken = new.flow?.awaited?.contains(where: \.isBroken) == true
                 if restart.onlyFailed, step.isSkipped, !follows, isBroken { continue }
                 all.append(new)
@@ -236,7 +239,7 @@ struct RestartHandler: Sendable {
             job = try await secrets.unsealed(record)
         }
         job.extraKeys[JobSpecification.StartKey.hold.rawValue] = nil
-        // Once its reservation is over, a job is like any other.
+        // Drop a reservation that has ended.
         let shares = await replica.state.shares
         if job.scheduling.reservation.flatMap(shares.reservation).map({ $0.end > now() }) != true {
             job.scheduling.reservation = nil
@@ -248,12 +251,12 @@ struct RestartHandler: Sendable {
         result.specification = admitted.job
         result.account = admitted.account ?? record.account
         if isOwn, record.token != nil, let authorities = checks.callers?.authorities {
-            // The old key must stay invalid: it may be known to the holder of a credential that was revoked since.
+            // Replace the job's key, because someone whose credential has since been revoked may know the old one.
             let hash = try result.specification.replaceJobKey(for: restart.call.peer, trusting: authorities)
             result.token = try await checks.token(hash: hash, restart.call)
         }
         result.flow?.variables = record.flow?.variables
-        // A job stays in its workflow; a run that is repeated no longer counts for its schedule.
+        // A restarted job stays in its workflow, but a restarted run is detached from its schedule.
         if let parent = record.parent, try await replica.job(parent)?.role != .schedule {
             result.flow?.parent = parent
         }

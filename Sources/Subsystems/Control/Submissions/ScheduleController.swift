@@ -6,14 +6,14 @@ import Replication
 
 /// Starts the runs of schedules, and fails jobs that are too late for their `notAfter`.
 ///
-/// Only here are the files of time zones read.
+/// This is the only place that reads time zone files.
 struct ScheduleController: LeaderController {
     let name = "job.schedule"
 
     private static let folder = BundledPrograms.substitute(for: "/usr/share/zoneinfo") ?? "/usr/share/zoneinfo"
 
     func steps(_ view: LeaderView) -> [LeaderStep] {
-        // Schedules and failed starts may date from before an upgrade.
+        // Raise the state format if schedules or failed starts from before an upgrade need it.
         if let raise = view.state.versionRaise(for: .extendedSchedules),
             view.state.count(of: .scheduled) > 0
                 || view.state.jobs(in: .interrupted).contains(where: {
@@ -49,7 +49,7 @@ struct ScheduleController: LeaderController {
         return (ScheduleStatus(due: first, zone: rules), sentence)
     }
 
-    /// Says that this agent would run the viewer's schedules by time zone rules that may be out of date.
+    /// Warns if this node lacks the time zone of a visible schedule, which then uses possibly outdated rules.
     static func warnings(_ state: ClusterState, on node: NodeID) -> [String] {
         let viewer = state.visibility(for: .present)
         let names = Set(state.jobs(in: .scheduled).filter(viewer.includes).compactMap(\.specification.schedule?.zone))

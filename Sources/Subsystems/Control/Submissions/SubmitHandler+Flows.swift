@@ -38,7 +38,7 @@ extension SubmitHandler {
                 : try await controller.submissions.run { try await submit(new: work, request, call) }
         }
         guard let record else { throw Refusal(.conflict, "Not accepted.") }
-        // An array's message only counts its tasks.
+        // Report the admission result of the array's deadline, since the array's own message only counts its tasks.
         let ofDeadline = record.tasks != nil && record.specification.objective != nil ? record.admission?.reason : nil
         let warning = await sizeWarning(work)
         return .with {
@@ -115,9 +115,9 @@ extension SubmitHandler {
         )
     }
 
-    /// Why one of these cannot start however long it waits, as far as can be known now.
+    /// The reason that one of the submissions can never start, if that is already known.
     func obstacle(to submissions: [Submission], searches: Bool) async -> (cause: Reason.Code, message: String)? {
-        // A workflow has many jobs, and each check may wait for other nodes.
+        // Limit the total time, because a workflow has many jobs and each path check may wait for other nodes.
         let searchEnd = ContinuousClock.now + PathCheck.timeout
         var checked: Set<[String]> = []
         for submission in submissions where submission.flow?.steps == nil && submission.flow?.templates == nil {
@@ -125,7 +125,7 @@ extension SubmitHandler {
             if let impossible = await controller.reasonItCannotRun(job) {
                 return (.noEligibleNode, "'\(job.name)' can never run here: \(impossible).")
             }
-            // A dependent job's paths may be created later. The check runs as root, so confined users get none.
+            // Skip dependent jobs, whose paths may be created later, and confined users, since the check runs as root.
             guard searches, submission.account == nil, job.after == nil, ContinuousClock.now < searchEnd,
                 checked.insert(job.pathsOnNode).inserted
             else { continue }

@@ -38,14 +38,14 @@ struct SubmitHandler: Sendable {
             throw RPCFailure.neverRuns(specification.name, on: node.node, impossible)
         }
         let token = try await checks.token(hash: request.tokenHash, call)
-        // A job without an objective gets no guarantee, so it need not be serialized, and many share one write.
+        // Only jobs with an objective get a guarantee and must be serialized. The others can share a log write.
         var reply =
             specification.objective == nil
             ? try await submit(specification, request, by: call.user, as: account, token: token)
             : try await controller.submissions.run {
                 try await submit(specification, request, by: call.user, as: account, token: token)
             }
-        // Programs of earlier releases do not ask for a refusal, and expect only this node to be checked.
+        // Older clients do not set `refuseMissing`, and expect only this node's paths to be checked.
         let isUnchecked = request.refuseMissing ? request.allowInfeasible : reply.node == node.node.rawValue
         if account == nil, isUnchecked, !reply.node.isEmpty {
             reply.missing = await paths.missingPath(of: specification, on: NodeID(rawValue: reply.node))?.path ?? ""
@@ -53,7 +53,7 @@ struct SubmitHandler: Sendable {
         return reply
     }
 
-    /// Asks admission control and makes the submission durable.
+    /// Runs admission control and commits the submission.
     private func submit(
         _ specification: JobSpecification,
         _ request: WireJobSubmitRequest,
@@ -115,7 +115,7 @@ struct SubmitHandler: Sendable {
         reply.admission = admission.wire
         reply.sizeWarning = controller.sizeWarning(specification, await replica.state) ?? ""
         if let record = await replica.state.job(id) {
-            // A node with a full disk is assigned the job at once, and does not start it.
+            // A node with a full disk is assigned the job but does not start it, so report the job as waiting.
             let assigned = forecast.obstacle?.reason.code == .diskFull ? nil : record.assignedNode
             reply.node = (assigned ?? record.node)?.rawValue ?? ""
             // The admission message of a waiting job begins with its wait reason.
@@ -182,7 +182,7 @@ struct SubmitHandler: Sendable {
         guard !key.isEmpty, let record = try await replica.job(submittedBy: user, withKey: key), record.state.isFinal
         else { return nil }
         var wanted = specification.withoutValues()
-        // `job update` and other defaults change these.
+        // Ignore these fields, because `job update` or changed defaults may have altered them.
         wanted.scheduling = record.specification.scheduling
         wanted.allowedSites = record.specification.allowedSites
         guard record.specification.withoutValues() == wanted else {

@@ -31,7 +31,9 @@ struct KeyringHandler: Sendable {
         return reply
     }
 
-    /// Adds a key; the leader brings it into use when all have it, and then takes the older ones away.
+    /// Adds a gossip key.
+    ///
+    /// The leader makes it the primary key once all agents have it, and then removes the older keys.
     func keyringRotate(_ request: WireKeyringRotateRequest, _ call: RPCCall) async throws -> WireKeyringRotateReply {
         guard let stored = await replica.state.keyring else {
             throw RPCFailure(.conflict, "there is no keyring yet: a cluster of one has no gossip to encrypt")

@@ -49,7 +49,8 @@ struct RevocationHandler: Sendable {
         reply.revocation = wire(revocation)
         reply.warnings = warnings
         if voter == nil { reply.warnings += await replica.state.revocationWarnings }
-        // Hold jobs only after the revocation, so that the user cannot add more. The role is not part of the URI.
+        // Hold jobs only after the revocation, so that the user cannot submit more. The role "read" is a placeholder,
+        // since the URI contains none.
         if case .user(let cluster, let owner, _) = try? PeerIdentity(uri: request.identity, organizationalUnit: "read"),
             cluster == call.peer.cluster, await replica.state.mayUse(.jobControl)
         {
@@ -62,7 +63,7 @@ struct RevocationHandler: Sendable {
         return reply
     }
 
-    /// What it means for the cluster that a node is about to lose its vote; nothing if it has none.
+    /// Warnings about the effect of losing this node as a voter; empty if it is not a voter.
     private func warnings(revoking node: NodeID?) async -> [String] {
         let (group, state) = await (replica.status, replica.state)
         guard let node, let member = state.node(node).map({ RaftMemberID(rawValue: $0.member) }),
@@ -123,7 +124,7 @@ struct RevocationHandler: Sendable {
 
     /// Holds all of a user's jobs that have no container; returns their names, and how many jobs keep running.
     ///
-    /// From version 11 the revocation itself has locked all of them.
+    /// Since state format 11, the revocation itself locks all of the user's jobs.
     func holdJobs(of owner: UserID, _ call: RPCCall) async throws -> (held: [String], runningCount: Int) {
         if case let state = await replica.state, state.has(.accessLocks) {
             return (state.work { $0.submitter == owner && $0.lock != nil }.map(\.specification.name), 0)
@@ -133,7 +134,7 @@ struct RevocationHandler: Sendable {
         // A command on a parent also applies to its children.
         let waiting = jobs.filter { !$0.state.mayHaveContainer && $0.parent.map(ids.contains) != true }
         let hold = JobControl(.hold, by: call.user, isAdministrator: true, time: now())
-        // It is refused when all of them have begun or ended meanwhile.
+        // The hold is refused if all of the jobs have started or ended meanwhile.
         do {
             _ = try await replica.commit(each: JobControlHandler.commands(hold, for: waiting.map(\.id)))
         } catch is Refusal {}

@@ -3,7 +3,7 @@ import ControlMessages
 import JobModel
 import Transport
 
-/// The catalog as one caller may see it, whether or not `privacy` is enforced.
+/// The data set catalog as one caller may see it, whether or not `privacy` is enforced.
 struct CatalogView {
     /// Most versions in one reply.
     static let versionLimit = 1000
@@ -19,7 +19,9 @@ struct CatalogView {
 
     func sees(_ name: DatasetID) -> Bool { oversees(name) || state.datasets[name].flatMap(access) != nil }
 
-    /// Whoever has read a version can trace it, also after the grant has ended.
+    /// Whether the caller may see a version.
+    ///
+    /// A user who has read it can trace its lineage even after the grant has ended.
     func sees(_ version: DatasetVersion) -> Bool {
         sees(version.id.name) || viewer.user.map(version.readers.contains) == true
     }
@@ -83,7 +85,8 @@ struct CatalogView {
         wire.restrictedBy = version.restrictions.compactMap { $0.source?.rawValue }
         wire.sizeBytes = UInt64(clamping: version.content.size.rawValue)
         wire.fileCount = UInt64(clamping: version.content.fileCount)
-        // A lineage also names versions that the caller may not read. A digest would confirm a guess of the content.
+        // A lineage may list versions that the caller cannot read. Hide their digests, which would let the caller
+        // confirm a guess of the content.
         guard sees(version) else { return wire }
         wire.manifest = version.content.manifest
         wire.holders = version.holders.filter { state.node($0)?.state.isLive == true }.map(\.rawValue)
@@ -114,7 +117,7 @@ struct CatalogView {
         return wire
     }
 
-    /// Whoever may read a result may also know how it was made.
+    /// Whether the caller may see a job's details, which anyone who may see one of its outputs can.
     func seesJob(_ record: ProvenanceRecord) -> Bool {
         state.visibility(for: viewer).includes(owner: record.user, account: record.account)
             || record.outputs.contains { sees($0.name) }
@@ -130,7 +133,7 @@ extension DatasetVersion {
 }
 
 extension JobRecord {
-    /// Users count neither parents nor the members of a gang.
+    /// Whether this counts as a job in the totals shown to users, which exclude parent records and gang members.
     var countsAsJob: Bool { role.isRunnable && role.countsAsJob }
 }
 
@@ -147,7 +150,7 @@ extension WireDatasetGrant {
 }
 
 extension DatasetReference {
-    /// Parses the name in a request, or throws its syntax as an `RPCFailure`.
+    /// Parses the name in a request, or throws an `RPCFailure` that explains the syntax.
     init(inRequest text: String) throws {
         guard let reference = Self(text: text) else { throw RPCFailure(.invalid, Self.syntax) }
         self = reference

@@ -49,7 +49,7 @@ struct DatasetCatalog: Sendable {
 
     private func grant(_ request: WireDatasetGrantRequest, _ call: RPCCall) async throws -> WireDatasetReply {
         let seconds = request.untilUnixSeconds
-        // Nanoseconds overflow in 2262.
+        // A timestamp counts nanoseconds in 64 bits, which overflow in the year 2262.
         guard (0..<9e9).contains(seconds) else { throw RPCFailure(.invalid, "a grant ends between now and 2255") }
         let grant = DatasetGrant(
             request.write ? .write : .read,
@@ -107,7 +107,7 @@ struct DatasetCatalog: Sendable {
         return try await manage(change, name: reference.name, call: call)
     }
 
-    /// Carries out a decision of an owner or administrator, and says what it has affected.
+    /// Applies a change by an owner or administrator, and reports the affected versions and jobs.
     func manage(
         _ change: DatasetChange,
         name: DatasetID,
@@ -143,7 +143,7 @@ struct DatasetCatalog: Sendable {
         return reply
     }
 
-    /// An ended task leaves the state at once.
+    /// Finds a job in the state or in the archive, where a task moves as soon as it ends.
     private func job(_ id: JobID, in state: ClusterState) async throws -> JobRecord? {
         if let job = state.job(id) { job } else { try await replica.job(id) }
     }

@@ -8,7 +8,7 @@ import Storage
 import TLS
 import Transport
 
-/// Answers `godwit dataset lineage`: finds the versions that a request means and the caller may see.
+/// Answers `godwit dataset lineage` with the requested versions that the caller may see.
 struct LineageHandler: Sendable {
     let replica: Replica
     let now: @Sendable () -> Timestamp
@@ -37,7 +37,7 @@ struct LineageHandler: Sendable {
         let table = view.state.datasets
         let above = request.direction == "down" ? [] : table.ancestry(of: starts.up)
         let below = request.direction == "up" ? [] : table.descent(of: starts.down)
-        // An owner must know all that was made from their data, whoever made it.
+        // An owner sees every version derived from their data, no matter who created it.
         let overseen = Set(table.descent(of: below.map(\.id).filter { view.oversees($0.name) }).map(\.id))
         let followed = below.filter { overseen.contains($0.id) || view.sees($0) }
         try await page.fill(above: above, below: followed, overseen: overseen)

@@ -4,14 +4,18 @@ import JobModel
 import Storage
 import Transport
 
-/// Fills one reply of a lineage: the versions with their producers, then live readers, then ended ones.
+/// Builds one page of a lineage reply.
+///
+/// It lists the versions with the jobs that produced them, then the live jobs that read them, then the ended ones.
 struct LineagePage {
     /// Where the previous page ended; it is sent as the page token.
     private struct Position {
         var versions = 0
-        /// Live readers are listed by ID, since they come and go between pages.
+        /// The ID of the last live reader listed.
+        ///
+        /// An offset would not work, since jobs start and end between pages.
         var liveReader = ""
-        /// The record number below which the next ended readers follow.
+        /// The next page lists ended readers whose record numbers are below this.
         var before = UInt64.max
 
         var token: String { "\(versions).\(liveReader).\(before)" }
@@ -116,7 +120,9 @@ struct LineagePage {
         return found
     }
 
-    /// Sets the token of the next page if this one is full.
+    /// Whether more rows fit into this page.
+    ///
+    /// If not, it sets the token of the next page.
     private mutating func hasSpace() -> Bool {
         if remainingCount > 0, budget.byteCount > 0 { return true }
         reply.nextPageToken = position.token

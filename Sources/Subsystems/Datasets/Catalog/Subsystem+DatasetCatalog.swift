@@ -27,7 +27,7 @@ extension Subsystem {
 
 /// Deletes expired grants, which stops their running jobs.
 ///
-/// New uses are refused by the clock alone.
+/// New uses are refused from the expiry time on, even before this controller runs.
 struct GrantExpiryController: LeaderController {
     let name = "dataset.grants"
     let period = Duration.seconds(1)

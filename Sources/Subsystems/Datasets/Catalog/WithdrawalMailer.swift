@@ -6,7 +6,9 @@ import Replication
 import ServiceLifecycle
 import SubsystemCore
 
-/// On the leader, mails the notices of withdrawals to the users whose login has an address.
+/// Emails users when data that they have used is withdrawn.
+///
+/// It runs on the leader, and uses the email address from each user's login.
 actor WithdrawalMailer: Service {
     private static let retryPause = Duration.seconds(60)
     private static let ageLimit = Duration.seconds(6 * 3600)

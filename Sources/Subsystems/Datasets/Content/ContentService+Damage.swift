@@ -14,7 +14,7 @@ extension ContentService {
     private static let verificationPause = Duration.seconds(3600)
     static let damageRemedy = "uploading the same files with `godwit dataset update` repairs it"
 
-    /// Hashes a version in the background, and has a damaged copy replaced if there is another.
+    /// Verifies a version in the background, and starts a repair if it is damaged and another source exists.
     func beginVerification(of version: DatasetVersion) {
         let entry = entry(of: version)
         let isDue = upkeep.withLock { upkeep in
@@ -27,7 +27,7 @@ extension ContentService {
         Task(name: "dataset.verify") { await verify(version, bytesPerSecond: 0) }
     }
 
-    /// Reads each version on this node once in a period.
+    /// Verifies each version on this node once per scrub period.
     func scrubUntilCancelled() async {
         guard let period = store.scrubPeriod else { return }
         var plan = ScrubPlan(period: period)
@@ -42,7 +42,7 @@ extension ContentService {
                 else { continue }
                 await verify(version, bytesPerSecond: store.scrubRate)
             }
-            // Another holder may have come back.
+            // Recheck damaged copies, since a node that can repair them may have come back.
             guard upkeep.withLock(\.damagedCount) > 0 else { continue }
             for entry in entries where entry.isDamaged {
                 guard let version = await replica.state.datasets.keptVersion(in: entry) else { continue }
@@ -68,7 +68,7 @@ extension ContentService {
         }
     }
 
-    /// Returns whether it has found new damage.
+    /// Verifies a copy, marks it or starts a repair if it is damaged, and returns whether the damage is new.
     private func markIfDamaged(_ version: DatasetVersion) async throws -> Bool {
         let entry = entry(of: version)
         let wasDamaged = entry.isDamaged
@@ -77,7 +77,7 @@ extension ContentService {
             return false
         }
         logger.error("dataset.damaged", metadata: ["version": "\(version.id)"])
-        // The last copy keeps its other files for downloads.
+        // The last copy is only marked, so that its intact files can still be downloaded.
         if await hasOtherSource(version) {
             try entry.beginRepair()
         } else {

@@ -103,7 +103,7 @@ extension ContentService {
         }
     }
 
-    /// The manifest of a version, which is fetched and saved unless it is here.
+    /// Returns a version's manifest, fetching and saving it if this node lacks it.
     func manifest(of version: DatasetVersion, for job: JobID?, tries: TransferRetries) async throws -> Manifest {
         if let known = try? await entry(of: version).manifest() { return known }
         let manifest = try await fromPeers(version, for: job, tries: tries) { source in
@@ -122,7 +122,7 @@ extension ContentService {
         return manifest
     }
 
-    /// The data set as it is now; throws if the version was purged, so that it is not written again.
+    /// Returns a version's current data set, or throws if the version was purged and must not be written again.
     func keeping(_ version: DatasetVersion) async throws -> Dataset {
         let dataset = try await dataset(version.id.name)
         guard dataset.version(version.id.number)?.keepsFiles == true else {
@@ -182,13 +182,13 @@ extension ContentService {
 }
 
 extension ClusterState {
-    /// The version that a node asks for, if it may have it.
+    /// Returns the requested version, or throws if the calling node may not have it.
     func version(for request: WireDatasetReadRequest, of caller: NodeID) throws -> DatasetVersion {
         if let version = datasets[request.id], version.keepsFiles, version.isStored || !request.hasFiles,
             node(caller)?.isInside(version.sites) == true
         {
             if version.isKept(on: caller) || job(request.job, reads: version, on: caller) { return version }
-            // For a withdrawal, one holder searches the manifests of all versions.
+            // A holder of any version may read all manifests, because it searches them when files are withdrawn.
             let siblings = datasets[version.id.name]?.versions ?? []
             if !request.hasFiles, siblings.contains(where: { $0.holders.contains(caller) }) { return version }
         }

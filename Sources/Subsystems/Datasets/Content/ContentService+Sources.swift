@@ -37,7 +37,7 @@ struct GuardedFolder: Sendable {
         try await withRights { try SourceFolder(held).list(refusingMounts: true) }
     }
 
-    /// Compares names, sizes and modification times.
+    /// Throws if any name, size or modification time differs from the manifest.
     func requireUnchanged(_ manifest: Manifest) async throws {
         guard try await !list().elementsEqual(manifest.entries, by: { $0.isListed(as: $1) }) else { return }
         throw ContentError.changedSource
@@ -91,9 +91,9 @@ extension ContentService {
             }
         }
         defer { reporter.cancel() }
-        // A failure passes through the leader, which may be at another site.
+        // Omit file names from the errors of a restricted data set: they pass the leader, which may be at another site.
         let digest = try await transferring(for: user, showsNames: dataset.sites == nil) {
-            // Only files that this user has read before are skipped.
+            // Reuse digests only from this user's own earlier scan, which proved that the user can read those files.
             let earlier = dataset.versions.last { $0.content.origin == origin && $0.creator == user && $0.isUsable }
             var known: Manifest?
             if let earlier { known = try? await entry(of: earlier).manifest() }
@@ -151,7 +151,7 @@ extension ContentService {
         var folders = Set<[UInt8]>()
         try await bucket.list { object in
             guard let object else { throw ContentError("the name of an object is not UTF-8; rename it") }
-            // Consoles mark a folder with an empty object whose name ends in a slash.
+            // S3 consoles mark a folder with an empty object whose name ends in a slash.
             if object.size > .zero || !Manifest.split(object.name).name.isEmpty {
                 listed.append(.init(.file, path: object.name, size: object.size.rawValue, stamp: object.version))
             }
@@ -179,7 +179,7 @@ extension ContentService {
 
     // MARK: Buckets
 
-    /// Downloads a version in S3 into this node's cache; its manifest is here.
+    /// Downloads a version from S3 into this node's cache, which must already have its manifest.
     func cacheBucket(of version: DatasetVersion, key: [UInt8], _ progress: Progress) async throws {
         guard case .storage(let place, let login) = version.content.origin, !entry(of: version).hasTree else { return }
         let isConfined = version.content.isConfined == true
@@ -221,7 +221,7 @@ extension ContentService {
     }
 }
 
-/// Runs work on another thread, which learns of this task's cancellation by calling a check.
+/// Gives `body` a check that throws once this task is cancelled, for use by work on another thread.
 func withCancellationCheck<Value>(
     _ body: (_ check: @escaping @Sendable () throws -> Void) async throws -> Value
 ) async throws -> Value {
@@ -258,7 +258,7 @@ private final class ObjectDigest: Sendable {
 }
 
 extension [Manifest.Entry] {
-    /// A listing with the digests of the files that have not changed since an earlier manifest.
+    /// Fills in the digests of the files that are unchanged since an earlier manifest.
     fileprivate func withDigests(from known: Manifest?) -> Self {
         var earlier: [[UInt8]: Manifest.Entry] = [:]
         for entry in known?.entries ?? [] { earlier[[UInt8](entry.path.utf8)] = entry }

@@ -13,7 +13,9 @@ import Synchronization
 extension ContentService: UnknownDataStore {
     package var kind: WireUnknownItem.Kind { .dataset }
 
-    /// Writes beside each version the metadata with which it could be adopted after a loss of the state; blocks.
+    /// Writes each version's metadata beside its files, so that it can be adopted if the cluster state is lost.
+    ///
+    /// It blocks its thread.
     func writeNotes(by table: DatasetTable) {
         let before = upkeep.withLock(\.notes)
         var notes: [ContentStore.Entry: DatasetNote] = [:]
@@ -79,7 +81,7 @@ extension ContentStore.Entry {
 }
 
 extension DatasetTable {
-    /// The newest version whose files an entry holds, unless that is withdrawn or removed.
+    /// The newest version with an entry's manifest that has not been withdrawn or removed.
     func keptVersion(in entry: ContentStore.Entry) -> DatasetVersion? {
         self[entry.name]?.versions.last { $0.keepsFiles && $0.content.manifest == entry.digest }
     }

@@ -10,19 +10,19 @@ import ServiceLifecycle
 import Synchronization
 import Waiting
 
-// Makes the store follow the catalog: replicas are fetched, withdrawn versions purged, and the cache is bounded.
+// Reconciles this node's store with the catalog: fetches replicas, purges withdrawn versions and bounds the cache.
 extension ContentService: Service {
-    /// What the passes share with the rest of the service.
+    /// The state that reconcile passes share with the rest of the service.
     struct Upkeep {
         var subscription: ChangeHub.Subscription?
         var isDue = true
-        /// The replicas that are being fetched, with the times of their versions.
+        /// The replicas that are being fetched, each with its version's creation time.
         var fetches: [DatasetVersionID: Timestamp] = [:]
         /// When copies were last checked for damage.
         var verified: [ContentStore.Entry: ContinuousClock.Instant] = [:]
         /// Whether the last pass could not delete something.
         var hasFailed = false
-        /// The notes that are known to be on the disk.
+        /// The version metadata that has already been written to disk.
         var notes: [ContentStore.Entry: DatasetNote] = [:]
         /// How many copies here are damaged and have no replacement.
         var damagedCount = 0
@@ -68,7 +68,7 @@ extension ContentService: Service {
                         timer?.cancel()
                         timer = await pass(table).map(requestUpkeep(after:))
                     }
-                    // Most changes concern only jobs.
+                    // Limit the rate of wakeups, since most state changes concern only jobs.
                     try? await Task.sleep(for: .milliseconds(200))
                 }
             }
@@ -82,7 +82,7 @@ extension ContentService: Service {
         }
     }
 
-    /// Returns the time until the next pass; nil on a node that has nothing.
+    /// Runs one reconcile pass, and returns the delay until the next; nil if the store is empty.
     private func pass(_ table: DatasetTable) async -> Duration? {
         tickets.withLock { $0 = $0.mapValues { $0.filter { $0.expires > .now } }.filter { !$1.isEmpty } }
         var pause: Duration?
@@ -90,7 +90,7 @@ extension ContentService: Service {
             pause = try await collect(evictingDownTo: store.cacheLimit)
             upkeep.withLock { $0.hasFailed = false }
         } catch {
-            // The path may have a file's name.
+            // Log no path, because it may contain a sensitive file name.
             let reason = (error as? SystemError)?.reason ?? "\(error)"
             logger.error("dataset.purge.failed", metadata: ["folder": "\(store.folder)", "error": "\(reason)"])
             upkeep.withLock { $0.hasFailed = true }
@@ -111,7 +111,7 @@ extension ContentService: Service {
     // MARK: Replicas
 
     private func beginFetches(in table: DatasetTable) -> [DatasetVersion] {
-        // The newest first, and one of each data set at a time, so that the others link its files.
+        // Fetch one version per data set at a time, newest first, so that the others can hard-link its files.
         let wanted = table.all.compactMap { $0.versions.last { $0.wantedHolders.contains(node) } }
         return upkeep.withLock { upkeep in
             let busy = upkeep.fetches.keys.map(\.name)
@@ -170,7 +170,7 @@ extension ContentService: Service {
             case .keep: entry.touch()
             case .purge where linking.contains(entry.name): pause = .seconds(1)
             case .purge:
-                // Also during a transfer, which then fails.
+                // Purge even during a transfer, which then fails.
                 try store.discard(entry.path)
                 logger.info("dataset.purged", metadata: ["dataset": "\(entry.name)", "manifest": "\(entry.digest)"])
             case .unknown:
@@ -223,21 +223,21 @@ extension ContentService: Service {
 }
 
 extension ClusterState {
-    /// The stored versions of which a cache may be the last copy.
+    /// The stored versions without an active holder, whose last copy may be in a cache.
     fileprivate var versionsWithoutHolder: [DatasetVersionID] {
         datasets.all.flatMap(\.versions).filter { version in
             version.isStored && !version.holders.contains { node($0)?.state == .active }
         }.map(\.id)
     }
 
-    /// The usable versions without a live holder, or with fewer than the nodes of their sites could give them.
+    /// The number of usable versions that have no live holder, or lack replicas that nodes of their sites could hold.
     fileprivate var underReplicatedCount: Int {
         let lasting = members.filter(\.keepsReplicas)
         var count = 0
         for dataset in datasets.all {
             for version in dataset.versions where version.isUsable {
                 let live = version.holders.count { node($0)?.state.isLive == true }
-                // Copies that are under way are no problem.
+                // Count the copies that are being fetched, provided that they have a live source.
                 let expected = live == 0 ? 0 : live + version.wantedHolders.count
                 guard expected < dataset.replicas, case let sites = version.sites else { continue }
                 if expected < max(1, lasting.count { $0.isInside(sites) }) { count += 1 }

@@ -129,7 +129,7 @@ extension ContentService {
     ) async throws -> String {
         let manifest = try await tryOnThread { try Manifest(entries: entries) }
         if base.isStored {
-            // Nearly all files are hard links by now, except those that have reached the link limit.
+            // `keep` has hard-linked the files, so only those at the file system's link limit are copied.
             try await keep(manifest, of: dataset) { target, missing, _ in
                 try await self.copy(missing, from: self.entry(of: base).tree, into: target)
             }

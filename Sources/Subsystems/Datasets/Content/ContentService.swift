@@ -18,6 +18,9 @@ import Transport
 import Waiting
 
 /// Stores the files of data sets, moves them between nodes, and gives them to jobs and users.
+///
+/// Each version has a manifest that lists its files and their digests. Its holders are the nodes that keep a replica,
+/// and other nodes may cache it.
 package final class ContentService: Sendable {
     /// The leader's authorisation of a download, which it has audited and checked against the version's sites.
     struct Ticket {
@@ -27,7 +30,7 @@ package final class ContentService: Sendable {
         let expires = ContinuousClock.now + .seconds(3600)
     }
 
-    /// A manifest that a user may commit; knowing a digest is not enough.
+    /// Records that a user has prepared a manifest, because knowing its digest must not be enough to commit it.
     struct Draft {
         let user: UserID
         let name: DatasetID
@@ -103,7 +106,7 @@ package final class ContentService: Sendable {
         return try check(await replica.state)
     }
 
-    /// The data set, if a user may add a version on this node.
+    /// Returns the data set, or throws if the user may not add a version on this node.
     func writable(_ name: String, by user: UserID) async throws -> Dataset {
         try await checked { state in
             let dataset = try state.dataset(DatasetID(rawValue: name), for: user, to: .write, at: now())
@@ -114,7 +117,9 @@ package final class ContentService: Sendable {
         }
     }
 
-    /// Runs a transfer for a user; only with `showsNames` does a failure name a file.
+    /// Runs a transfer within the user's concurrency limit.
+    ///
+    /// Errors include file names only if `showsNames` is set.
     func transferring<Value>(for user: UserID, showsNames: Bool, _ body: () async throws -> Value) async throws -> Value
     {
         let count = transfers.withLock { counts in
@@ -128,7 +133,7 @@ package final class ContentService: Sendable {
         return try await mappingErrors(showsNames: showsNames, body)
     }
 
-    /// Turns a problem with files into the failure of a call.
+    /// Runs `body`, and converts its errors to `RPCFailure`.
     func mappingErrors<Value>(showsNames: Bool = false, _ body: () async throws -> Value) async throws -> Value {
         do { return try await body() } catch let error where !(error is CancellationError) {
             let detail = showsNames ? (error as? ContentError)?.detail : nil
@@ -141,10 +146,10 @@ package final class ContentService: Sendable {
         drafts.withLock { $0[draft.user] = ($0[draft.user, default: []] + [draft]).suffix(Self.recordLimit) }
     }
 
-    /// Saves a manifest and, with `fill`, completes its tree unless that is here.
+    /// Saves a manifest and, if `fill` is given, stores the files that are still missing.
     ///
-    /// `fill` gets the files that no other version on this node has, and a check to repeat while it writes them.
-    /// `output` is a folder of the agent's with all the files, which are linked instead.
+    /// `fill` must write the files that no other version on this node has, and repeat the space check as it does.
+    /// `output` is a folder owned by the agent that already has all the files, which are then hard-linked.
     func keep(
         _ manifest: Manifest,
         of dataset: Dataset,
@@ -160,7 +165,7 @@ package final class ContentService: Sendable {
             try await entry.save(manifest, purgeCount: dataset.purgeCount(for: manifest.digest))
             guard let fill, !entry.hasTree else { return }
             let target = try entry.target(for: manifest)
-            // A withdrawn version that is not purged yet has most files of its successor.
+            // A committed version may also link from withdrawn ones, which until their purge have most of its files.
             let isVersion = dataset.versions.contains { $0.keepsFiles && $0.content.manifest == manifest.digest }
             let siblings = dataset.versions.reversed().filter { isVersion || $0.isUsable }.map(self.entry(of:))
             var missing = try await store.prepare(target, siblings: siblings)
@@ -171,7 +176,7 @@ package final class ContentService: Sendable {
         }
     }
 
-    /// Copies what could not be linked from a folder of this node.
+    /// Copies the files that could not be hard-linked from a local folder.
     func copy(_ missing: Selection, from folder: String, into target: TargetFolder) async throws {
         let reader = ContentReader(missing, of: target.manifest, in: SourceFolder(try HeldFile(folder)))
         let writer = ContentWriter(missing, into: target)
@@ -182,7 +187,7 @@ package final class ContentService: Sendable {
     /// Throws unless the additional use fits the disk and the share of the data set's owner.
     typealias SpaceCheck = @Sendable (DiskUse) throws -> Void
 
-    /// Evicts cached versions if that is needed to fit more.
+    /// Ensures that `more` fits, evicting cached versions if necessary, and returns a check for further writes.
     func freeSpace(for more: DiskUse, of dataset: Dataset) async throws -> SpaceCheck {
         try FileSystem.createFolder(store.folder, mode: 0o700)
         var check = await files.spaceCheck(in: store.folder, of: dataset.owner)

@@ -8,7 +8,8 @@ import Waiting
 
 /// The manifests and files that this node has, each version in a folder `NAME/DIGEST` that only the agent can enter.
 ///
-/// Versions of one data set share equal files as hard links, so deleting a folder frees exactly what no other needs.
+/// Versions of one data set share identical files as hard links, so deleting a folder frees only the files that no
+/// other version needs.
 package final class ContentStore: Sendable {
     /// The folder of one manifest.
     struct Entry: Sendable, Hashable {
@@ -16,9 +17,9 @@ package final class ContentStore: Sendable {
         let digest: String
         let path: String
 
-        /// The complete files; it never changes.
+        /// The folder with the complete files, which is never modified.
         var tree: String { path + "/tree" }
-        /// The files while they arrive.
+        /// The folder that receives the files during a transfer.
         var part: String { path + "/part" }
         var hasTree: Bool { FileSystem.exists(tree) }
         var hasManifest: Bool { FileSystem.exists(path + "/manifest") }
@@ -26,12 +27,14 @@ package final class ContentStore: Sendable {
         /// The data set's `purgeCount` when this was last written.
         var purgeCount: Int { (try? FileSystem.readLine(path + "/purges")).flatMap { Int($0) } ?? 0 }
 
-        /// Exists while the files have never been a version; only such an upload expires.
+        /// A marker file that exists until the upload is committed as a version.
+        ///
+        /// Only uncommitted uploads expire.
         var draftMark: String { path + "/draft" }
-        /// Exists while the tree is known to differ from its manifest.
+        /// A marker file that exists while the tree is known to differ from its manifest.
         var damageMark: String { path + "/damaged" }
         var isDamaged: Bool { hasTree && FileSystem.exists(damageMark) }
-        /// Whether it holds nothing that the cluster has acknowledged.
+        /// Whether the entry is an uncommitted upload or an incomplete transfer.
         var isDraft: Bool { FileSystem.exists(draftMark) || !hasTree && note?.version.isStored != false }
         /// The metadata of the version that the entry last belonged to; agents before 0.6.0 wrote none.
         var note: DatasetNote? {
@@ -132,7 +135,7 @@ package final class ContentStore: Sendable {
 
     func isBusy(_ entry: Entry) -> Bool { locks.isLocked(entry) }
 
-    /// Fills a target with what the first few complete `siblings` have, and returns what is missing.
+    /// Hard-links matching files from the first few complete `siblings`, and returns the files still missing.
     func prepare(_ target: TargetFolder, siblings: [Entry]) async throws -> Selection {
         var others: [TargetFolder] = []
         for sibling in siblings where others.count < Self.siblingLimit && sibling.hasTree && !sibling.isDamaged {
@@ -149,7 +152,9 @@ package final class ContentStore: Sendable {
         try FileSystem.move(path, to: "\(trash)/\(UInt64.random(in: 0 ... .max))")
     }
 
-    /// Deletes what was discarded, also before a crash; it blocks its thread.
+    /// Deletes the discarded folders, including those left by a crash.
+    ///
+    /// It blocks its thread.
     func emptyTrash() throws {
         for name in (try? FileSystem.list(trash)) ?? [] { try FileSystem.removeAll("\(trash)/\(name)") }
     }

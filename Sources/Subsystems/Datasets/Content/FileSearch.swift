@@ -2,11 +2,14 @@ import ClusterState
 import DatasetFiles
 import JobModel
 
-/// Finds files that are to be withdrawn in the manifests of a data set, also where they had another name.
+/// Finds the files to withdraw in the manifests of a data set, including copies under other names.
 ///
-/// Content identifies a file only if no other file beside it has the same: the labels of two patients may be equal.
+/// A file is matched by content only if no unnamed file of the same version has that content. For example, the label
+/// files of two patients may be identical.
 struct FileSearch {
-    /// The content of a smaller file could be guessed from its fingerprint, which reaches every site.
+    /// The minimum size of a fingerprinted file.
+    ///
+    /// Fingerprints are replicated to every site, and the content of a smaller file could be guessed from one.
     private static let fingerprintedSize: Int64 = 1024
 
     private let paths: Set<String>
@@ -48,13 +51,13 @@ struct FileSearch {
         isNamed(entry.path) || isCopy(entry) && !common.contains(entry.content)
     }
 
-    /// Whether it has the content of a named file.
+    /// Whether an entry has the same content as a named file.
     func isCopy(_ entry: Manifest.Entry) -> Bool { entry.isFile && digests.contains(entry.content) }
 
     /// The first 64 bits of a digest.
     static func fingerprint(_ digest: String) -> UInt64? { UInt64(digest.prefix(16), radix: 16) }
 
-    /// The fingerprints of the files that match by content; one beyond the limit shows that there are more.
+    /// The fingerprints of the files that match by content, up to one more than the limit to signal an overflow.
     var fingerprints: [String] {
         large.subtracting(common).prefix(WithdrawnFiles.limits.withdrawal + 1).map { String($0.prefix(16)) }
     }
@@ -65,7 +68,7 @@ struct FileSearch {
 }
 
 extension Dataset {
-    /// Catches an update from a source that still has withdrawn files.
+    /// Throws if a new manifest may bring back files that were withdrawn.
     func refuseWithdrawnFiles(in manifest: Manifest) throws {
         let remedy = "delete the withdrawn files at the source, or add --allow-withdrawn"
         let known = Set(withdrawnFiles?.fingerprints ?? [])

@@ -3,7 +3,7 @@ import JobModel
 import Logging
 import SubsystemCore
 
-/// Chooses the holders of each version, and replaces those that are lost or draining.
+/// Chooses the nodes that keep a replica of each data set version (its holders), and replaces lost or draining ones.
 ///
 /// For a version with too few replicas, it asks the best candidates to fetch a copy. A holder that is still a member is
 /// dropped only when enough others have reported theirs, so a replacement never loses the last copy.
@@ -13,13 +13,15 @@ struct ReplicaController: LeaderController {
         var next: Timestamp
     }
 
-    /// Most commands of one pass.
+    /// The most commands in one pass.
     private static let batchLimit = 200
 
     let name = "dataset.replicas"
     /// The nodes that were asked for a version that still lacks replicas.
     private var attempts: [DatasetVersionID: [NodeID: Attempt]] = [:]
-    /// What the last pass saw, if it found nothing to do or to wait for.
+    /// The inputs of the last pass if it had nothing to do or wait for.
+    ///
+    /// Passes are skipped until they change.
     private var settled: (datasets: DatasetTable, nodes: [NodeRecord])?
 
     mutating func steps(_ view: LeaderView) -> [LeaderStep] {
@@ -62,7 +64,7 @@ struct ReplicaController: LeaderController {
         return commands
     }
 
-    /// Ranks nodes by their earlier failures, then by the cost of the transfer; a hash spreads data sets over the rest.
+    /// Ranks nodes by earlier failures, then by transfer cost, and breaks ties by a hash to spread the data sets.
     private func candidates(
         for version: DatasetVersion,
         among available: [NodeRecord],
@@ -85,7 +87,7 @@ struct ReplicaController: LeaderController {
         return ranked.sorted { ($0.cost, $0.hash) < ($1.cost, $1.hash) }.map(\.node)
     }
 
-    /// A node that gives up is asked again after 15 s, and after twice as long each time, up to an hour.
+    /// Backs off before asking the node again: 15 s at first, doubling up to an hour.
     private mutating func noteAttempt(of node: NodeID, for id: DatasetVersionID, now: Timestamp) {
         let count = attempts[id]?[node]?.count ?? 0
         let pause = Backoff(first: .seconds(15), maximum: .seconds(3600)).delay(attempt: count + 1)

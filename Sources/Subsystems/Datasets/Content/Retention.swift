@@ -1,18 +1,18 @@
 import ClusterState
 import JobModel
 
-/// What a node does with one entry of its store.
+/// The decision to keep or delete one entry of a node's data set store.
 enum Retention: Equatable {
-    /// The node holds it, or a job here needs it.
+    /// This node keeps a replica of the version, or a job here needs it.
     case keep
-    /// Its files may be evicted; the holder of a version in S3 keeps the manifest.
+    /// The files may be evicted, but the holder of a version in S3 keeps its manifest.
     case cache(size: ByteCount, keepsManifest: Bool)
-    /// No version has it: an upload is not committed yet, or the state is behind or was restored.
+    /// No version refers to the entry: an upload is not committed yet, or the state lags or was restored.
     case unknown
-    /// It was withdrawn or removed, and must be deleted at once.
+    /// The version was withdrawn or removed, and must be deleted at once.
     case purge
 
-    /// `purgeCount` is that of the entry, and `needed` are the versions of this node's jobs.
+    /// `purgeCount` is the count stored with the entry, and `needed` holds the versions that this node's jobs read.
     init(of digest: String, purgeCount: Int, in dataset: Dataset?, on node: NodeID, needed: Set<DatasetVersionID>) {
         let versions = dataset?.versions.filter { $0.content.manifest == digest && $0.keepsFiles } ?? []
         let held = versions.filter { $0.isKept(on: node) }
@@ -27,24 +27,27 @@ enum Retention: Equatable {
 }
 
 extension ContentStore.Entry {
-    /// Decides the entry's retention; a version that the state does not know is never purged along with another.
+    /// Decides the entry's retention.
+    ///
+    /// A version that is missing from the state is never purged just because another one was.
     func retention(in table: DatasetTable, on node: NodeID, needed: Set<DatasetVersionID> = []) -> Retention {
         let retention = Retention(of: digest, purgeCount: purgeCount, in: table[name], on: node, needed: needed)
         guard retention == .purge || retention == .unknown, !isDraft, let note else { return retention }
         return table[name]?.knows(note) == true ? retention : .unknown
     }
 
-    /// Whether it holds a version of which the state has no record.
+    /// Whether the entry holds a version that is missing from the cluster state.
     func isUnknownVersion(in table: DatasetTable, on node: NodeID) -> Bool {
         retention(in: table, on: node) == .unknown && !isDraft && note.flatMap { table[name]?.knows($0) } != true
     }
 }
 
 extension Dataset {
-    /// Rises with each event after which nodes must delete an entry that no usable version has.
+    /// Counts the withdrawals and removals after which nodes must delete an entry that no usable version refers to.
     ///
-    /// Any withdrawal counts, since an unfinished upload links files of older versions. An entry records the count when
-    /// it is written, so neither a wrong clock nor a state that is behind deletes what was uploaded again later.
+    /// Every withdrawal counts, since an unfinished upload hard-links files of older versions. An entry stores the
+    /// count when it is written, and is purged only once the count is higher. Files that are uploaded again are
+    /// therefore safe from a wrong clock or a lagging replica.
     func purgeCount(for digest: String) -> Int {
         var count = removed == nil ? 0 : 1
         for version in versions {

@@ -10,7 +10,9 @@ import SwiftProtobuf
 import TLS
 import Transport
 
-/// The leader's part in a transfer: it checks the user, chooses a node and records the result, but sees no manifest.
+/// Coordinates data set transfers on the leader.
+///
+/// It authorizes the user, chooses a node and records the result, but never sees a manifest.
 struct TransferHandler: Sendable {
     let service: ContentService
 
@@ -49,7 +51,8 @@ struct TransferHandler: Sendable {
         case .upload, .scan:
             let dataset = try state.dataset(name, for: user, to: .write, at: now)
             let all = try ranked(state.members.map(\.node), within: dataset.sites, in: state)
-            // A holder needs only what has changed. A source is most likely to be reachable from the asked agent.
+            // An upload prefers a holder, which needs only the changed files. A scan prefers the agent that the user
+            // contacted, which is the most likely to reach the source.
             let holders = request.purpose == .upload ? dataset.newestUsable?.holders ?? [] : []
             let lasting = all.preferring { state.node($0)?.keepsReplicas == true }
             version = dataset.newestUsable
@@ -82,7 +85,7 @@ struct TransferHandler: Sendable {
         let replicas = request.replicas == 0 ? Dataset.defaultReplicas : Int(request.replicas)
         let new = Dataset(name: name, owner: user, created: service.now(), sites: sites, replicas: replicas)
         _ = try ranked([], within: new.sites, in: state)
-        // A `create` that broke off is resumed.
+        // Resume an interrupted `create`.
         if let old = state.datasets[name], old.owner == user, old.removed == nil, old.sites == new.sites,
             old.replicas == replicas, old.versions.allSatisfy({ $0.removed != nil })
         {
@@ -112,7 +115,7 @@ struct TransferHandler: Sendable {
             .preferring { $0 == asked }
     }
 
-    /// The first of a few nodes that carries an order out.
+    /// Sends the order to up to four nodes in turn, and returns the first that succeeds.
     private func first(of nodes: [NodeID], _ order: WireDatasetOrder) async throws -> NodeID {
         var reason = "none that has it or may have it is active; see `godwit dataset show \(order.name)`"
         for node in nodes.prefix(4) {
@@ -129,7 +132,7 @@ struct TransferHandler: Sendable {
         return try await service.link.call(.datasetOrder, order, on: node)
     }
 
-    /// The node that a client names, which must not be a user's own.
+    /// Looks up the node that a client names, and refuses a user-owned node.
     private func member(_ name: String) async throws -> NodeID {
         let state = await replica.state
         guard let record = state.node(NodeID(rawValue: name)), record.owner == nil else {
@@ -219,7 +222,7 @@ struct TransferHandler: Sendable {
             .manage(change, name: name, call: call, isDryRun: request.dryRun)
     }
 
-    /// Asks a node for what a user has prepared there.
+    /// Asks a node to describe the uncommitted version that the user has prepared there.
     private func draft(
         _ request: WireDatasetCommitRequest,
         of user: UserID,

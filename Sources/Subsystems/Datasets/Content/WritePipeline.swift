@@ -13,14 +13,16 @@ actor WritePipeline {
 
     private init(_ writer: ContentWriter) { self.writer = writer }
 
-    /// Fills a target with the pieces that `receive` adds; nothing writes any more when it returns or throws.
+    /// Fills a target with the pieces that `receive` adds.
+    ///
+    /// All writes have stopped by the time it returns or throws.
     static func fill(
         _ target: TargetFolder,
         with missing: Selection,
         receive: (WritePipeline) async throws -> Void
     ) async throws {
         let pipeline = WritePipeline(ContentWriter(missing, into: target))
-        // The kernel would start to write back only after gigabytes, and leave those to the final flush.
+        // Flush every second, or the kernel would buffer gigabytes and make the final flush slow.
         let flusher = Task(name: "dataset.flush") {
             while (try? await Task.sleep(for: .seconds(1))) != nil {
                 try await tryOnThread { try TargetFolder.flush(target.root) }
@@ -28,13 +30,13 @@ actor WritePipeline {
         }
         defer { flusher.cancel() }
         do { try await receive(pipeline) } catch {
-            // Write what has arrived, so that a retry resumes from there. The first error is the cause.
+            // Write what has arrived, so that a retry resumes from there, but report the original error.
             try? await pipeline.finish()
             throw error
         }
         try await pipeline.finish()
         flusher.cancel()
-        // The kernel reports a failed write only once.
+        // The kernel reports a failed write only once, so the flusher's error must not be lost.
         try await flusher.value
     }
 
