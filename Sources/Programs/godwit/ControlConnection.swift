@@ -22,7 +22,9 @@ struct ControlConnection: AgentConnection {
 
     private static let hasWarned = Atomic(false)
 
-    /// Says once per command that an answer comes from an agent without a leader; a status explains that itself.
+    /// Warns once per command that a reply comes from an agent without a leader.
+    ///
+    /// Status replies are exempt, because they report that themselves.
     private static func warnIfStale(_ reply: some Message) {
         guard let seconds = reply.staleSeconds, !(reply is WireStatusReply),
             !hasWarned.exchange(true, ordering: .relaxed)
@@ -73,7 +75,7 @@ struct ControlConnection: AgentConnection {
         }
     }
 
-    /// Turns the failures of calls into the program's.
+    /// Converts RPC and TLS errors to `CommandFailure`.
     private static func translating<Result>(_ body: () async throws -> Result) async throws -> Result {
         do { return try await body() } catch let failure as RPCFailure { throw CommandFailure(failure.wire) } catch let
             error as TLSError
@@ -83,7 +85,7 @@ struct ControlConnection: AgentConnection {
     func call<Request, Reply>(_ method: Method<Request, Reply>, _ request: Request) async throws -> Reply {
         let reply = try await Self.translating { try await client.call(method, request, timeout: timeout) }
         Self.warnIfStale(reply)
-        // The very next command may go to the agent that this one has revoked.
+        // Refresh the cached revocations now, or the next command could connect to the agent that was just revoked.
         if [.certificateRevoke, .nodeRemove].contains(method.facts.number) {
             await revocations?.learn(from: client.rpc)
         }
@@ -109,7 +111,7 @@ struct ControlConnection: AgentConnection {
 
     /// Closes the connection.
     ///
-    /// The event loop is left as it is: the process ends without exit handlers that it could disturb, so
-    /// nobody has to wait for its thread.
+    /// The event loop keeps running. The process exits without running exit handlers, so there is no need to wait for
+    /// the loop's thread.
     func close() async { await client.rpc.close() }
 }

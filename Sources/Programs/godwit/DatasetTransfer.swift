@@ -10,7 +10,7 @@ import Reports
 import SwiftProtobuf
 import Transport
 
-/// Moves the files of one version between this machine and the cluster, and resumes after a break.
+/// Uploads or downloads one version of a data set, and resumes if the connection breaks.
 final class DatasetTransfer {
     /// The most consecutive attempts without progress.
     private static let tryLimit = 5
@@ -21,9 +21,9 @@ final class DatasetTransfer {
     private let options: ClusterOptions
     private let context: CommandContext
     private var lastShown: Double
-    /// The bytes of files in all tries.
+    /// The file bytes transferred, summed over all attempts.
     private var transferred: Int64 = 0
-    /// The bytes that were missing when the latest try began.
+    /// The bytes left to transfer when the latest attempt began.
     private var missingBytes = Int64.max
 
     init(_ request: WireDatasetOpenRequest, options: ClusterOptions, in context: CommandContext) {
@@ -33,7 +33,7 @@ final class DatasetTransfer {
         lastShown = context.now()
     }
 
-    /// Only creates the data set.
+    /// Creates the data set without uploading a version.
     func create() async throws -> WireDatasetTransferReply { try await retrying(.upload) { $1.version } }
 
     func upload(_ path: String) async throws -> WireDatasetTransferReply {
@@ -55,7 +55,9 @@ final class DatasetTransfer {
         }
     }
 
-    /// Nil scans the source of the newest version again.
+    /// Has a node scan a source, and commits the result as a version.
+    ///
+    /// If `given` is nil, the newest version's source is rescanned.
     func scan(_ given: WireDatasetSource?) async throws -> WireDatasetTransferReply {
         try await retrying(.scan) { agent, opened in
             guard case let source = given ?? opened.source, !source.place.isEmpty else {
@@ -76,7 +78,7 @@ final class DatasetTransfer {
         }
     }
 
-    /// The folder appears when it is complete; until then the files are in one beside it.
+    /// Downloads into a temporary sibling folder, and renames it to `path` when complete.
     func download(to path: String) async throws -> WireDatasetTransferReply {
         if let status = FileSystem.status(path), status.kind != .folder || (try? FileSystem.list(path)) != [] {
             throw CommandFailure(.failure, "\(path) exists; name a new or empty folder")
@@ -114,7 +116,7 @@ final class DatasetTransfer {
 
     private static func leavesTree(_ entry: Manifest.Entry) -> Bool {
         guard entry.kind == .link else { return false }
-        // No link can name this root.
+        // A link target cannot contain NUL, so it cannot leave this root and enter it again.
         let root = "/\0/"
         let target = absolute(entry.content, from: root + (Manifest.split(entry.path).folder ?? ""))
         return !(target + "/").utf8.starts(with: root.utf8)
@@ -188,7 +190,9 @@ final class DatasetTransfer {
         return try await agent.call(.datasetCommit, commit)
     }
 
-    /// Asks for a node and runs `body`; again when a connection breaks, or when a holder's copy is damaged.
+    /// Asks the cluster which node to use, and runs `body`.
+    ///
+    /// Retries if a connection breaks or that node's copy is damaged.
     private func retrying(
         _ purpose: WireDatasetOpenRequest.Purpose,
         _ body: (any AgentConnection, WireDatasetOpenReply) async throws -> WireDatasetTransferReply
@@ -228,7 +232,7 @@ final class DatasetTransfer {
         }
     }
 
-    /// Turns errors into the program's, and clears the line of progress.
+    /// Converts errors to `CommandFailure`, and clears the progress line.
     private func reporting<Value>(_ body: () async throws -> Value) async throws -> Value {
         defer { if showsProgress { context.diagnostics.write(.line("")) } }
         do {

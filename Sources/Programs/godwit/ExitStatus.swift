@@ -5,9 +5,9 @@ import ControlMessages
 import JobModel
 import Transport
 
-/// How the program ends; the numbers are promised in `godwit --help` and godwit(1).
+/// The program's exit status, as documented in `godwit --help` and godwit(1).
 struct ExitStatus: Sendable, Equatable {
-    /// Any number for `godwit run`, which ends as its container did.
+    /// The exit code, which can be any number because `godwit run` passes on its container's.
     let rawValue: Int32
 
     static let success = Self(rawValue: 0)
@@ -24,16 +24,16 @@ struct ExitStatus: Sendable, Equatable {
     static let interrupted = Self(rawValue: 130)
 }
 
-/// Why a command ended without doing what was asked: one line that says what failed, why, and what to do next.
+/// A command's error: one line that says what failed, why, and what to do next.
 struct CommandFailure: Error, Sendable, Equatable {
     var status: ExitStatus
-    /// Without the program's name and without a full stop.
+    /// The error text, without the program's name or a final full stop.
     var message: String
     /// The cause that an agent gave.
     var reason: Reason?
-    /// What is wrong with the submitted document, when that is the reason.
+    /// The validation errors, if the submitted document was invalid.
     var problems: [WireDocumentProblem] = []
-    /// Lines that are printed before the message: the document's problems in their place.
+    /// The validation errors with their source lines, printed before the message.
     var excerpt = ""
 
     init(_ status: ExitStatus, _ message: String) {

@@ -13,7 +13,7 @@ enum File {
         try CommandFailure.translating { try LocalFiles.read(descriptor: STDIN_FILENO, name: "standard input") }
     }
 
-    /// Replaces a file at once: a reader sees the old or the new content, never half of one.
+    /// Replaces a file atomically.
     static func replace(_ path: String, with bytes: [UInt8], mode: mode_t = 0o644) throws {
         let temporary = "\(path).\(getpid()).new"
         let descriptor = unsafe open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode)
@@ -31,7 +31,9 @@ enum File {
         }
     }
 
-    /// Whether something has this path; with a slash at its end, a folder.
+    /// Whether the path exists.
+    ///
+    /// With a trailing slash, it must be a folder.
     static func exists(_ path: String) -> Bool { unsafe access(path, F_OK) == 0 }
 
     /// The folder in which the program was started.
@@ -54,7 +56,7 @@ enum File {
         return String(text[..<slash])
     }
 
-    /// Writes all bytes; the error number when that failed.
+    /// Writes all bytes, and returns `errno` on failure.
     static func write(_ bytes: [UInt8], to descriptor: Int32) -> Int32? {
         var offset = 0
         while offset < bytes.count {

@@ -25,7 +25,7 @@ struct ForegroundJob {
         async let interruption = cancel(reply, at: interruptions, in: context)
         let end: WireJobShowReply
         do { end = try await attach(to: reply, in: context) } catch is OutputClosed {
-            // As a program in a pipe ends when nobody reads it.
+            // The output pipe was closed, so stop the job, as SIGPIPE would stop a local program.
             try await cancel(reply.id, in: context)
             return .success
         } catch var failure as CommandFailure {
@@ -73,7 +73,7 @@ struct ForegroundJob {
         }
     }
 
-    /// Cancels the job when the user interrupts; nil when that does not happen.
+    /// Cancels the job on Ctrl-C or SIGTERM, and returns the signal's exit status, or nil if no signal arrived.
     private func cancel(
         _ job: WireJobSubmitReply,
         at interruptions: AsyncStream<ExitStatus>,
@@ -95,7 +95,9 @@ struct ForegroundJob {
         }
     }
 
-    /// The container's exit code; any other end is also explained.
+    /// Returns the container's exit code.
+    ///
+    /// If the job ended in another way, throws a failure that says why.
     private static func status(of end: WireJobShowReply) throws -> ExitStatus {
         guard var failure = JobFollower.failure(of: end.job) else { return .success }
         let exit = Reason(end.exitReason) ?? LegacyMessages.reason(ofExit: end.exit)

@@ -15,7 +15,9 @@ enum FormerSpellings {
         ["ca", "revocations"]: ("--disbelieve", "--distrust"), ["site", "vpn"]: ("--names", "--dns"),
     ]
 
-    /// The same command line with current names; it must begin with the words of the command.
+    /// Replaces former names with current ones.
+    ///
+    /// `arguments` must begin with the command's name.
     static func replaced(in arguments: [String]) -> [String] {
         if arguments.first == "help" { return ["help"] + replaced(in: Array(arguments.dropFirst())) }
         var words = arguments

@@ -46,7 +46,9 @@ struct Godwit: ParsableCommand {
         subcommands: commands.map(\.value)
     )
 
-    /// The subcommands by name, in the order of the help; asking a group for its name would set up all its commands.
+    /// The subcommands by name, in help order.
+    ///
+    /// The names are repeated here because reading a group's name would initialize all its subcommands.
     static var commands: KeyValuePairs<String, any ParsableCommand.Type> {
         [
             "job": JobGroup.self,
@@ -97,8 +99,8 @@ extension CommandConfiguration {
     /// The configuration of a command without subcommands; groups use `init`.
     static func ofCommand(commandName: String, abstract: String, discussion: String = "") -> CommandConfiguration {
         var configuration = CommandConfiguration(commandName: commandName, abstract: abstract, discussion: discussion)
-        // A command that is parsed by itself (`Program.direct`) then skips what only a program's root is asked for:
-        // ArgumentParser looks for --generate-completion-script by parsing twice more.
+        // Setting a parent name speeds up `Program.direct`. Without one, ArgumentParser treats the command as the root
+        // and parses twice more to look for --generate-completion-script.
         configuration._superCommandName = "godwit"
         return configuration
     }

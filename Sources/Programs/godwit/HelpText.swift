@@ -1,9 +1,9 @@
-/// Arranges ArgumentParser's help: a command's own options stand before those that every command has.
+/// Reorders ArgumentParser's help so that a command's own options come before the global ones.
 enum HelpText {
     private static let common = "GLOBAL OPTIONS:\n"
     private static let own = "OPTIONS:\n"
 
-    /// The same help, its sections reordered and the usage line without the common options.
+    /// Returns the help with its sections reordered and the global options collapsed in the usage line.
     static func arranged(_ text: String) -> String {
         guard text.hasSuffix("\n") else { return arranged(text + "\n") }
         var sections = sections(of: String(text.dropLast()))

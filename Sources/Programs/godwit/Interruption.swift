@@ -8,20 +8,20 @@ enum Interruption {
     /// If set, it receives the next signal, and the process does not exit.
     static let receiver = Mutex<AsyncStream<ExitStatus>.Continuation?>(nil)
 
-    /// A text that the signals' thread reads.
+    /// A string that is shared with the signal thread.
     final class Note: Sendable {
         private let text = Mutex("")
         func set(_ text: String) { self.text.withLock { $0 = text } }
         var bytes: [UInt8] { text.withLock { Array($0.utf8) } }
     }
 
-    /// Carries the numbers of signals from their handler to a thread, which unlike a handler may do anything.
+    /// A pipe that passes signal numbers from the handler to a thread, which is not limited to async-signal-safe calls.
     private static let ends: (read: Int32, write: Int32)? = {
         var ends: [Int32] = [-1, -1]
         return unsafe pipe(&ends) == 0 ? (ends[0], ends[1]) : nil
     }()
 
-    /// Takes the signals over.
+    /// Installs the signal handlers and starts the signal thread.
     ///
     /// Blocking them for sigwait(3) would not do: Dispatch parks the main thread with no signal blocked.
     static func prepare() {

@@ -26,7 +26,7 @@ extension CommandContext {
     }
 }
 
-/// Holds a connection while nobody uses it.
+/// Holds an idle connection.
 private final class ConnectionCache: Sendable {
     private let kept = Mutex<(any AgentConnection)?>(nil)
 

@@ -4,7 +4,7 @@ import NIO
 
 /// The client of a TCP connection on the loopback interface, which any user of the machine can open.
 struct LoopbackClient {
-    /// The ways in which the kernel's tables may write each end.
+    /// The forms in which each end's address can appear in `/proc/net/tcp` and `tcp6`.
     let client: [String]
     let server: [String]
 }
@@ -37,7 +37,7 @@ extension LoopbackClient {
         return nil
     }
 
-    /// How the tables of a little-endian machine write an address; an IPv6 socket can have an IPv4 one.
+    /// Formats an address as `/proc/net/tcp` and `tcp6` do on a little-endian machine, including the IPv4-mapped form.
     private static func spellings(of address: SocketAddress?) -> [String] {
         func hex(_ number: UInt32, digits: Int) -> String {
             String(("0000000" + String(number, radix: 16, uppercase: true)).suffix(digits))

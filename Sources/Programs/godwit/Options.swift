@@ -6,25 +6,25 @@ import JobModel
 /// An option whose value is one of a fixed set of words.
 protocol WordChoice: ExpressibleByArgument, CaseIterable, RawRepresentable<String>, Sendable {}
 
-// ArgumentParser asks for these at every start, and would find them by reflection.
+// Explicit values that save ArgumentParser from using reflection at every start.
 extension WordChoice {
     static var allValueStrings: [String] { allCases.map { $0.rawValue } }
     static var allValueDescriptions: [String: String] { [:] }
     var defaultValueDescription: String { rawValue }
 }
 
-/// What `--output` takes.
+/// The values that a command accepts for `--output`.
 protocol OutputChoice: WordChoice {
     /// The default.
     static var table: Self { get }
 }
 
-/// The options of every command that prints a table or JSON, and nothing else.
+/// The global options of commands whose only output formats are table and JSON.
 typealias ClusterOptions = GlobalOptions<OutputFormat>
 /// The options that choose the output format.
 typealias OutputOptions = PrintingOptions<OutputFormat>
 
-/// How answers are printed.
+/// The standard output formats.
 enum OutputFormat: String, OutputChoice {
     /// For people.
     case table
@@ -45,14 +45,14 @@ extension ArgumentHelp {
     fileprivate static var raw: Self { "Pass control characters in logs, names and messages to the terminal." }
 }
 
-/// How to print.
+/// The options for output format, colour and escaping.
 struct PrintingOptions<Format: OutputChoice>: ParsableArguments {
     @Option(name: [.customShort("o"), .long], help: .output) var output: Format = .table
     @Option(help: .color) var color: ColorChoice = .auto
-    // `Program` acts on it, so that it holds for errors too.
+    // `Program` applies this flag, so that it also covers error messages.
     @Flag(help: .raw) var raw = false
 
-    /// How text looks on the given channel.
+    /// The colour, Unicode and width settings for a channel.
     func presentation(on channel: OutputChannel, in context: CommandContext) -> Presentation {
         let wantsColor =
             switch color {
@@ -111,7 +111,8 @@ struct GlobalOptions<Format: OutputChoice>: ParsableArguments {
     )
     var timeout: Duration?
 
-    // Not an option group: in a debug build, each level of nesting multiplies ArgumentParser's time.
+    // These repeat `PrintingOptions`, because in a debug build each nested option group multiplies ArgumentParser's run
+    // time.
     @Option(name: [.customShort("o"), .long], help: .output) private var output: Format = .table
     @Option(help: .color) private var color: ColorChoice = .auto
     @Flag(help: .raw) private var raw = false
@@ -124,7 +125,7 @@ struct GlobalOptions<Format: OutputChoice>: ParsableArguments {
         return options
     }
 
-    /// The same with a format that every command has.
+    /// Returns a copy of these options with a standard output format.
     func printing(_ format: OutputFormat) -> ClusterOptions {
         var options = ClusterOptions()
         options.output = format
@@ -136,7 +137,7 @@ struct GlobalOptions<Format: OutputChoice>: ParsableArguments {
         return options
     }
 
-    /// Opens a connection, hands it over, and closes it whatever happens.
+    /// Runs `body` with a connection to an agent, and always closes the connection afterwards.
     func withConnection<Result>(
         in context: CommandContext,
         _ body: (any AgentConnection) async throws -> Result
@@ -146,7 +147,7 @@ struct GlobalOptions<Format: OutputChoice>: ParsableArguments {
     }
 }
 
-/// Why an argument is not what it should be.
+/// The error for an invalid argument value.
 struct ArgumentProblem: Error, CustomStringConvertible, Equatable {
     let description: String
 }
@@ -195,7 +196,7 @@ func parseVCPUs(_ text: String) throws -> Double {
     return value
 }
 
-/// Reads a number of vCPUs or `none`, which is nil.
+/// Parses a number of vCPUs, or `none`.
 func parseVCPULimit(_ text: String) throws -> VCPULimit {
     if text == "none" { return .none }
     do { return .vcpus(try parseVCPUs(text)) } catch {
@@ -208,13 +209,13 @@ func parseMemoryLimit(_ text: String) throws -> MemoryLimit {
     text == "none" ? .none : .amount(try parseMemory(text))
 }
 
-/// A limit for memory, or that there is none.
+/// A memory limit, or no limit.
 enum MemoryLimit: Sendable, Equatable {
     case none
     case amount(ByteCount)
 }
 
-/// A hard ceiling, or that there is none.
+/// A hard CPU limit, or no limit.
 enum VCPULimit: Sendable, Equatable {
     case none
     case vcpus(Double)

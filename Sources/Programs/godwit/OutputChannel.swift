@@ -3,20 +3,22 @@ import JobModel
 import Glibc
 import Synchronization
 
-/// Where text goes: a terminal, a pipe or, in tests, a buffer.
+/// An output stream: a terminal, a pipe or, in tests, a buffer.
 ///
 /// All output of commands passes through here. Control characters are escaped for a terminal, and pipes and files get
 /// every byte.
 final class OutputChannel: Sendable {
     let isTerminal: Bool
-    /// Columns of the terminal; nil when it is none, then nothing is shortened.
+    /// The terminal's width in columns.
+    ///
+    /// It is nil for pipes and files, whose lines are never shortened.
     let width: Int?
     let height: Int?
     private let writeBytes: @Sendable ([UInt8]) -> Bool
-    /// The beginning of a character whose rest has not come yet.
+    /// The bytes of an incomplete UTF-8 character at the end of the last write.
     private let unfinished = Mutex<[UInt8]>([])
 
-    /// `writeBytes` writes all bytes, and returns false when nobody reads any more.
+    /// `writeBytes` must write all bytes, and return false if the output is closed.
     init(isTerminal: Bool, width: Int?, height: Int?, writeBytes: @escaping @Sendable ([UInt8]) -> Bool) {
         self.isTerminal = isTerminal
         self.width = width
@@ -47,7 +49,7 @@ final class OutputChannel: Sendable {
         try pass(Array(escapingControls(text).utf8))
     }
 
-    /// Shows that the last piece ended within a character, if it did.
+    /// Flushes a trailing incomplete UTF-8 character as a replacement character.
     func finish() {
         write(String(decoding: unfinished.withLock { exchange(&$0, with: []) }, as: UTF8.self))
     }
@@ -56,7 +58,9 @@ final class OutputChannel: Sendable {
         if !bytes.isEmpty, !writeBytes(bytes) { throw OutputClosed() }
     }
 
-    /// In UTF-8 a character's first byte begins with as many ones as it has bytes, each further one with a single one.
+    /// Counts the bytes of an incomplete UTF-8 character at the end.
+    ///
+    /// The leading ones of a character's first byte give its length. Continuation bytes have a single leading one.
     private static func unfinishedCount(_ bytes: [UInt8]) -> Int {
         for (count, byte) in zip(1...3, bytes.reversed()) {
             let ones = (~byte).leadingZeroBitCount
@@ -81,5 +85,5 @@ final class OutputChannel: Sendable {
     }
 }
 
-/// Nobody reads standard output any more.
+/// The reader of standard output has closed it.
 struct OutputClosed: Error {}

@@ -1,7 +1,7 @@
 import Reports
 import JobModel
 
-/// A moment as an option names it: how long ago, a day, or a day and a time.
+/// A point in time given as an option: an age, a date, or a date and time.
 enum PastMoment: Sendable {
     case ago(Duration)
     case written(WrittenMoment)
@@ -10,7 +10,7 @@ enum PastMoment: Sendable {
         if let written = WrittenMoment(text: text) ?? WrittenMoment(text: text + "T00:00") {
             self = .written(written)
         } else if !text.contains(":"), let duration = try? parseDuration(text) {
-            // `09:00:00` is left out, because it would be meant as a time of day.
+            // A duration with colons is rejected, because a user who writes `09:00:00` means a time of day.
             self = .ago(duration)
         } else {
             throw ArgumentProblem(
@@ -19,7 +19,9 @@ enum PastMoment: Sendable {
         }
     }
 
-    /// Seconds since 1970; a time without a zone is the reader's, and the first one where clocks show it twice.
+    /// Returns the Unix time.
+    ///
+    /// A time without a zone is local. If it occurs twice because the clocks went back, the earlier one is used.
     func seconds(in context: CommandContext) -> Double {
         switch self {
         case .ago(let duration): return context.now() - duration.inSeconds

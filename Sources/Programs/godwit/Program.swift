@@ -7,7 +7,7 @@ import TLS
 /// The program's entry.
 @main
 enum Program {
-    /// Whether the command line has `--`, which ArgumentParser does not tell.
+    /// Whether the command line contains `--`, which ArgumentParser does not expose.
     @TaskLocal static var hasTerminator = false
 
     static func main() async {
@@ -26,18 +26,20 @@ enum Program {
         endProcess(status)
     }
 
-    /// What the parser will probably find for `--identity`; a wrong guess only costs time.
+    /// Guesses the value of `--identity` before parsing.
+    ///
+    /// A wrong guess only costs time.
     static func likelyIdentity(in arguments: [String]) -> String? {
         let words = arguments.prefix { $0 != "--" }
         if let place = words.firstIndex(of: "--identity") { return words.dropFirst(place + 1).first }
         return words.first { $0.hasPrefix("--identity=") }.map { String($0.dropFirst("--identity=".count)) }
     }
 
-    /// Runs one command line; what goes wrong is printed on standard error in one line.
+    /// Runs one command line, and prints any error as one line on standard error.
     static func execute(_ arguments: [String], in context: CommandContext) async -> ExitStatus {
         defer { for channel in [context.output, context.diagnostics] { channel.finish() } }
         if let slurm = SlurmProgram(arguments) { return await slurm.run(in: context) }
-        // Before the first `await`, which waits for another thread to start.
+        // Parse before the first `await`, which has to wait for another thread to start.
         let command = direct(normalized(arguments))
         return await RawText.$isEnabled.withValue(arguments.prefix { $0 != "--" }.contains("--raw")) {
             await $hasTerminator.withValue(arguments.contains("--")) { await run(command, arguments, in: context) }
@@ -73,15 +75,14 @@ enum Program {
             failure.tell(in: context)
             return failure.status
         } catch is OutputClosed {
-            // The reader went away (`godwit job list | head -1`): nobody is left to tell.
+            // A closed pipe, as in `godwit job list | head -1`, is not an error.
             return .success
         } catch {
             return finish(error, in: context)
         }
     }
 
-    /// The command that the first words name, parsed by itself, without the groups above it; nil when anything is wrong
-    /// or help is wanted.
+    /// Parses only the named subcommand, and returns nil on any error or a request for help.
     ///
     /// This fast path avoids building the tree of all commands. Anything that fails here is parsed again through the
     /// tree, which produces the error message.
@@ -98,7 +99,7 @@ enum Program {
         return try? command.parseAsRoot(Array(rest)) as? any GodwitCommand
     }
 
-    /// Ends what ArgumentParser reports as an error: a request for help, or wrong usage.
+    /// Prints the help or usage error that ArgumentParser threw, and returns the exit status.
     private static func finish(_ error: any Error, in context: CommandContext) -> ExitStatus {
         if Godwit.exitCode(for: error) == .success {
             let text = Godwit.fullMessage(for: error, columns: context.output.width.map { min($0, 120) } ?? 100)
@@ -113,8 +114,7 @@ enum Program {
         return .usage
     }
 
-    /// The command that explains the one that was used wrongly, as ArgumentParser names it:
-    /// `See 'godwit job --help' for ...`.
+    /// Extracts the help command from ArgumentParser's hint `See 'godwit job --help' for ...`.
     private static func helpCommand(in text: String) -> String? {
         let marker = "See '"
         guard let start = text.firstRange(of: marker) else { return nil }
@@ -128,10 +128,11 @@ enum Program {
         hoistingGlobalOptions(FormerSpellings.replaced(in: hoistingGlobalOptions(arguments)))
     }
 
-    /// Moves global options that stand before or between the words of a command right behind them.
+    /// Moves global options from before or within a command's name to just after it.
     ///
-    /// ArgumentParser gives a command only the options that follow its name; people also write
-    /// `godwit -o json job list`. They cannot go to the end, which in `run` and `job exec` is the container's.
+    /// ArgumentParser gives a command only the options that follow its name, but users also write `godwit -o json job
+    /// list`. The options cannot move to the end, because `run` and `job exec` pass trailing arguments to the
+    /// container.
     static func hoistingGlobalOptions(_ arguments: [String]) -> [String] {
         guard arguments.prefix(3).contains(where: { $0.hasPrefix("-") }) else { return arguments }
         let valued = ["--agent", "--identity", "--timeout", "--color", "--output", "-o"]
@@ -148,7 +149,8 @@ enum Program {
                 words.append(rest.removeFirst())
                 command = next
             } else {
-                // No command, or an argument of a group's default one: the word stays first for whoever explains it.
+                // The word is an unknown command, or an argument of a group's default command. Keep it before the
+                // options, so that an error message can name it.
                 let end = rest.firstIndex(of: "--") ?? rest.endIndex
                 return words + rest[..<end] + hoisted + rest[end...]
             }

@@ -3,14 +3,16 @@ import JobClient
 import Glibc
 import LinuxSystem
 
-/// The user's input, output and terminal, given to a program in the container of a job.
+/// Connects the user's standard streams and terminal to a program in a job's container.
 struct Session: Sendable {
     let interactive: Bool
     let tty: Bool
-    /// Whether control characters pass without a terminal too.
+    /// Whether control characters are left unescaped even without `tty`.
     let isRaw: Bool
 
-    /// Runs a command until it ends or is interrupted; without `words` it runs the job's own.
+    /// Runs a command until it ends or is interrupted.
+    ///
+    /// If `words` is empty, runs the job's own command.
     func run(
         _ words: [String],
         in job: String,
@@ -47,7 +49,7 @@ struct Session: Sendable {
         }
     }
 
-    /// Tells the program when the window changes.
+    /// Sends changes of the terminal's size to the program.
     private func follow(_ first: TerminalSize, for command: RemoteCommand) async throws -> ExitStatus? {
         var reported = first
         while true {

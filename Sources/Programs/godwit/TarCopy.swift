@@ -1,8 +1,10 @@
-/// What `cp -r SOURCE DESTINATION` does, as the arguments of two tars; only the one on this machine must be GNU's.
+/// Builds the arguments of two piped tar processes that behave like `cp -r SOURCE DESTINATION`.
+///
+/// Only the local tar must be GNU tar.
 struct TarCopy {
-    /// Where the packing tar starts, and what it packs: `./NAME`, or `.` for a folder that is entered.
+    /// The packing tar's directory and member: `./NAME`, or `.` to pack the directory's contents.
     private let origin: (folder: String, member: String)
-    /// Where the unpacking tar starts, and what the member is called there.
+    /// The unpacking tar's directory, and the member's name there.
     private let target: (folder: String, member: String)
 
     /// `isFolder`: whether the destination is a folder, or a link to one.
@@ -17,7 +19,7 @@ struct TarCopy {
             isFolder ? (Self.plain(destination), isContent ? "." : "./" + from.name) : (to.folder, "./" + to.name)
     }
 
-    /// A path's last name, and the folder that has it.
+    /// Splits a path into its parent folder and last component.
     static func split(_ path: String) -> (folder: String, name: String) {
         let names = path.split(separator: "/")
         return ((path.hasPrefix("/") ? "/" : "./") + names.dropLast().joined(separator: "/"), String(names.last ?? ""))
@@ -25,10 +27,12 @@ struct TarCopy {
 
     private static func plain(_ path: String) -> String { path.hasPrefix("/") ? path : "./" + path }
 
-    /// Those of the tar on this machine, and of the one in the container.
+    /// The arguments of the local tar and of the container's tar.
+    ///
+    /// `isInward` means copying into the container.
     func arguments(isInward: Bool) -> (own: [String], remote: [String]) {
         let packing = ["-c", "-f", "-", "-C", origin.folder]
-        // -o: files belong to who unpacks them.
+        // -o: the files are owned by the user who unpacks them.
         let unpacking = ["-x", "-o", "-f", "-", "-C", target.folder]
         var own = ["--no-unquote"]
         if origin.member != target.member {
@@ -39,7 +43,7 @@ struct TarCopy {
             own.append("--transform=s,^\\.\(origin.member == "." ? "" : "/[^/]*"),\(name.joined()),S")
         }
         if isInward { return (packing + own + [origin.member], unpacking) }
-        // What a container sends may claim to be anything.
+        // An archive from a container is untrusted, so limit its permissions and extract only the requested member.
         own += ["--no-same-permissions", "--no-wildcards"] + (target.member == "." ? ["--no-overwrite-dir"] : [])
         return (unpacking + own + [origin.member], packing + [origin.member])
     }

@@ -25,7 +25,7 @@ struct Godwitd: AsyncParsableCommand {
         ]
     )
 
-    /// The first suspension starts threads, and only a process without any can enter a user namespace.
+    /// Enters the user namespace before the first `await` starts threads, since only a single-threaded process can.
     @MainActor
     static func main() async {
         AgentProgram.serveCUDAIfAsked()
@@ -211,7 +211,7 @@ struct RecoverCommand: AsyncParsableCommand {
     }
 }
 
-/// How `doctor` prints.
+/// The output format of `doctor`.
 enum DoctorOutput: String, ExpressibleByArgument, CaseIterable { case table, json }
 
 extension NodeRole: ExpressibleByArgument {}

@@ -11,7 +11,7 @@ package struct BulkPacer: Sendable {
     /// How much sending time a late timer may catch up on.
     private static let slack = Duration.milliseconds(20)
 
-    /// Bytes per second that administrators allow.
+    /// The administrator's rate limit, in bytes per second.
     package var limit: Double?
     /// The recent rate in bytes per second.
     package private(set) var flow = 0.0

@@ -14,7 +14,7 @@ package struct DialPlan: Sendable {
     /// Whether the cluster has any use for links: a second site and a gateway.
     package let needsLinks: Bool
 
-    /// Takes all nodes that are known, the planning one included.
+    /// `stations` must contain all known nodes, including this one.
     package init(_ stations: [Station]) {
         let sites = Set(stations.filter(\.isGateway).map(\.site))
         withGateway = sites
@@ -25,7 +25,7 @@ package struct DialPlan: Sendable {
     /// Whether a node has links to other sites itself.
     package func isOutward(_ own: Station) -> Bool { own.isGateway || !withGateway.contains(own.site) }
 
-    /// Whether a node has so few links to other sites that it wants any further one.
+    /// Whether a node has fewer than `sufficientLinks` links to other sites.
     package func wantsMoreLinks(_ own: Station, linked: Set<Station>) -> Bool {
         linked.count { $0.site != own.site }
             < (own.isGateway ? Self.sufficientLinks.gateway : Self.sufficientLinks.worker)

@@ -5,7 +5,7 @@ package struct LinkHealth: Sendable {
     /// The window of the minimum round trip, in heartbeats; it is limited because network paths change.
     private static let memory = 300
 
-    /// When something arrived last.
+    /// The time when data last arrived.
     package private(set) var heard: Duration
     /// The longest recent silence, which decays with a half-life of seven seconds.
     private var pause = Duration.zero
@@ -36,7 +36,7 @@ package struct LinkHealth: Sendable {
     /// The round trip without queueing; nil before the first reply.
     package var roundTrip: Duration? { least.map { min($0.now, $0.before) } }
 
-    /// The queueing delay: the least excess of the last three round trips.
+    /// The queueing delay: the shortest of the last three round trips, minus `roundTrip`.
     package var queueing: Duration { (latest.min() ?? .zero) - (roundTrip ?? .zero) }
 
     /// Whether the link answers; `silenceLimit` must leave TCP time to repeat one lost segment.

@@ -14,7 +14,7 @@ package struct Station: Sendable, Hashable {
     }
 }
 
-/// The nodes that a stream passes, with both of its ends.
+/// The nodes that a stream passes through, including both ends.
 package struct SourceRoute: Sendable, Equatable {
     /// The most nodes on a route.
     package static let nodeLimit = 32
@@ -28,19 +28,19 @@ package struct SourceRoute: Sendable, Equatable {
     package var nodes: [NodeID] { stations.map(\.node) }
 }
 
-/// The link-state database for streams between sites, built from each node's adverts.
+/// The link-state database for streams between sites, built from each node's advertised links (its advert).
 package struct LinkMap: Sendable {
-    /// What a hop costs beside its round trip, so that noise in the measurements makes no detour.
+    /// A fixed cost added to each hop's round trip, so that measurement noise does not cause detours.
     private static let hopCost = Duration.milliseconds(5)
     private static let avoidanceCost = Duration.seconds(60)
 
-    /// The members of the cluster, as far as the replicated state is known.
+    /// The cluster's members, according to this node's copy of the replicated state.
     package var members: [NodeID: Station] = [:]
     private var adverts: [NodeID: (station: Station, sequence: UInt64, links: [NodeID: Duration])] = [:]
 
     package init() {}
 
-    /// Whether an advert with this number would replace what is known of a node.
+    /// Whether this sequence number is newer than the node's stored advert.
     package func isNews(_ sequence: UInt64, of node: NodeID) -> Bool { sequence > adverts[node]?.sequence ?? 0 }
 
     /// Records a node's links with their round trips, unless something newer is known.
@@ -77,7 +77,9 @@ package struct LinkMap: Sendable {
         zip(route.stations, route.stations.dropFirst()).allSatisfy { roundTrip(from: $0, to: $1) != nil }
     }
 
-    /// The quickest route to each node that has one; it passes through `avoided` nodes only where no other does.
+    /// The fastest route to each reachable node.
+    ///
+    /// A route uses `avoided` nodes only if there is no alternative.
     package func routes(from origin: Station, avoiding avoided: Set<NodeID> = []) -> [NodeID: SourceRoute] {
         var routes = [origin.node: SourceRoute(stations: [origin])]
         var waiting = [origin][...]

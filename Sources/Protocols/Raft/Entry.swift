@@ -12,13 +12,13 @@ extension Term {
 
 /// One entry of the replicated log (Raft, section 5.3).
 package struct Entry: Sendable, Equatable {
-    /// What an entry holds.
+    /// The content of an entry.
     package enum Payload: Sendable, Equatable {
         /// The no-op that a new leader appends to commit the entries of earlier terms (Raft, section 8).
         case empty
         /// Bytes that only the state machine understands.
         case proposal([UInt8])
-        /// The members from this entry on, with bytes for the shell: names, addresses.
+        /// The membership from this entry on, with opaque data for the caller, such as names and addresses.
         case membership(Membership, context: [UInt8])
     }
 
@@ -34,12 +34,12 @@ package struct Entry: Sendable, Equatable {
         self.payload = payload
     }
 
-    /// Bytes that count against every limit: the payload's, and 24 for what surrounds it.
+    /// The size that counts against byte limits: the payload plus 24 bytes of overhead.
     package var byteCount: Int { 24 + payload.byteCount }
 }
 
 extension Entry.Payload {
-    /// Bytes of the payload, as limits count them.
+    /// The payload size that counts against byte limits.
     package var byteCount: Int {
         switch self {
         case .empty: 0
@@ -63,7 +63,7 @@ package struct HardState: Sendable, Equatable {
     }
 }
 
-/// Which prefix of the log a snapshot replaces (Raft, section 7).
+/// Identifies the log prefix that a snapshot replaces (Raft, section 7).
 package struct SnapshotMetadata: Sendable, Equatable {
     /// The last entry that the snapshot replaces, "last included index".
     package var index: LogIndex

@@ -2,28 +2,30 @@ internal import ClusterModel
 
 /// The voters and learners of a group (thesis, chapter 4).
 ///
-/// All lists are sorted and without repetition, and no member stands in two of them, except that an outgoing voter may
-/// be an incoming one as well, or one of `nextLearners`.
+/// All lists are sorted, free of duplicates and disjoint, except that an outgoing voter may also be in `voters` or
+/// `nextLearners`.
 package struct Membership: Sendable, Equatable {
-    /// Voters; while joint, the incoming ones, C-new.
+    /// The voters, or during joint consensus the incoming voters (C-new).
     package internal(set) var voters: [RaftMemberID]
-    /// Voters on the way out, C-old; not empty exactly while joint.
+    /// The outgoing voters (C-old) during joint consensus; otherwise empty.
     package internal(set) var outgoingVoters: [RaftMemberID]
-    /// Members that receive the log and do not count (thesis, section 4.2.1).
+    /// Members that receive the log but do not vote (thesis, section 4.2.1).
     package internal(set) var learners: [RaftMemberID]
     /// Outgoing voters that become learners when the joint membership is left.
     package internal(set) var nextLearners: [RaftMemberID]
     /// Whether the leader leaves the joint membership by itself as soon as it is committed.
     package internal(set) var leavesAutomatically: Bool
 
-    /// More members than this are refused.
+    /// The maximum number of members.
     ///
     /// Each holds the whole log and state, and the leader sends each of them every entry.
     package static let memberLimit = 1024
     /// The limit on the total length of all lists; a joint membership has some members in two.
     package static let placeLimit = memberLimit + 32
 
-    /// Sorts the lists; what stands in both `voters` and `learners` is a voter.
+    /// Creates a membership with sorted lists.
+    ///
+    /// A member that is in both lists becomes a voter.
     package init(voters: [RaftMemberID] = [], learners: [RaftMemberID] = []) {
         self.voters = Set(voters).sorted()
         self.learners = Set(learners).subtracting(voters).sorted()
@@ -44,10 +46,10 @@ package struct Membership: Sendable, Equatable {
     /// Whether nobody is a member, as before a log has begun.
     package var isEmpty: Bool { voters.isEmpty && learners.isEmpty && outgoingVoters.isEmpty }
 
-    /// Whether this member is the whole group, so that nobody else need be asked or can be.
+    /// Whether `id` is the only member of the group.
     package func isOnly(_ id: RaftMemberID) -> Bool { !isJoint && learners.isEmpty && voters == [id] }
 
-    /// Everybody who receives the log, sorted.
+    /// All voters and learners, sorted.
     package var members: [RaftMemberID] { Set(voters).union(outgoingVoters).union(learners).sorted() }
 
     var sizeOfLists: Int { voters.count + outgoingVoters.count + learners.count + nextLearners.count }
@@ -55,21 +57,21 @@ package struct Membership: Sendable, Equatable {
 
 /// A change of the voters and learners.
 package struct MembershipChange: Sendable, Equatable {
-    /// What becomes of one member.
+    /// The change to one member.
     package enum Step: Sendable, Equatable {
-        /// Becomes a voter, whatever it was.
+        /// Adds a voter, or promotes a learner.
         case voter(RaftMemberID)
-        /// Becomes a learner, whatever it was.
+        /// Adds a learner, or demotes a voter.
         case learner(RaftMemberID)
-        /// Is no member any more.
+        /// Removes the member.
         case remove(RaftMemberID)
     }
 
     /// How the change is carried out.
     package enum Transition: Sendable, Equatable {
-        /// At once when one voter at most changes, else joint and left automatically.
+        /// Uses a single entry if at most one voter changes, and otherwise joint consensus that ends automatically.
         case automatic
-        /// Joint in any case; it is left automatically, or by `leave`.
+        /// Always uses joint consensus, which ends automatically or with `leave`.
         case joint(leavesAutomatically: Bool)
         /// Leaves a joint membership; the change has no steps.
         case leave
@@ -150,7 +152,7 @@ extension Membership {
         return next
     }
 
-    /// The first of two entries of an arbitrary change (thesis, section 4.3).
+    /// Enters joint consensus, the first step of an arbitrary change (thesis, section 4.3).
     package func enteringJoint(
         _ steps: [MembershipChange.Step],
         leavesAutomatically: Bool
@@ -163,7 +165,7 @@ extension Membership {
         return try joint.carryingOut(steps)
     }
 
-    /// The second of the two entries.
+    /// Leaves joint consensus, which completes the change.
     package func leavingJoint() throws(MembershipError) -> Membership {
         guard isJoint else { throw .notJoint }
         return Membership(voters: voters, learners: learners + nextLearners)
@@ -200,7 +202,7 @@ extension Membership {
 }
 
 extension [RaftMemberID] {
-    /// Where the number is or would be.
+    /// The index of `id` in this sorted list, or its insertion point.
     private func place(of id: RaftMemberID) -> Int { firstSortedIndex { $0 >= id } }
 
     fileprivate func containsSorted(_ id: RaftMemberID) -> Bool {

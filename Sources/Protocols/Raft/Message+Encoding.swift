@@ -5,9 +5,9 @@ package import WireFormat
 extension Message {
     /// The version of the layout of messages, hard states, entries and snapshot metadata.
     package static let encodingVersion: UInt8 = 1
-    /// No message is longer; what `RaftConfiguration` allows fits with room to spare.
+    /// The maximum size of an encoded message, which exceeds anything that `RaftConfiguration` allows.
     package static let byteLimit = RaftConfiguration.absoluteProposalByteLimit + (12 << 10)
-    /// Bytes of the shell's context in one membership entry.
+    /// The maximum size of the caller's context in a membership entry.
     package static let contextByteLimit = 4 << 10
 
     private enum Kind: UInt8 {

@@ -2,12 +2,14 @@ package import ClusterModel
 
 /// One message between two members.
 ///
-/// `proto/raft.md` holds the layout. Where a message travels is the shell's concern; it may be lost, delayed, repeated
-/// or overtaken.
+/// `proto/raft.md` specifies the encoding. The caller transports messages, and may lose, delay, duplicate or reorder
+/// them.
 package struct Message: Sendable, Equatable {
     package var from: RaftMemberID
     package var to: RaftMemberID
-    /// The sender's term; of a pre-vote and of a pre-vote that is granted, the term that the candidate would begin.
+    /// The sender's term.
+    ///
+    /// A pre-vote request or granted pre-vote carries the term that the candidate would start instead.
     package var term: Term
     package var body: Body
 
@@ -39,7 +41,7 @@ package struct Message: Sendable, Equatable {
         case snapshotResponse(index: LogIndex, byteCount: UInt64, round: UInt64)
         /// TimeoutNow: stand for election at once (thesis, section 3.10).
         case timeoutNow
-        /// Proposals that a follower sends on.
+        /// Proposals that a follower forwards to the leader.
         case proposals([[UInt8]])
     }
 }
@@ -48,10 +50,10 @@ package struct Message: Sendable, Equatable {
 package struct VoteRequest: Sendable, Equatable {
     /// The type of an election.
     package enum Kind: UInt8, Sendable, CaseIterable {
-        /// Would you vote for me? Nobody's term or vote changes (thesis, section 9.6).
+        /// Asks whether the receiver would grant a vote, without changing any term or vote (thesis, section 9.6).
         case preVote = 0
         case vote = 1
-        /// The leader asked the candidate to campaign, so its lease is no reason to refuse (thesis, section 4.2.3).
+        /// An election that the leader requested, in which voters ignore the leader's lease (thesis, section 4.2.3).
         case transfer = 2
     }
 
@@ -63,20 +65,21 @@ package struct VoteRequest: Sendable, Equatable {
 
 /// Entries for a follower's log.
 package struct Append: Sendable, Equatable {
-    /// The entry before the first; the follower must have it.
+    /// The index just before `entries`, which the follower's log must contain.
     package var previousIndex: LogIndex
     package var previousTerm: Term
     package var commit: LogIndex
-    /// The newest round of heartbeats when this was sent; the answer proves that the leader was one after that round
-    /// began.
+    /// The latest heartbeat round at the time of sending.
+    ///
+    /// A reply proves that the follower still accepted this leader after that round began.
     package var round: UInt64
-    /// They follow each other without a gap, from `previousIndex + 1`.
+    /// Consecutive entries, starting at `previousIndex + 1`.
     package var entries: [Entry]
 }
 
-/// What became of an append.
+/// The result of an append.
 package enum AppendOutcome: Sendable, Equatable {
-    /// The follower's log is the leader's up to this entry, on disk.
+    /// The follower's log matches the leader's and is durable up to this index.
     case matches(LogIndex)
     /// The previous entry does not match; the hint is the follower's last entry whose term is not newer.
     case rejected(previousIndex: LogIndex, hintIndex: LogIndex, hintTerm: Term)
@@ -89,9 +92,10 @@ package struct SnapshotChunk: Sendable, Equatable {
     package var totalByteCount: UInt64
     /// Where the chunk begins.
     package var offset: UInt64
-    /// The bytes from there on, at most a chunk's bound; empty only for an empty snapshot.
+    /// The snapshot's data from `offset`, at most `snapshotChunkBytes`.
+    ///
+    /// It is empty only for an empty snapshot.
     package var bytes: [UInt8]
-    /// The leader's heartbeat round in which it was sent; the answer returns it, which proves to the leader that it
-    /// still leads.
+    /// The latest heartbeat round at the time of sending, which the reply echoes to confirm the sender's leadership.
     package var round: UInt64
 }

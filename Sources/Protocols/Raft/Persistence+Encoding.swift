@@ -1,7 +1,7 @@
 internal import ClusterModel
 package import WireFormat
 
-/// What a shell keeps on disk, as bytes; the layout of `proto/raft.md`.
+/// The on-disk encoding of Raft state, as specified in `proto/raft.md`.
 extension HardState {
     /// Version, term, vote (0: none) and commit index: 25 bytes.
     package func encoded() -> [UInt8] {
@@ -158,7 +158,7 @@ extension Membership {
         list.reserveCapacity(count)
         for _ in 0..<count {
             let id = RaftMemberID(rawValue: try bytes.readInteger(at: &offset))
-            // Sorted, without repetition and without zero: there is one way to write a membership.
+            // IDs must be nonzero and strictly increasing, so that a membership has only one encoding.
             guard id.rawValue > (list.last?.rawValue ?? 0) else { throw .invalid(field: field, value: id.rawValue) }
             list.append(id)
         }

@@ -1,5 +1,4 @@
-/// Mistakes that people have made in Raft, to be planted one by one by tests, which prove that the simulator finds
-/// each.
+/// Known Raft implementation mistakes, which tests enable one at a time to prove that the simulator finds each.
 ///
 /// Not visible outside this module and its tests; a node has none unless a test sets them.
 struct PlantedBugs: OptionSet, Sendable {
@@ -15,7 +14,7 @@ struct PlantedBugs: OptionSet, Sendable {
     static let countsItselfEarly = PlantedBugs(rawValue: 1 << 3)
     /// A follower keeps entries that conflict with the leader's.
     static let keepsConflicts = PlantedBugs(rawValue: 1 << 4)
-    /// A leader's heartbeat names entries that the follower has not been compared on.
+    /// A heartbeat carries a commit index beyond the follower's match index.
     static let commitsUnmatched = PlantedBugs(rawValue: 1 << 5)
     /// Reads are answered without asking a quorum.
     static let readsWithoutQuorum = PlantedBugs(rawValue: 1 << 6)
@@ -23,16 +22,16 @@ struct PlantedBugs: OptionSet, Sendable {
     static let readsBeforeFirstCommit = PlantedBugs(rawValue: 1 << 7)
     /// The lease never ends.
     static let staleLease = PlantedBugs(rawValue: 1 << 8)
-    /// The lease survives the request to another member to campaign.
+    /// The leader keeps its lease after sending TimeoutNow.
     static let leaseSurvivesTransfer = PlantedBugs(rawValue: 1 << 9)
     /// Only the incoming voters of a joint membership are counted.
     static let ignoresOutgoingVoters = PlantedBugs(rawValue: 1 << 11)
     /// A second change of the membership begins before the first is committed.
     static let overlapsChanges = PlantedBugs(rawValue: 1 << 12)
-    /// The members that a snapshot names are not taken over.
+    /// The membership in a snapshot is ignored.
     static let forgetsMembershipOfSnapshot = PlantedBugs(rawValue: 1 << 14)
-    /// Members without a vote are counted for the quorum that a leader must hear from, and for the lease.
+    /// Learners count towards check-quorum and the lease.
     static let countsLearners = PlantedBugs(rawValue: 1 << 13)
-    /// The node is correct, its shell is not: broken invariants are not to end the test.
+    /// The bug is in the code that drives the node, so a broken invariant must not trap.
     static let ofShell = PlantedBugs(rawValue: 1 << 15)
 }

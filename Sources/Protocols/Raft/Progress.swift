@@ -8,29 +8,31 @@ struct Progress: Sendable {
         case probe(isPaused: Bool)
         /// The logs agree up to `match`, so appends are pipelined within the window.
         case replicate
-        /// The entries that it needs were compacted.
+        /// The entries that the follower needs were compacted.
         case snapshot(Transfer)
     }
 
     /// A snapshot in flight.
     struct Transfer: Sendable {
         let snapshot: Snapshot
-        /// Bytes that the follower has, without a hole.
+        /// The length of the snapshot prefix that the follower has received.
         var acknowledged = 0
         /// Bytes that were sent.
         var sent = 0
         /// Whether anything was sent: an empty snapshot is one empty chunk.
         var hasBegun = false
-        /// When the follower last got further; a chunk was lost when that is long ago.
+        /// When the follower last made progress.
+        ///
+        /// A long pause means that a chunk was lost.
         var movedAt: ContinuousClock.Instant
     }
 
     let id: RaftMemberID
-    /// Whether its vote counts in the membership in force.
+    /// Whether the follower is a voter in the current membership.
     var isVoter: Bool
-    /// When it began to count for check-quorum; a newly promoted voter gets a full timeout to reply.
+    /// When the follower began to count for check-quorum, so that a new voter gets a full timeout to reply.
     var countsSince: ContinuousClock.Instant
-    /// The last entry that is known to be the leader's and on disk, "matchIndex".
+    /// The highest index known to match the leader's log and be on the follower's disk, "matchIndex".
     var match: LogIndex = 0
     /// The newest round of heartbeats when `match` was learned.
     private(set) var matchRound: UInt64 = 0
@@ -40,24 +42,24 @@ struct Progress: Sendable {
     /// Appends in flight: their last entry and their bytes.
     private(set) var inflight: [(lastIndex: LogIndex, byteCount: Int)] = []
     private(set) var inflightByteCount = 0
-    /// The commit index that it was told.
+    /// The last commit index sent to the follower.
     var sentCommit: LogIndex = 0
-    /// The newest round of heartbeats that it answered, and when that round began: the leader was one then.
+    /// The latest heartbeat round that the follower answered, and its start time, when this leader was still accepted.
     var round: UInt64 = 0
     var roundStart: ContinuousClock.Instant?
     var roundTrip = RoundTrip()
-    /// When it was last heard of.
+    /// When the follower was last heard from.
     var contact: ContinuousClock.Instant
     /// When a learner last contacted the leader outside Raft, plus the pause that it announced.
     var askedAt: ContinuousClock.Instant?
-    /// From when on its silence counts.
+    /// The time from which the follower's silence is measured.
     var heardUntil: ContinuousClock.Instant { max(contact, askedAt ?? contact) }
-    /// The heartbeat round and the time at which it was last sent more than a heartbeat.
+    /// The heartbeat round and time at which the follower was last sent an update.
     private(set) var newsRound: UInt64 = 0
     private(set) var newsAt: ContinuousClock.Instant
-    /// An empty append is due, whose rejection shows that one before it was lost.
+    /// Whether to send an empty append, which the follower rejects if an earlier append was lost.
     var needsCheck = false
-    /// The entry that removed it; it is still sent that entry, but no longer counts.
+    /// The index of the entry that removed the follower, which still receives that entry but no longer votes.
     var removedBy: LogIndex?
 
     init(id: RaftMemberID, isVoter: Bool, next: LogIndex, contact: ContinuousClock.Instant) {
@@ -98,7 +100,7 @@ struct Progress: Sendable {
         inflight.count >= configuration.inflightLimit || inflightByteCount >= configuration.inflightByteLimit
     }
 
-    /// Takes an acknowledgement, which came in this round; false when it says nothing new.
+    /// Records an acknowledgement received in `round`, and returns whether `match` advanced.
     mutating func acknowledge(_ index: LogIndex, round: UInt64) -> Bool {
         let arrived = inflight.prefix { $0.lastIndex <= index }
         inflightByteCount -= arrived.reduce(0) { $0 + $1.byteCount }

@@ -25,8 +25,9 @@ package enum Quorum {
         return sorted[(voters.count - 1) / 2]
     }
 
-    /// Whether a majority said yes, can still say yes, or cannot any more; `vote` is nil for a voter that has not
-    /// answered.
+    /// Tallies a vote.
+    ///
+    /// `vote` returns nil for a voter that has not answered.
     package static func result(of voters: [RaftMemberID], _ vote: (RaftMemberID) -> Bool?) -> VoteResult {
         guard !voters.isEmpty else { return .won }
         let needed = voters.count / 2 + 1
@@ -48,7 +49,9 @@ extension Membership {
         return incoming.map { min($0, outgoing) } ?? outgoing
     }
 
-    /// Whether a quorum said yes; a joint membership needs both majorities, and one that is lost loses the vote.
+    /// Tallies a vote.
+    ///
+    /// During joint consensus, winning needs both majorities, and losing either one loses the vote.
     package func result(_ vote: (RaftMemberID) -> Bool?) -> VoteResult {
         let results = (Quorum.result(of: voters, vote), Quorum.result(of: outgoingVoters, vote))
         switch results {

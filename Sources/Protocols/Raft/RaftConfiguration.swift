@@ -26,30 +26,39 @@ package struct RaftConfiguration: Sendable, Equatable {
     /// The idle time after which the group becomes quiescent, if ``RaftNode/mayQuiesce``.
     package var quiescenceDelay: Duration = .seconds(10)
 
-    /// Bytes of entries in one append; a longer entry travels alone.
+    /// The most bytes of entries in one append.
+    ///
+    /// A larger entry is sent in an append of its own.
     package var appendByteLimit = 256 << 10
-    /// Appends in flight to one follower.
+    /// The most appends in flight to one follower.
     package var inflightLimit = 64
-    /// Bytes of entries in flight to one follower.
+    /// The most bytes of entries in flight to one follower.
     package var inflightByteLimit = 4 << 20
-    /// Bytes of one proposal; above `absoluteProposalByteLimit` a message could not carry it.
+    /// The maximum size of a proposal, at most `absoluteProposalByteLimit` so that it fits in a message.
     package var proposalByteLimit = absoluteProposalByteLimit
-    /// Bytes that a leader takes before a quorum has them; beyond, proposals are refused until some are committed.
+    /// The most uncommitted bytes that a leader holds.
+    ///
+    /// Further proposals are refused until some are committed.
     package var uncommittedByteLimit = 16 << 20
-    /// Reads that wait for a quorum; beyond, reads are refused.
+    /// The most reads that may wait for a quorum.
+    ///
+    /// Further reads are refused.
     package var readLimit = 4096
-    /// Bytes of committed entries handed out at once, one entry at least.
+    /// The most bytes of committed entries returned for applying at once.
+    ///
+    /// A batch always has at least one entry.
     package var applyByteLimit = 1 << 20
-    /// Bytes of a snapshot in one message.
+    /// The most bytes of a snapshot in one message.
     package var snapshotChunkBytes = 256 << 10
-    /// Chunks of a snapshot in flight to one follower.
+    /// The most snapshot chunks in flight to one follower.
     package var snapshotWindow = 4
-    /// Learners that are being sent a snapshot at the same time; others wait, voters never do.
+    /// The most learners that receive a snapshot at the same time.
+    ///
+    /// Further learners wait. The limit does not apply to voters.
     package var snapshotReceiverLimit = 16
-    /// Larger snapshots are refused by a follower, which could not hold them in memory.
+    /// The largest snapshot that a follower accepts, since it must fit in memory.
     package var snapshotByteLimit = 512 << 20
-    /// Bytes of log that compaction leaves for the sake of followers that are receiving a snapshot; beyond, it does not
-    /// wait for them.
+    /// The log size up to which compaction keeps entries for followers that are receiving a snapshot.
     package var retainedLogByteLimit = 64 << 20
     /// Whether a follower forwards proposals to the leader, once and best effort, instead of refusing them.
     package var forwardsProposals = false
@@ -59,7 +68,7 @@ package struct RaftConfiguration: Sendable, Equatable {
 
     package init() {}
 
-    /// The silence after which a learner no longer reports a leader.
+    /// A learner reports no leader after hearing nothing for this long.
     var learnerTimeout: Duration { max(learnerHeartbeatInterval * 4, electionTimeout) }
 
     /// A quiescent leader wakes when a voter has not answered within this time.
@@ -71,7 +80,7 @@ package struct RaftConfiguration: Sendable, Equatable {
     /// An up-to-date learner gets one heartbeat in this many intervals.
     var learnerHeartbeatTurns: UInt64 { UInt64(max(1, learnerHeartbeatInterval / heartbeatInterval)) }
 
-    /// What is wrong with the values, in words; empty when they can work together.
+    /// The validation errors; empty if the configuration is valid.
     package var problems: [String] {
         var found: [String] = []
         if heartbeatInterval <= .zero { found.append("heartbeatInterval must be longer than zero") }

@@ -2,15 +2,15 @@ internal import ClusterModel
 
 /// The part of the log that has not been compacted, in memory, and how much of it is on disk.
 ///
-/// `entries` is contiguous; the entry before it, at `offset`, is known by its term only.
+/// `entries` is contiguous and starts after `offset`. Of the entry at `offset`, only the term is kept.
 struct RaftLog: Sendable {
     private(set) var entries: [Entry]
     /// The last compacted entry.
     private(set) var offset: LogIndex
     private(set) var offsetTerm: Term
-    /// The last entry that was given to the shell to persist.
+    /// The last entry that was given to the caller to persist.
     private(set) var handed: LogIndex
-    /// The last entry that the shell has persisted.
+    /// The last entry that the caller has persisted.
     private(set) var persisted: LogIndex
     /// Bytes of all entries, as `Entry.byteCount` counts them.
     private(set) var byteCount: Int
@@ -34,12 +34,12 @@ struct RaftLog: Sendable {
         return entries[position(index)].term
     }
 
-    /// Whether a log that ends so is at least as up-to-date as this one (Raft, section 5.4.1).
+    /// Whether a log with this last index and term is at least as up-to-date as this log (Raft, section 5.4.1).
     func isUpToDate(lastIndex index: LogIndex, term: Term) -> Bool {
         term > lastTerm || (term == lastTerm && index >= lastIndex)
     }
 
-    /// Entries of a range that has not been compacted, from its start, up to a number of bytes and one at least.
+    /// The first entries of an uncompacted range that fit in `byteLimit`, and always at least one.
     func slice(_ range: ClosedRange<LogIndex>, byteLimit: Int) -> ArraySlice<Entry> {
         let first = position(range.lowerBound)
         let last = position(range.upperBound)
@@ -76,7 +76,7 @@ struct RaftLog: Sendable {
         persisted = min(persisted, index - 1)
     }
 
-    /// Forgets all entries up to one.
+    /// Discards all entries up to and including `index`.
     mutating func compact(through index: LogIndex) {
         guard index > offset, let term = term(at: index) else { return }
         let count = Int(index - offset)
@@ -86,7 +86,7 @@ struct RaftLog: Sendable {
         offsetTerm = term
     }
 
-    /// Replaces everything by a snapshot that the shell has still to persist.
+    /// Replaces the whole log with a snapshot that the caller has not persisted yet.
     mutating func reset(to metadata: SnapshotMetadata) {
         entries = []
         offset = metadata.index

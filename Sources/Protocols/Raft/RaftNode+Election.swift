@@ -16,8 +16,8 @@ extension RaftNode {
 
     /// Requests votes or pre-votes from all voters.
     mutating func campaign(_ kind: VoteRequest.Kind) {
-        // The vote for itself is counted at once. It is on disk before any request leaves, and a sole voter's first
-        // entry cannot be committed before it.
+        // Counting the candidate's own vote at once is safe: the vote is persisted before any request is sent, and
+        // before a sole voter's first entry can commit.
         if kind != .preVote {
             hardState.term = term.next
             hardState.vote = id
@@ -47,7 +47,7 @@ extension RaftNode {
         if kind == .preVote { campaign(.vote) } else { becomeLeader() }
     }
 
-    /// Decides about a request whose term is ours or, for a pre-vote, newer.
+    /// Grants or refuses a vote request of the current term, or a pre-vote request of a newer term.
     mutating func decideVote(_ request: VoteRequest, of message: Message) {
         // A member votes even if its own log does not list it as a voter, because the candidate's log may be newer
         // (thesis, section 4.2.3).
@@ -72,7 +72,7 @@ extension RaftNode {
         send(.voteResponse(kind: request.kind, isGranted: isGranted), to: message.from, term: answerTerm)
     }
 
-    /// Breaks a tie between two pre-candidates: the longer log continues, or else the lower ID.
+    /// Breaks a tie between two pre-candidates in favour of the longer log, or else the lower ID.
     private mutating func holdBack(for other: RaftMemberID, _ request: VoteRequest) {
         switch state {
         case .follower: restartElectionTimer()

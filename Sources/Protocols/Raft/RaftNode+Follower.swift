@@ -14,7 +14,9 @@ extension RaftNode {
         return true
     }
 
-    /// Traps when an invariant is broken; under a planted bug it only says so.
+    /// Checks an invariant, and traps if it is broken.
+    ///
+    /// If a test has planted a bug, returns false instead.
     private func holds(_ condition: Bool, _ violation: @autoclosure () -> String) -> Bool {
         precondition(condition || !plantedBugs.isEmpty, violation())
         return condition
@@ -40,7 +42,7 @@ extension RaftNode {
 
     mutating func receiveAppend(_ append: Append, from sender: RaftMemberID) {
         guard isConsistent(append), follow(sender) else { return }
-        // What is committed cannot conflict; an append from before is out of date.
+        // The append is stale. Committed entries cannot conflict, so report a match up to the commit index.
         guard append.previousIndex >= commitIndex else {
             return send(.appendResponse(round: append.round, outcome: .matches(commitIndex)), to: sender)
         }
@@ -57,7 +59,7 @@ extension RaftNode {
         if let conflict = append.entries.firstIndex(where: { log.term(at: $0.index) != $0.term }) {
             take(append.entries[conflict...])
         }
-        // "min(leaderCommit, index of last new entry)": what follows in this log has not been compared.
+        // "min(leaderCommit, index of last new entry)": later entries in this log may not match the leader's.
         advanceCommit(to: min(append.commit, lastNew))
         send(.appendResponse(round: append.round, outcome: .matches(lastNew)), to: sender)
     }
@@ -74,7 +76,7 @@ extension RaftNode {
         return true
     }
 
-    /// Appends entries of which the first is new or conflicts with one that is there.
+    /// Appends entries, first truncating the log if they conflict with it.
     private mutating func take(_ entries: ArraySlice<Entry>) {
         guard let first = entries.first else { return }
         if first.index <= log.lastIndex {
@@ -90,7 +92,9 @@ extension RaftNode {
         for entry in entries { appendToLog(entry) }
     }
 
-    /// Appends one entry; a membership is in force from here on (thesis, section 4.1).
+    /// Appends one entry.
+    ///
+    /// A membership entry takes effect as soon as it is appended (thesis, section 4.1).
     mutating func appendToLog(_ entry: Entry) {
         log.append(entry)
         if case .membership(let membership, _) = entry.payload { memberships.append((entry.index, membership)) }

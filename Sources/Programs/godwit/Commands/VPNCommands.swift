@@ -105,7 +105,7 @@ struct VPNAdd: GodwitCommand {
     }
 
     private func text(_ reply: WireGuestAddReply, secret: [UInt8]) throws -> String {
-        // wg-quick(8) runs some lines of this file as root, so no agent may add one.
+        // Reject anything but addresses, so that an agent cannot inject a line that wg-quick(8) would run as root.
         guard (reply.guest.addresses + reply.networks + [reply.endpoint, reply.nameServer]).allSatisfy(Self.isPlain)
         else {
             throw CommandFailure(
@@ -144,7 +144,9 @@ struct VPNAdd: GodwitCommand {
         context.diagnostics.write(lines.joined(separator: "\n") + "\n")
     }
 
-    /// Through a pipe, since everybody can read a program's arguments.
+    /// Renders text as a QR code.
+    ///
+    /// The text contains a private key, so it is piped in: any user can read a program's arguments.
     private static func code(of text: String) throws -> Drawing {
         guard let program = ProcessRunner.find("qrencode") else {
             throw CommandFailure(.failure, "--qr needs qrencode; install it: apt-get install qrencode")

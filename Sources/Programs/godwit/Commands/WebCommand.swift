@@ -32,7 +32,7 @@ struct WebCommand: GodwitCommand {
     func run(in context: CommandContext) async throws -> ExitStatus { try await browser.open(options, in: context) }
 }
 
-/// How a command brings the user to the web page.
+/// The options of commands that open the web page.
 struct BrowserOptions: ParsableArguments {
     @Flag(help: "Only print the link.")
     var noOpen = false
@@ -56,7 +56,9 @@ struct BrowserOptions: ParsableArguments {
         }
     }
 
-    /// With the ID of a work space, the page goes on to that.
+    /// Starts a local web server, or with `--link` prints a sign-in link.
+    ///
+    /// If `workspace` is an ID, the page opens that work space.
     func open(
         workspace: String? = nil,
         _ options: ClusterOptions,
@@ -73,7 +75,7 @@ struct BrowserOptions: ParsableArguments {
         return .success
     }
 
-    /// Replaces this process with godwit-web; returns only why it could not.
+    /// Replaces this process with godwit-web, and returns only if that fails.
     private func becomeServer(_ workspace: String?, _ options: ClusterOptions) -> CommandFailure {
         let program =
             FileSystem.parent(of: FileSystem.linkTarget("/proc/self/exe") ?? "/usr/bin/godwit") + "/godwit-web"
@@ -82,7 +84,7 @@ struct BrowserOptions: ParsableArguments {
         if let port { words.append("--listen=127.0.0.1:\(port)") }
         if let pages { words.append("--pages=\(pages)") }
         if let workspace { words.append("--workspace=\(workspace)") }
-        // The mask and ignored signals would be inherited, and Ctrl-C must end the server.
+        // Reset the signal mask and ignored signals, which exec preserves, so that Ctrl-C stops the server.
         var none = sigset_t()
         unsafe sigemptyset(&none)
         unsafe pthread_sigmask(SIG_SETMASK, &none, nil)

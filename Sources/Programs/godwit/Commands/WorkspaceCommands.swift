@@ -173,7 +173,7 @@ struct WorkspaceRemove: GodwitCommand {
 }
 
 extension WireWorkspace {
-    /// Waits for a state, and says what the work space waits for meanwhile.
+    /// Waits until the work space reaches a state, and prints its status messages meanwhile.
     fileprivate func reaching(
         _ wanted: String,
         _ agent: any AgentConnection,

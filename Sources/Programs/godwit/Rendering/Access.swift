@@ -2,7 +2,7 @@ import Reports
 import ControlMessages
 
 extension Presentation {
-    /// What administrators allow.
+    /// The cluster's security settings and access rules.
     func access(_ reply: WireAccessReply) -> [String] {
         var fields = FieldList()
         func add(_ title: String, names: [String], _ tone: Tone) {

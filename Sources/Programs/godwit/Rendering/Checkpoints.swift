@@ -77,7 +77,7 @@ extension Presentation {
             + fields.lines(self)
     }
 
-    /// How far each holder is, or what it found.
+    /// The verification progress or result of each node that holds the checkpoint.
     func checkTable(_ reply: WireCheckpointVerifyReply) -> [String] {
         var table = Table(columns: [
             .init(title: "NODE", minimumWidth: 6),
@@ -110,7 +110,7 @@ extension Presentation {
         return table.lines(self)
     }
 
-    /// Each damaged region that was named.
+    /// One line for each damaged region in the reply.
     func damageLines(_ reply: WireCheckpointVerifyReply) -> [String] {
         reply.holders.flatMap { holder -> [String] in
             guard holder.state == "damaged" else { return [] }

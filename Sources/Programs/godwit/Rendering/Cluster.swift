@@ -96,7 +96,7 @@ extension Presentation {
         }
     }
 
-    /// One node: what it has, what it can do, what runs there.
+    /// A node's resources, features and jobs.
     func nodeDetail(_ reply: WireNodeShowReply) -> [String] {
         let node = reply.node
         var lines = [
@@ -158,7 +158,7 @@ extension Presentation {
         return ([printable(facts.joined(separator: ", "))] + features).map { "  " + $0 }
     }
 
-    /// What becomes of the jobs of a node that is being drained.
+    /// The destination and progress of each job on a draining node.
     func departureTable(_ departures: [WireJobDeparture]) -> [String] {
         guard !departures.isEmpty else { return [] }
         var table = Table(columns: [

@@ -16,7 +16,7 @@ extension Presentation {
         return lines + reply.notices.flatMap { wrapped(message($0), to: width) }.map { paint($0, .warning) }
     }
 
-    /// What `dataset show` prints.
+    /// The output of `dataset show`.
     func datasetDetails(_ dataset: WireDataset) -> [String] {
         var fields = FieldList()
         if dataset.removed { fields.add("state", "removed", .warning) }
@@ -47,12 +47,12 @@ extension Presentation {
         return head + [""] + versions
     }
 
-    /// What a change has done, with the jobs that it stopped.
+    /// Appends the number of stopped jobs to a change's result message.
     func outcome(_ text: String, _ reply: WireDatasetReply) -> String {
         printable(text) + (reply.stoppedJobs > 0 ? "; \(count(reply.stoppedJobs, "job")) stopped" : "")
     }
 
-    /// The versions that a withdrawal has reached.
+    /// The data set versions affected by a withdrawal.
     func withdrawal(_ reply: WireDatasetReply, isDryRun: Bool) -> [String] {
         guard reply.affectedCount > 0 else { return ["nothing is left to withdraw"] }
         let versions = count(reply.affectedCount, "version")
@@ -66,7 +66,7 @@ extension Presentation {
         return versionTable(reply.affected, in: WireLineageReply()) + [summary] + wrapped(printable(rest), to: width)
     }
 
-    /// The versions and jobs of a lineage, and how its starting point was made.
+    /// The versions and jobs of a lineage graph, with details of the job that produced its root.
     func lineage(_ graph: WireLineageReply) -> [String] {
         var table = Self.table("JOB ID USER STATE STARTED READ WROTE")
         table.rows = graph.jobs.map { job in

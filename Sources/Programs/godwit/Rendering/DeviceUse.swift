@@ -2,7 +2,7 @@ import ControlMessages
 import JobModel
 import Reports
 
-// The health of GPUs, and what jobs do with them.
+// GPU health and per-job GPU usage.
 extension Presentation {
     func faultLines(_ devices: [WireDevice]) -> [String] {
         var fields = FieldList()
@@ -12,7 +12,7 @@ extension Presentation {
         return fields.lines(self)
     }
 
-    /// The mean over a job's devices.
+    /// The mean utilization of a job's GPUs.
     func gpuLoad(_ uses: [WireDeviceUse]) -> Table.Cell {
         if uses.isEmpty { return "" }
         if uses.allSatisfy({ $0.idleSeconds > 0 }) { return .init("idle", .warning) }
@@ -20,7 +20,7 @@ extension Presentation {
         return .init(loads.isEmpty ? unknown : percent(loads.reduce(0, +) / Double(loads.count)))
     }
 
-    /// The sum over a job's devices.
+    /// The used and allocated memory, summed over a job's GPUs.
     func gpuMemory(_ uses: [WireDeviceUse]) -> String {
         let used: UInt64 = uses.map(\.memoryUsedBytes).reduce(0, &+)
         let held: UInt64 = uses.map(\.memoryBytes).reduce(0, &+)

@@ -41,7 +41,7 @@ func documentExcerpt(
     return text
 }
 
-/// The part of a long line that holds the place, and where in it the place is.
+/// Crops a long line around `offset`, and returns the cropped text and the offset's column in it.
 private func window(of line: String, around offset: Int, textWidth: Int) -> (String, Int) {
     guard line.count > textWidth else { return (line.trimmedEnd, columns(of: String(line.prefix(offset)))) }
     let start = max(0, min(offset - textWidth / 2, line.count - textWidth))

@@ -3,7 +3,7 @@ import ControlMessages
 import Reports
 
 extension Presentation {
-    /// What `function apply` has done.
+    /// The result message of `function apply`.
     func functionApplied(_ reply: WireFunctionApplyReply) -> String {
         let text = "function \(reply.function.name) is \(reply.change)"
         guard reply.existingFiles > 0 else { return printable(text) }

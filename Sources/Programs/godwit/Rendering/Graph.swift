@@ -3,7 +3,7 @@ import ControlMessages
 import SwiftProtobuf
 
 extension Presentation {
-    /// One row for each job; a job's line runs down to the last one that waits for it.
+    /// Draws one row per job, with a line down to the last job that depends on it.
     func graphLines(_ graph: WireJobGraphReply) -> [String] {
         var lastUse: [UInt32: Int] = [:]
         for (row, job) in graph.jobs.enumerated() { for edge in job.after { lastUse[edge.from] = row } }
@@ -29,7 +29,7 @@ extension Presentation {
     private func draw(_ row: Int, after: Set<UInt32>, lanes: inout [UInt32?], lastUse: [UInt32: Int]) -> String {
         let joined = lanes.indices.filter { lanes[$0].map(after.contains) ?? false }
         let ending = joined.filter { lanes[$0].flatMap { lastUse[$0] } == row }
-        // Not right below a line that has just ended, or it would seem to go on.
+        // Lanes are freed one row late, so that a job is not drawn directly below an unrelated one.
         let own = ending.first ?? lanes.firstIndex(of: nil) ?? lanes.count
         if own == lanes.count { lanes.append(nil) }
         let left = min(own, joined.first ?? own)
@@ -55,7 +55,7 @@ extension Presentation {
 }
 
 extension WireJobGraphReply {
-    /// In the language of Graphviz.
+    /// The graph in Graphviz DOT format.
     var dotLines: [String] {
         var lines = ["digraph jobs {", "  rankdir=LR; node [shape=box];"]
         for (number, job) in jobs.enumerated() {

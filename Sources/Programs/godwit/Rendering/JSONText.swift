@@ -2,8 +2,8 @@ import SwiftProtobuf
 
 /// The message in the proto3 JSON mapping, one line, map keys sorted.
 ///
-/// Fields that have their default (0, empty, false) are left out, 64-bit numbers are strings, as the mapping says. With
-/// `isIndented` the same is spread over lines for people.
+/// As that mapping specifies, default values (0, empty, false) are omitted and 64-bit numbers are strings. `isIndented`
+/// pretty-prints the result.
 func jsonText(_ message: some Message, isIndented: Bool) throws -> String {
     var options = JSONEncodingOptions()
     options.useDeterministicOrdering = true
@@ -11,7 +11,7 @@ func jsonText(_ message: some Message, isIndented: Bool) throws -> String {
     return (isIndented ? indentedJSON(line) : line) + "\n"
 }
 
-/// Spreads valid JSON over lines, two columns for each level.
+/// Pretty-prints valid JSON with two-space indentation.
 func indentedJSON(_ text: String) -> String {
     var result: [UInt8] = []
     var depth = 0

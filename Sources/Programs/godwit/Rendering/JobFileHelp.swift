@@ -3,7 +3,7 @@ import JobFile
 import JobModel
 
 extension Presentation {
-    /// `godwit help job-file`: what a job file can say.
+    /// The job file reference that `godwit help job-file` prints.
     func jobFileHelp() -> [String] {
         let width = min(width ?? 100, 100)
         func indented(_ text: String, _ indent: Int) -> [String] {

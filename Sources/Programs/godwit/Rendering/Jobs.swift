@@ -232,7 +232,7 @@ extension Presentation {
         return table.lines(self)
     }
 
-    /// Decisions, one below the other, sentences wrapped below themselves.
+    /// Lists decisions with their times, wrapping each message with a hanging indent.
     func decisionLines(_ decisions: [WireDecision], showsJob: Bool) -> [String] {
         decisions.flatMap { decision in
             let time = clock(decision.timeUnixSeconds)
@@ -245,7 +245,7 @@ extension Presentation {
         }
     }
 
-    /// What `job submit` says: where the job is, and when it will be done.
+    /// The output of `job submit`: where the job starts, and when it should finish.
     func submissionText(_ reply: WireJobSubmitReply) -> String {
         let name = paint(printable(reply.name), .strong)
         guard reply.waitsFor.isEmpty else {
@@ -271,7 +271,7 @@ extension Presentation {
         return "\(name) \(place) and should be done \(length(abs(slack))) \(slack < 0 ? "after" : "before") \(due)"
     }
 
-    /// What `job plan` says.
+    /// The output of `job plan`.
     func admissionLines(
         name: String,
         _ admission: WireAdmission,
@@ -306,7 +306,7 @@ extension Presentation {
             let free = vcpus(admission.availableVcpus)
             fields.add("vCPUs", "\(needed) needed, \(free) available")
         }
-        // Nobody knows when it would begin, so nobody can say that it would be on time.
+        // The start time is unknown, so do not claim that the deadline will be met.
         let isWaiting =
             admission.verdict == .feasible && admission.deadlineUnixSeconds > 0
             && admission.predictedEndUnixSeconds == 0

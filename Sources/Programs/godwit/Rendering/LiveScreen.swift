@@ -1,20 +1,20 @@
 /// Redraws a few lines in place on a terminal.
 struct LiveScreen {
-    /// Lines of the picture that is on the screen.
+    /// The number of lines in the frame on screen.
     private var drawnLines = 0
     private let height: Int
 
-    /// Undoes what a screen does to the terminal.
+    /// Shows the cursor again, which `redraw` hides.
     static let restoration = "\u{1B}[?25h"
 
     init(height: Int) { self.height = max(4, height) }
 
     /// The drawing that replaces the previous frame; lines must fit the terminal's width.
     mutating func redraw(_ lines: [String]) -> Drawing {
-        // A picture higher than the terminal would scroll and could not be found again.
+        // A frame taller than the terminal would scroll, and the cursor could not return to its top.
         var shown = lines
         if shown.count > height - 1 { shown = Array(shown.prefix(height - 2)) + ["  ..."] }
-        // Synchronized update (mode 2026): terminals that know it never show half a picture.
+        // Synchronized update (mode 2026): terminals that support it never show a partial frame.
         var drawing = Drawing()
         drawing.add("\u{1B}[?2026h\u{1B}[?25l")
         if drawnLines > 0 { drawing.add("\u{1B}[", "\(drawnLines)", "A\r") }

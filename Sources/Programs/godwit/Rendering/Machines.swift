@@ -65,7 +65,7 @@ extension Presentation {
         return [paint(printable(name), .strong)] + fields.lines(self) + problems(reply)
     }
 
-    /// What happens next, and what the machines cost meanwhile.
+    /// The planned autoscaling actions, and the current hourly cost.
     func scalePlan(_ reply: WireScaleReply) -> [String] {
         guard !reply.classes.isEmpty else { return [Self.noClasses] }
         var sentences =

@@ -2,7 +2,7 @@ import Reports
 import JobModel
 import ControlMessages
 
-/// The cluster itself: who belongs to it, who votes, what happened, what is refused.
+/// Cluster members, voters, events and revocations.
 extension Presentation {
     /// Members as a table.
     func memberTable(_ reply: WireClusterMembersReply) -> [String] {
@@ -34,7 +34,7 @@ extension Presentation {
         return table.lines(self)
     }
 
-    /// An age in tenths of seconds while that says something.
+    /// Formats an age, with tenths of a second if it is under 10 seconds.
     private func ago(_ seconds: Double) -> String {
         seconds < 10 ? "\(seconds.text(decimals: 1)) s ago" : "\(length(seconds.rounded())) ago"
     }
@@ -57,7 +57,7 @@ extension Presentation {
         }
     }
 
-    /// Consensus: its leader, its log, its members.
+    /// The Raft leader, log and members.
     func consensus(_ reply: WireClusterVotersReply) -> [String] {
         var fields = FieldList()
         let since = reply.leaderSinceUnixSeconds > 0 ? ", since \(moment(reply.leaderSinceUnixSeconds))" : ""
@@ -128,7 +128,7 @@ extension Presentation {
             + "\(paint(padded(kind, 9), tone))  \(sentence)\(seen)"
     }
 
-    /// Keys of gossip as a table.
+    /// The gossip encryption keys as a table.
     func keyTable(_ reply: WireKeyringListReply) -> [String] {
         guard !reply.keys.isEmpty else { return ["no keys: a cluster of one does not gossip"] }
         var table = Table(columns: [
@@ -162,7 +162,7 @@ extension Presentation {
         return table.lines(self)
     }
 
-    /// Trusted authorities as a table.
+    /// The trusted CAs as a table.
     func authorityTable(_ authorities: [WireAuthority]) -> [String] {
         var table = Table(columns: [
             .init(title: "FINGERPRINT"), .init(title: "SUBJECT", minimumWidth: 20), .init(title: "SITE"),
@@ -181,12 +181,12 @@ extension Presentation {
         return table.lines(self)
     }
 
-    /// What a revocation is about: `serial 4f...`, or the identity.
+    /// The revoked identity, or `serial 4f...` for a single certificate.
     func revocationSubject(_ revocation: WireRevocation) -> String {
         revocation.identity.isEmpty ? "serial \(revocation.serial)" : revocation.identity
     }
 
-    /// What nodes and jobs use, the busiest first.
+    /// The resource usage of nodes and jobs, busiest first.
     func top(_ jobs: [WireJobSummary], nodes: [WireNode]) -> [String] {
         var nodeTable = Table(columns: [
             .init(title: "NODE", minimumWidth: 8), .init(title: "STATE"), .init(title: "CPU"),

@@ -2,7 +2,7 @@ import Reports
 import ControlMessages
 
 extension Presentation {
-    /// The ranges, the sites, the nodes, and what is wrong.
+    /// The overlay network's address ranges, sites, nodes and problems.
     func network(_ reply: WireNetworkReply) -> [String] {
         guard reply.enabled else { return ["the network is off; `godwit network enable` switches it on"] }
         var sites = Table(

@@ -3,12 +3,14 @@ import ClusterModel
 import ControlMessages
 
 extension WireService {
-    /// A service that never ran has no update to pause: its instances keep restarting.
+    /// The state to display.
+    ///
+    /// A paused service with no stable version is shown as "failing", because its instances keep restarting.
     fileprivate var stateText: String { state == "paused" && stableVersion == 0 ? "failing" : state }
 }
 
 extension Presentation {
-    /// What `service apply` has done, or would do.
+    /// The result message of `service apply` or `service plan`.
     func serviceApplied(_ reply: WireServiceApplyReply, isPlan: Bool) -> [String] {
         let name = reply.service.name
         let keys = reply.changedKeys.joined(separator: ", ")
@@ -55,7 +57,7 @@ extension Presentation {
         return table.lines(self)
     }
 
-    /// What `service show` prints.
+    /// The output of `service show`.
     func serviceDetails(_ service: WireService) -> [String] {
         var fields = FieldList()
         fields.add("state", service.stateText, tone(of: service))

@@ -47,7 +47,7 @@ extension Presentation {
         return [paint(printable(name), .strong)] + fields.lines(self)
     }
 
-    /// What an account holds, each as `3 of 4` where it has a quota.
+    /// An account's allocated resources, shown as `3 of 4` where it has a quota.
     private func holdings(_ account: WireShareAccount) -> KeyValuePairs<String, String> {
         let held = account.held
         let quota = account.quota
@@ -127,7 +127,7 @@ extension Presentation {
         )
     }
 
-    /// Such as `disk=ssd, rack=4`.
+    /// Formats labels as `disk=ssd, rack=4`.
     func labels(_ labels: [String: String]) -> String { labels.map { "\($0)=\($1)" }.sorted().joined(separator: ", ") }
 
     private func limit(_ seconds: Double) -> String { seconds > 0 ? length(seconds) : "" }

@@ -77,7 +77,7 @@ extension Presentation {
         return table.lines(self)
     }
 
-    /// The paths of packets; where there is none, the reason stands below in full.
+    /// The table of packet routes, followed by the reason for each missing route.
     func siteRoutes(_ reply: WireSiteRoutesReply) -> [String] {
         var table = Table(columns: [
             .init(title: "FROM"), .init(title: "TO SITE"), .init(title: "PATH"),

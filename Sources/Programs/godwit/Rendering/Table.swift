@@ -1,14 +1,14 @@
 import Reports
 
-/// Rows of aligned columns that fit the reader's width.
+/// Rows of aligned columns, fitted to the terminal's width.
 struct Table {
-    /// One column and what becomes of it on a narrow terminal.
+    /// A column, and how it is shortened or dropped on a narrow terminal.
     struct Column {
         var title: String
         var isRight = false
         /// The width down to which long cells are shortened; nil means never.
         var minimumWidth: Int?
-        /// Columns with the highest number go first when the table is too wide; nil means never.
+        /// If the table is too wide, columns with the highest number are dropped first; nil means never.
         var dropOrder: Int?
         /// Whether the column is left out when all its cells are empty.
         var isOptional = false
@@ -17,7 +17,7 @@ struct Table {
     /// The content of one cell.
     struct Cell: ExpressibleByStringLiteral {
         let text: String
-        /// Columns of a terminal.
+        /// The text's width in terminal columns.
         let width: Int
         var tone: Presentation.Tone = .plain
 
@@ -35,9 +35,11 @@ struct Table {
     var columns: [Column]
     var rows: [[Cell]] = []
 
-    /// What the pages of a long table share: the first chooses the columns, and these only grow wider.
+    /// The layout shared by all pages of a long table.
+    ///
+    /// The first page chooses the columns, and later pages can only widen them.
     struct Layout {
-        /// Whether there is more than one page; an empty column may have something in a later one.
+        /// Whether more pages follow, which may fill a column that is empty so far.
         var isContinued = false
         fileprivate var shown: [Int]?
         fileprivate var widths: [Int]?
@@ -49,7 +51,9 @@ struct Table {
         return lines(style, &layout)
     }
 
-    /// The same for one page; only the first has the header.
+    /// Renders one page of the table.
+    ///
+    /// Only the first page has the header.
     func lines(_ style: Presentation, _ layout: inout Layout) -> [String] {
         let isFirst = layout.shown == nil
         let keepsEmpty = layout.isContinued && style.width == nil
@@ -124,7 +128,7 @@ struct FieldList {
         if !value.isEmpty { fields.append((name, printable(value), tone)) }
     }
 
-    /// The fields, values aligned and wrapped below themselves.
+    /// Renders the fields with aligned values, wrapped with a hanging indent.
     func lines(_ style: Presentation) -> [String] {
         let nameWidth = fields.reduce(0) { max($0, $1.name.count) }
         return fields.flatMap { field in

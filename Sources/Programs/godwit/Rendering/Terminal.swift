@@ -12,11 +12,13 @@ enum Terminal {
     }
 }
 
-/// Text that moves the cursor: its control sequences are literals of the source, all else is made harmless.
+/// Output that may move the cursor.
+///
+/// Its control sequences must be string literals, and all other text is escaped.
 struct Drawing {
     private(set) var text = ""
 
-    /// Takes the place of the line in which the cursor stands.
+    /// Overwrites the cursor's current line.
     static func line(_ text: String) -> Drawing {
         var drawing = Drawing()
         drawing.add("\r", text, "\u{1B}[K")

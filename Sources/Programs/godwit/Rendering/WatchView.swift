@@ -3,9 +3,9 @@ import JobModel
 import ControlMessages
 import Methods
 
-/// What `job watch` shows: gathers the messages of a watch and draws them.
+/// Collects the replies of `job watch` and renders them.
 struct WatchView {
-    /// What the view remembers of a job to draw its recent past.
+    /// A job's recent samples for its sparklines, and its last printed state.
     private struct Trace {
         var allocation: [Double] = []
         var usage: [Double] = []
@@ -23,7 +23,7 @@ struct WatchView {
     private var newDecisions: [WireDecision] = []
     private var newest: UInt64 = 0
 
-    /// Takes in one message.
+    /// Updates the view with one reply.
     mutating func receive(_ reply: WireJobWatchReply) {
         jobs = reply.jobs
         let known = Set(jobs.map(\.id))
@@ -43,7 +43,7 @@ struct WatchView {
         decisions = Array((decisions + newDecisions).suffix(Self.decisionLimit))
     }
 
-    /// The picture for a terminal.
+    /// Renders a frame for a terminal.
     func lines(_ style: Presentation, height: Int) -> [String] {
         let clock = style.paint(style.clock(style.now), .faint)
         guard jobs.count == 1, let job = jobs.first else {
@@ -71,7 +71,7 @@ struct WatchView {
             )
         }
         if let lead = job.lead, job.progress > 0, job.consumedCpuSeconds > 0, !job.hasEnded {
-            // The same scale as the bar above: where the plan wants the job to be by now.
+            // The progress planned by now, on the same scale as the bar above.
             let planned = min(1, job.progress * job.desiredCpuSeconds / job.consumedCpuSeconds)
             fields.add(
                 "plan",
@@ -117,7 +117,7 @@ struct WatchView {
         return lines.isEmpty ? [] : ["", style.paint("latest decisions", .strong)] + lines
     }
 
-    /// What is new since the last call, for an output that is not a terminal: decisions, and jobs that changed.
+    /// The new decisions and changed jobs since the last call, for output that is not a terminal.
     mutating func newLines(_ style: Presentation) -> [String] {
         let reported = newDecisions.map {
             "\(style.clock($0.timeUnixSeconds)) \(printable($0.jobName)): \(style.message($0.sentence))"

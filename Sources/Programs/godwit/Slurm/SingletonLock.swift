@@ -1,6 +1,6 @@
 import Glibc
 
-/// Makes a Unix user's calls of `sbatch --dependency=singleton` on this machine take turns, so each sees the last job.
+/// Serializes a Unix user's `sbatch --dependency=singleton` calls on this machine, so each sees the previous job.
 struct SingletonLock {
     static var path: String { "/tmp/.godwit-singleton-\(geteuid())" }
 

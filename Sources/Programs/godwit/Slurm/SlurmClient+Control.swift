@@ -10,7 +10,8 @@ extension SlurmClient {
     func scancel(_ words: [String]) async throws -> ExitStatus {
         let command = try Scancel(words, caller: caller)
         if let signal = command.signal { return try await run(command.command(sending: signal), in: command.selection) }
-        // A job that has ended meanwhile refuses, which is no error; so only what fails twice counts.
+        // Cancelling fails harmlessly for a job that has just ended, so report only failures that recur on a second
+        // pass.
         if try await cancel(command).isEmpty { return .success }
         return report(try await cancel(command))
     }
@@ -86,7 +87,7 @@ extension SlurmClient {
         return report(reply.refusals.map { CommandFailure(.failure, $0) })
     }
 
-    /// Whether a partition is the one of jobs without a queue.
+    /// Whether the name is the implicit partition, which stands for jobs that have no queue.
     func isImplicit(_ partition: String) async throws -> Bool {
         guard partition == SlurmCluster.implicitPartition else { return false }
         return try await connected { try await $0.call(.sharesShow).queues.allSatisfy { $0.name != partition } }

@@ -19,7 +19,7 @@ extension SlurmClient {
         var call: SbatchCall
         var bytes: [UInt8] = []
         var arguments: [String] = []
-        /// By long name.
+        /// The option values, keyed by long option name.
         var options: [String: String] = [:]
 
         var isSingleton: Bool { options["dependency"]?.split(separator: ",").contains("singleton") == true }
@@ -178,7 +178,8 @@ extension SlurmClient {
         submission.conversion.sbatch = call
         submission.conversion.arguments = script.arguments
         submission.conversion.image = script.options["container-image"]
-        // Options have been refused by now. What is left are guesses from the script's text.
+        // Accept the remaining differences from Slurm, which are only guesses from the script's text. Unsupported
+        // options are rejected separately.
         submission.conversion.accepted = Difference.allCases
         var isWanted = showsWarnings(of: script)
         submission.report = { event in
@@ -209,14 +210,14 @@ extension SlurmClient {
         [line > 0 ? "line \(line)" : "", subject, text].filter { !$0.isEmpty }.joined(separator: ": ")
     }
 
-    /// Programs often read standard error together with the job's number.
+    /// Whether to print warnings, which would confuse programs that read the job number from merged stdout and stderr.
     private func showsWarnings(of script: Script) -> Bool {
         context.diagnostics.isTerminal || script.options["verbose"] != nil
     }
 
     private func warn(_ text: String) { context.diagnostics.write("\(command): warning: \(printable(text))\n") }
 
-    /// The highest exit code of the job's tasks.
+    /// Waits for a job, and returns the highest exit code of its tasks.
     ///
     /// It holds no connection meanwhile, so a job that waits for another can be checkpointed.
     private func wait(for id: String) async throws -> ExitStatus {

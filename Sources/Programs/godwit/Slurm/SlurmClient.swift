@@ -9,16 +9,18 @@ import SlurmCLI
 import SwiftProtobuf
 import TLS
 
-/// What Slurm's commands ask the cluster.
+/// Implements Slurm's commands with requests to the cluster.
 struct SlurmClient: Sendable {
-    /// Longer than an election or the restart of an agent takes; engines give up a whole workflow at one error.
+    /// How long to retry, which must outlast an election or an agent restart.
+    ///
+    /// Workflow engines abort a whole workflow on a single error.
     private static let retrySeconds = 60.0
     static let request = ConnectionRequest(agents: [], identity: nil, timeout: nil)
 
     let command: String
     let context: CommandContext
     let caller: SlurmCaller
-    /// A failure to load them is kept for later, since some commands need no credentials.
+    /// The credentials, or the error from loading them, which is deferred because some commands need none.
     let credentials: Result<Credentials, any Error>
 
     init(_ command: String, in context: CommandContext) {
@@ -36,7 +38,7 @@ struct SlurmClient: Sendable {
         )
     }
 
-    /// Repeats something while no agent or no leader answers.
+    /// Retries `body` for up to `retrySeconds` while no agent or no leader answers.
     func retrying<Value>(_ body: () async throws -> Value) async throws -> Value {
         let end = context.now() + Self.retrySeconds
         var backoff = Backoff(first: .milliseconds(50), maximum: .seconds(2))
@@ -45,7 +47,7 @@ struct SlurmClient: Sendable {
                 where [.unreachable, .timedOut].contains(failure.status) && context.now() < end
             {
                 let pause = backoff.next()
-                // Some engines take any text there for a failure.
+                // Print only on a terminal, because some workflow engines treat any text on stderr as a failure.
                 if context.diagnostics.isTerminal, pause == .milliseconds(400) {
                     context.diagnostics.write("\(command): \(oneLine(failure.message)); retrying for a minute\n")
                 }
@@ -58,13 +60,13 @@ struct SlurmClient: Sendable {
         try await retrying { try await context.connect(Self.request).closing(after: body) }
     }
 
-    /// At least the jobs that a selection selects.
+    /// Fetches a superset of the selected jobs, which the caller must filter.
     func jobs(_ selection: SlurmSelection) async throws -> [SlurmJob] {
         var request = WireJobRowsRequest()
         request.jobs = selection.references
         request.users = selection.users
         if let since = selection.endedSince { request.endedSinceUnixSeconds = Double(since) }
-        // The names of workflows' jobs and of runs have dots and brackets.
+        // Skip the prefix filter for names with a dot or bracket, which may be workflow jobs or scheduled runs.
         if selection.names.count == 1, let name = selection.names.first, !name.contains(where: ".[".contains) {
             request.namePrefix = SbatchCall.namePrefix(of: name)
         }

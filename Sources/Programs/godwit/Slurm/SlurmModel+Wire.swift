@@ -71,7 +71,7 @@ extension SlurmJob {
         exitCode = Int(whole: row.exit.numbers["exitCode"] ?? 0)
         signal = Int(whole: row.exit.numbers["signal"] ?? 0)
         guard state == .failed, exitCode == 0 else { return }
-        // Scripts take 0:0 for a success.
+        // Never report a failed job as 0:0, which scripts read as success.
         reason = "JobLaunchFailure"
         exitCode = signal == 0 ? 1 : 0
     }
@@ -135,6 +135,6 @@ extension SlurmCluster.Node {
 }
 
 extension Int {
-    /// Rounds down; 0 for what is negative or absurd.
+    /// Rounds down, and gives 0 for a negative, huge or NaN value.
     init(whole number: Double) { self = (0..<1e15).contains(number) ? Int(number) : 0 }
 }

@@ -18,20 +18,20 @@ struct SlurmProgram {
         words = Array(arguments.dropFirst(2))
     }
 
-    /// The file of this program.
+    /// The path of this executable.
     static var path: String {
         FileSystem.linkTarget("/proc/self/exe") ?? "godwit"
     }
 
-    /// The arguments of `godwit` for a command line whose first word may be a link of `godwit slurm install`.
+    /// Returns the arguments, prefixed with `slurm NAME` if the program was started through a link such as `sbatch`.
     static func arguments(of line: [String]) -> [String] {
-        // The launcher of the archive replaces the first word, but the kernel keeps the name of the link.
+        // The release archive's launcher replaces argv[0], but `/proc/self/comm` keeps the link's name.
         let first = BundledPrograms.archive == nil ? line.first : try? FileSystem.readLine("/proc/self/comm")
         let name = String(first?.split(separator: "/").last ?? "")
         return (SbatchCall.commands.contains(name) ? ["slurm", name] : []) + line.dropFirst()
     }
 
-    /// Inside a job, `srun` starts a step, which is the task of the container's init.
+    /// If this is `srun` inside a job, executes the container's init program, which starts the job step.
     static func becomeStepIfInJob(_ arguments: [String]) {
         let program = "/.godwit-init"
         guard arguments.starts(with: ["slurm", "srun"]), unsafe getenv("SLURM_JOB_ID") != nil, File.exists(program)

@@ -42,7 +42,7 @@ extension Gateway {
         }
     }
 
-    /// Passes an answer on towards the beginning of its path; true if that is here.
+    /// Forwards a reply towards the start of its path, and returns true if this gateway is the start.
     private mutating func hasReturned(_ message: PathMessage, along path: [NodeID], from sender: NodeID) -> Bool {
         guard let position = path.dropLast().firstIndex(of: node), path[position + 1] == sender else { return false }
         if position > 0 { send(message, to: path[position - 1]) }
@@ -73,7 +73,7 @@ extension Gateway {
         send(.granted(.init(tunnel: id, version: claim.version, path: path)), to: sender)
     }
 
-    /// Gives a tunnel new indices in place of `old` ones.
+    /// Replaces the forwarding rules for a tunnel's `old` WireGuard receiver indices with rules for `indices`.
     mutating func steer(_ indices: [UInt32], of id: TunnelID, _ steering: Steering?, for old: [UInt32]?) {
         for index in old ?? [] where !indices.contains(index) && owners[index] == id {
             owners[index] = nil

@@ -1,6 +1,6 @@
 package import ClusterModel
 
-// The tunnels that end at a gateway, their paths, and which of them a site's packets take.
+// Maintains the tunnels that end at this gateway, and chooses one for each site.
 
 extension Gateway {
     /// The tunnel that currently carries the packets for a site.
@@ -14,7 +14,7 @@ extension Gateway {
         var changeCount = -1
     }
 
-    /// Notes that WireGuard knows both keys of a tunnel.
+    /// Opens a tunnel once WireGuard has both of its keys.
     package mutating func open(_ id: TunnelID, now: Duration) {
         guard tunnels[id] == nil, let position = peerIndices[id.far.node] else { return }
         tunnels[id] = Tunnel()
@@ -172,8 +172,8 @@ extension Gateway {
         if now > peer.shunned.until { peer.shunned.links = [] }
         if isMute(peer) {
             let links = zip(peer.path, peer.path.dropFirst()).map { [$0, $1] }
-            // Backs off exponentially: a firewall reload is over soon, but each retry of a lasting fault costs a
-            // second.
+            // Avoid these links for exponentially longer periods. A brief fault such as a firewall reload ends soon,
+            // but each retry of a lasting fault costs a second.
             if peer.shunned.links.isEmpty {
                 let isAgain = now - peer.shunned.until < .seconds(60)
                 peer.shunTime = min(max(.seconds(15), isAgain ? peer.shunTime * 4 : .zero), .seconds(900))
@@ -187,7 +187,8 @@ extension Gateway {
         guard peer.hysteresis.yields(present, to: map.cost(best, shunning: shunned) ?? 0, now: now), best != peer.path
         else { return true }
         let hasBroken = present == nil && !peer.path.isEmpty
-        // If the peer has died, the adverts about its other links may not have arrived yet.
+        // Penalize the peer briefly: it may have died, and the adverts that withdraw its other links may not have
+        // arrived yet.
         if hasBroken { peer.penalizedUntil = now + .seconds(1) }
         peer.path = best
         for id in peer.tunnels {

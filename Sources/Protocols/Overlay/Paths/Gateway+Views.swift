@@ -3,12 +3,12 @@ package import ClusterModel
 // Routes and problems, as the CLI shows them.
 
 extension Gateway {
-    /// How packets go to a site.
+    /// The route of packets to a site.
     package struct SiteRoute: Sendable {
         /// The gateways on the path; empty if the site is unreachable.
         package let path: [NodeID]
         package let roundTrip: Duration
-        /// Nil when there never was a path.
+        /// When the path last changed; nil if there never was one.
         package let since: Duration?
         /// The number of path changes since the agent started.
         package let changeCount: Int
@@ -85,7 +85,7 @@ extension Gateway {
             + "on the interfaces gwt*, and those of relays must forward UDP from their tunnel port."
     }
 
-    /// What is wrong with links and tunnels; `date` writes a moment for people.
+    /// Describes the problems of links and tunnels, using `date` to format times.
     package func problems(now: Duration, date: (Duration) -> String) -> [String] {
         peers.flatMap { peer in
             let link = peer.link

@@ -5,7 +5,7 @@ package import ClusterModel
 /// It probes its links and advertises them, computes shortest paths from the adverts of all gateways, and sets each
 /// WireGuard tunnel up along its path.
 package struct Gateway: Sendable {
-    /// Where WireGuard's packets with one receiver index go.
+    /// The forwarding rule for WireGuard packets with a given receiver index.
     package enum Steering: Sendable, Equatable {
         case onward(Hop)
         case here(TunnelID)
@@ -33,11 +33,11 @@ package struct Gateway: Sendable {
         var advert: GatewayAdvert
         var link: ProbedLink
         var tunnels: [TunnelID] = []
-        /// From here to there; the peer's packets come back along it.
+        /// The path from this gateway to the peer, which the peer's packets follow in reverse.
         var path: [NodeID] = []
         var hysteresis = Hysteresis()
         var penalizedUntil = Duration.zero
-        /// Links of paths on which probes came through and packets did not.
+        /// Links to avoid for a while, because their path delivered probes but dropped tunnel packets.
         var shunned: (links: Set<[NodeID]>, until: Duration) = ([], .zero)
         var shunTime = Duration.zero
     }
@@ -49,16 +49,16 @@ package struct Gateway: Sendable {
     package let site: SiteID
     /// This gateway's latest advert.
     package private(set) var advert: GatewayAdvert
-    /// In the order of their names.
+    /// The other gateways, sorted by name.
     var peers: [Peer] = []
     var peerIndices: [NodeID: Int] = [:]
     var map = PathMap()
-    /// Nil when the map has changed.
+    /// The cached shortest paths; nil after the map has changed.
     var shortest: [NodeID: [NodeID]]?
     var tunnels: [TunnelID: Tunnel] = [:]
     var exits: [SiteID: Exit] = [:]
     var version: UInt64 = 0
-    /// The claims of others that pass or end here.
+    /// The accepted forwarding requests (claims) of tunnels that pass through or end at this gateway.
     var grants: [TunnelID: Grant] = [:]
     var owners: [UInt32: TunnelID] = [:]
     var effects: [Effect] = []
@@ -180,7 +180,7 @@ package struct Gateway: Sendable {
         for position in watched { for id in peers[position].tunnels { sendDueMessages(id, of: position, now: now) } }
     }
 
-    /// Many links are probed less often, but so that their silence is still noticed within 0.35 s.
+    /// The probe interval, which grows with the number of links but still detects a failure within 0.35 s.
     private var probeMilliseconds: UInt8 { UInt8(min(50, max(20, advert.links.count / 10 * 10))) }
 
     private mutating func probe(_ position: Int, over hops: [Hop], now: Duration) {
@@ -220,7 +220,7 @@ package struct Gateway: Sendable {
         }
     }
 
-    /// Whether a change is worth an advert.
+    /// Whether a link has changed enough to be advertised again.
     private static func differ(_ told: GatewayAdvert.Link, _ new: GatewayAdvert.Link) -> Bool {
         let losses = [told, new].map { max(0, Int($0.lostPerMille) - PathMap.toleratedPerMille) }
         return abs(Int(told.microseconds) - Int(new.microseconds)) > max(300, new.microseconds / 20)

@@ -4,11 +4,11 @@ import ClusterModel
 ///
 /// Costs are microseconds.
 struct PathMap: Sendable {
-    /// What a hop costs beside its round trip, so that noise makes no detour.
+    /// A fixed cost added to each hop's round trip, so that measurement noise does not cause detours.
     static let hopCost = 3000
     /// The penalty for a link that is used only if there is no other path.
     static let lastResort = 600_000_000
-    /// Loss up to this level is free, because chance alone would make one of two equal links look better.
+    /// Loss up to this level adds no cost, because chance alone would make one of two equal links look better.
     static let toleratedPerMille = 50
 
     private var links: [NodeID: [NodeID: GatewayAdvert.Link]] = [:]
@@ -31,7 +31,7 @@ struct PathMap: Sendable {
         }
     }
 
-    /// The addresses from which other gateways hear a gateway.
+    /// A gateway's source addresses, as other gateways see them.
     func endpoints(of node: NodeID) -> [UDPEndpoint] {
         costs[node]?.keys.sorted().compactMap { links[$0]?[node]?.endpoint } ?? []
     }
@@ -62,7 +62,7 @@ struct PathMap: Sendable {
             + (!shunned.isEmpty && shunned.contains([from, to]) ? 2 * Self.lastResort : 0)
     }
 
-    /// Dijkstra's algorithm; ties go by name.
+    /// Finds the shortest paths with Dijkstra's algorithm, breaking ties by node name.
     func paths(from origin: NodeID, shunning shunned: Set<[NodeID]> = []) -> [NodeID: [NodeID]] {
         var done: [NodeID: [NodeID]] = [:]
         var open = [origin: (cost: 0, before: origin)]

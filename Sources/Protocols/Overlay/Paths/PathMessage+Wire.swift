@@ -1,7 +1,7 @@
 import ClusterModel
 import WireFormat
 
-// The bytes of proto/paths.md.
+// The wire format, as specified in proto/paths.md.
 
 extension PathMessage {
     /// The message before it is encrypted.
@@ -31,7 +31,7 @@ extension PathMessage {
         return bytes
     }
 
-    /// Nil for what is malformed or of a kind that a later version knows.
+    /// Decodes a message; nil if it is malformed or of an unknown kind.
     package init?(_ bytes: [UInt8]) {
         var reader = Reader(bytes: bytes)
         do {
@@ -71,7 +71,7 @@ extension GatewayAdvert {
         return bytes
     }
 
-    /// Nil for what is malformed.
+    /// Decodes an advert; nil if it is malformed.
     package init?(_ bytes: [UInt8]) {
         var reader = Reader(bytes: bytes)
         do {

@@ -17,39 +17,41 @@ package struct TunnelID: Sendable, Hashable {
         self.far = far
     }
 
-    /// As the other end sees it.
+    /// The same tunnel as the other end sees it.
     package var reversed: Self { Self(near: far, far: near) }
 }
 
 extension TunnelID.End {
-    /// Names a public key.
+    /// Creates an end from a gateway's full public key.
     package init(_ node: NodeID, _ key: [UInt8]) {
         self.init(node: node, key: key.prefix(8).reduce(0) { $0 << 8 | UInt64($1) })
     }
 }
 
-/// What a gateway tells all others, signed with its certificate.
+/// A gateway's link-state advertisement, which it signs with its certificate and sends to all other gateways.
 package struct GatewayAdvert: Sendable, Equatable {
     /// A link that works in both directions.
     package struct Link: Sendable, Equatable {
         package var node: NodeID
-        /// Its round trip.
+        /// The link's round-trip time.
         package var microseconds: UInt32
         /// The loss rate of the other end's probes.
         package var lostPerMille: UInt16
-        /// Where the other end is heard from: behind NAT, a third gateway may get through there too.
+        /// The other end's observed source address, at which a third gateway may also reach it through NAT.
         package var endpoint: UDPEndpoint
     }
 
-    /// The public half of the key that seals its messages; new with each start.
+    /// The public key for encrypting the gateway's path messages, regenerated at each start.
     package var probeKey: [UInt8]
-    /// Its tunnel port.
+    /// The gateway's UDP tunnel port.
     package var port: UInt16
-    /// Where it may be reached.
+    /// The addresses at which the gateway may be reachable.
     package var endpoints: [UDPEndpoint] = []
-    /// Its public keys of WireGuard; two while the first is being replaced.
+    /// The gateway's WireGuard public keys.
+    ///
+    /// During a rotation there are two, with the old key first.
     package var keys: [[UInt8]] = []
-    /// Whether packets should pass it only where nothing else leads.
+    /// Whether packets should avoid this gateway unless there is no other path.
     package var isDraining = false
     package var links: [Link] = []
 
@@ -59,9 +61,9 @@ package struct GatewayAdvert: Sendable, Equatable {
     }
 }
 
-/// What the two ends of a link tell each other.
+/// A control message between the two gateways of a link.
 ///
-/// Each path begins at the gateway that asks.
+/// Every `path` starts at the gateway that sent the original request.
 package enum PathMessage: Sendable, Equatable {
     /// Measures a link.
     package struct Probe: Sendable, Equatable {
@@ -69,7 +71,7 @@ package enum PathMessage: Sendable, Equatable {
         var periodMilliseconds: UInt8
         /// Nanoseconds on the sender's clock.
         var sent: UInt64
-        /// The last `sent` that arrived, plus the time since; 0 when the sender does not hear the other.
+        /// The `sent` value of the last probe received, plus the time since it arrived; 0 if no probes are arriving.
         var echo: UInt64
     }
 
@@ -79,7 +81,7 @@ package enum PathMessage: Sendable, Equatable {
         var version: UInt64
         var path: [NodeID]
         var indices: [UInt32] = []
-        /// A message of WireGuard for the far end, or nothing.
+        /// A WireGuard handshake message for the far end; empty if there is none.
         var handshake: [UInt8] = []
     }
 
@@ -87,7 +89,7 @@ package enum PathMessage: Sendable, Equatable {
     case claim(Claim)
     /// The claim has arrived at the far end.
     case granted(Claim)
-    /// Goes where the tunnel's packets go; `path` is where it has been.
+    /// Follows the route of the tunnel's packets, recording the gateways visited in `path`.
     case trace(TunnelID, number: UInt64, path: [NodeID])
     /// The trace has come as far as the end of `path`.
     case traced(number: UInt64, path: [NodeID])

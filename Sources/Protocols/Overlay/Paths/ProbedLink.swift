@@ -10,7 +10,10 @@ package struct ProbedLink: Sendable {
         case up
     }
 
-    /// Six probes in a row are not lost by chance, and at 20 ms each TCP's first retransmission finds the new path.
+    /// The number of silent probe periods after which the link is down.
+    ///
+    /// Six probes in a row are rarely lost by chance. With a 20 ms period, the new path is ready before TCP's first
+    /// retransmission.
     private static let timeoutInPeriods = 7
     /// The probes over which loss is averaged.
     private static let memory = 512.0

@@ -2,11 +2,11 @@ import ClusterModel
 
 /// One end of a tunnel: its handshakes, its claim, and whether packets come through.
 struct Tunnel: Sendable {
-    /// WireGuard keeps three sessions, and may be asking for a fourth.
+    /// The most receiver indices per tunnel: WireGuard keeps three sessions and may be negotiating a fourth.
     static let indexLimit = 4
     /// The number of unanswered echoes after which the tunnel counts as down.
     static let muteCount = 20
-    /// WireGuard has given up a handshake by then (whitepaper, section 6.1).
+    /// WireGuard abandons a handshake within this time (whitepaper, section 6.1).
     static let handshakeLife = Duration.milliseconds(5500)
 
     /// WireGuard's message types (whitepaper, section 5.4).
@@ -32,7 +32,7 @@ struct Tunnel: Sendable {
     var unanswered = (small: 0, large: 0)
     var readySince: Duration?
 
-    /// The receiver indices of the packets that it takes.
+    /// The WireGuard receiver indices that this end accepts.
     var indices: [UInt32] { sessions + (initiation.map { [$0.index] } ?? []) }
 
     /// Whether the bytes have the type and length of a WireGuard handshake message.
@@ -42,7 +42,7 @@ struct Tunnel: Sendable {
 
     private static func index(_ bytes: ArraySlice<UInt8>) -> UInt32 { bytes.reduce(0) { $0 << 8 | UInt32($1) } }
 
-    /// Notes what this end's WireGuard sends; false if it is no handshake.
+    /// Records an outgoing WireGuard handshake, and returns false if the bytes are not a handshake.
     mutating func send(_ bytes: [UInt8], now: Duration) -> Bool {
         guard Self.isHandshake(bytes) else { return false }
         if bytes[0] == Self.initiationType { initiation = (Self.index(bytes[4..<8]), now) }
@@ -51,7 +51,7 @@ struct Tunnel: Sendable {
         return true
     }
 
-    /// Whether WireGuard should get what the far end has sent.
+    /// Records a handshake from the far end, and returns whether to pass it to WireGuard.
     mutating func accepts(_ bytes: [UInt8], leads: Bool, now: Duration) -> Bool {
         guard Self.isHandshake(bytes), exchange(&delivered, with: bytes) != bytes else { return false }
         guard let initiation else { return true }

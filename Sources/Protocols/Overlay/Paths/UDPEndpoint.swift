@@ -1,9 +1,9 @@
 package import ClusterModel
 
-/// Where datagrams go on the underlay.
+/// An IPv4 address and UDP port on the underlay network.
 package struct UDPEndpoint: Sendable, Hashable, CustomStringConvertible {
     package var address: IPv4Address
-    /// In the machine's byte order.
+    /// The port in host byte order.
     package var port: UInt16
 
     package init(_ address: IPv4Address, port: UInt16) {
@@ -24,7 +24,9 @@ package struct UDPEndpoint: Sendable, Hashable, CustomStringConvertible {
     package var description: String { "\(address):\(port)" }
 }
 
-/// The source and destination of a datagram; a NAT accepts a reply only from the address that was contacted.
+/// The source and destination of a datagram.
+///
+/// The source matters because a NAT accepts a reply only from the address that was contacted.
 package struct Hop: Sendable, Hashable {
     /// With 0.0.0.0 the kernel chooses the source.
     package var source: IPv4Address
