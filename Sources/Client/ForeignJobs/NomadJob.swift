@@ -1,6 +1,6 @@
 import JobModel
 
-/// Reads the first task of a job of Nomad, from HCL or from the JSON of its API.
+/// Converts the first task of a Nomad job, written in HCL or in the JSON of Nomad's API.
 struct NomadJob {
     let draft: Draft
 
@@ -91,7 +91,7 @@ struct NomadJob {
             readRetries(job: job, group: group, task: task)
         }
         if let resources = task["resources"] { read(resources: resources) }
-        // Older files ask for it among the resources.
+        // Older files request disk space under `resources`.
         for case let field? in [task["resources"]?["disk", "disk_mb"], group["ephemeral_disk"]?["size", "size_mb"]] {
             if let size = field.number { draft.setDisk(size * 0x1p20, at: field.place) }
         }
@@ -115,7 +115,9 @@ struct NomadJob {
         }
     }
 
-    /// Nomad starts a task again on its node, and then all of that again on other nodes.
+    /// Combines `restart` and `reschedule` into one retry limit.
+    ///
+    /// Nomad allows all restarts again after each reschedule.
     private func readRetries(job: Field, group: Field, task: Field) {
         let restarts = [group, task].compactMap { $0["restart", "restart_policy"] }
         let moves = [job, group].compactMap { $0["reschedule", "reschedule_policy"] }
@@ -198,14 +200,16 @@ struct NomadJob {
         draft.readCapabilities(of: config)
     }
 
-    /// The text for a key that other users see.
+    /// Expands a field whose value other users will see, and records which variables it exposes.
     func text(_ field: Field) -> String {
         let all = pieces(field)
         draft.show(all, in: field)
         return all.text
     }
 
-    /// The text with `${NAME}` replaced where the variable is set; as in Nomad, others stay for a shell.
+    /// Expands `${NAME}` for the variables that are set.
+    ///
+    /// As in Nomad, other references are left for a shell to expand.
     func pieces(_ field: Field) -> [Piece] {
         let parts = (field.text ?? "").split(separator: "${", omittingEmptySubsequences: false)
         var result = [Piece.text(String(parts[0]))]

@@ -26,7 +26,7 @@ struct OSCARFunction {
             let remedy = "use 'godwit function apply', or 'godwit job convert --service' to print them"
             return draft.refuse(.nowhere, "", "the file describes functions of OSCAR; \(remedy)")
         }
-        // Each is below the name of an OSCAR cluster.
+        // Each service is nested under the name of an OSCAR cluster.
         let all = (root["functions"]?["oscar"]?.elements ?? []).flatMap(\.entries)
         guard let service = draft.chooseService(among: all) else {
             return draft.refuse(root.place, "functions", "there is no service in its list `oscar`")
@@ -72,7 +72,7 @@ struct OSCARFunction {
         }
         guard let count = counts.min() else { return }
         let most = Double(FunctionSettings.atOnceRange.upperBound)
-        // 0.6 / 0.2 is a little less than 3.
+        // The epsilon corrects rounding: in floating point, 0.6 / 0.2 is slightly less than 3.
         draft.set("atOnce", .bare("\(Int(min(max(count + 1e-9, 1), most)))"), because: "from the totals")
     }
 
@@ -108,7 +108,7 @@ struct OSCARFunction {
         if filters.contains(where: { !$0.isEmpty }) {
             let prefixes = filters[0].isEmpty ? [""] : filters[0]
             let suffixes = filters[1].isEmpty ? [""] : filters[1]
-            // The parser refuses more than its limit.
+            // One pattern over the limit is enough to make the parser report the error.
             let patterns = prefixes.lazy.flatMap { prefix in
                 suffixes.map { "\(FunctionCall.outputFolder)/**/\(prefix)*\($0)" }
             }
@@ -118,7 +118,9 @@ struct OSCARFunction {
         draft.set("results", .bare("flat"), because: "as in OSCAR, the script names its results")
     }
 
-    /// The URL of an input or output, and the secret for its provider; nil, with a remark, unless that speaks S3.
+    /// The URL and the provider's secret for an input or output.
+    ///
+    /// A provider without S3 support yields nil and a remark.
     private func storage(_ entry: Field) -> (url: DocumentNode, login: DocumentNode)? {
         let (kind, name) = (entry["storage_provider"]?.text ?? "minio").cut(at: ".")
         guard ["minio", "s3"].contains(kind.lowercased()) else {

@@ -3,13 +3,17 @@ import JobModel
 /// Reads the `#PBS` lines of a script as qsub(1) of Torque and of PBS Professional do.
 struct PBSScript {
     private let script: BatchScript
-    /// By letter; a later one wins.
+    /// The options by letter.
+    ///
+    /// A later occurrence overrides an earlier one.
     private var options: [Character: ScriptOption] = [:]
-    /// What `-l` asks for, by name.
+    /// The resources requested with `-l`, by name.
     private var resources: [String: ScriptOption] = [:]
-    /// How many nodes or chunks it asks for, and where.
+    /// The number of nodes or chunks requested, and the position of that request in the script.
     private var nodes = (count: 1, place: DocumentPlace.nowhere)
-    /// The resources that are given for each chunk; `mem` is otherwise that of the whole job.
+    /// The resources that were requested per chunk.
+    ///
+    /// Unless it is among them, `mem` applies to the whole job.
     private var perChunk: Set<String> = []
     private var draft: Draft { script.draft }
 
@@ -152,7 +156,9 @@ struct PBSScript {
         draft.set("timeLimit.time", .seconds(seconds, at: time.place))
     }
 
-    /// Without `-m` PBS tells of jobs that it has aborted.
+    /// Converts the mail options.
+    ///
+    /// Without `-m`, PBS sends mail only for jobs that it aborts.
     private func readMail() {
         guard let option = options["m"] ?? options["M"], case let events = options["m"]?.value ?? "a", events != "n"
         else { return }
@@ -168,7 +174,9 @@ struct PBSScript {
         if events.contains(where: "bj".contains) { option.remark(nil, Reason.mail) }
     }
 
-    /// PBS starts a script in the home folder, which is why nearly all of them go elsewhere first.
+    /// Chooses the working directory.
+    ///
+    /// PBS starts in the home folder, which matters only if the script does not `cd` away.
     private func readFolder() {
         if let folder = options["d"] ?? options["w"] {
             script.folder = absolute(folder.value, from: script.folder)
@@ -209,7 +217,8 @@ struct PBSScript {
         }
         if path.contains("$") { options[stream]?.remark(.variables, "a variable in it is not filled in") }
         path = absolute(path.replacing("^array_index^", with: task ?? ""), from: draft.submitter.folder)
-        // Torque numbers every file of an array; PBS Professional only those that it names itself.
+        // Torque appends the task index to every output file of an array. PBS Professional does so only for default
+        // names.
         if let task, options["t"] != nil || isFolder, path != "/dev/null" {
             path += (options["t"] == nil ? "." : "-") + task
         }

@@ -9,10 +9,10 @@ package struct Remark: Sendable, Equatable {
     /// What happens instead, without a full stop.
     package var reason: String
 
-    /// Sorts those about the whole file last.
+    /// A sort key that puts remarks about the whole file last.
     var rank: Int { line == 0 ? .max : line }
 
-    /// Weight, subject and reason in one line, which may hold the file's control characters.
+    /// The severity, subject and reason as one line, which may contain control characters from the file.
     package var text: String {
         let weight = difference.map { "differs (\($0.rawValue))" } ?? "note"
         let shown = subject.count > 100 ? subject.prefix(97) + "..." : subject
@@ -35,7 +35,9 @@ package enum Difference: String, Sendable, CaseIterable {
 
 /// The remark for a group of unsupported keys or options.
 struct Omission: Sendable {
-    /// Separated by spaces; `parent.key` holds only below that parent.
+    /// The keys, separated by spaces.
+    ///
+    /// `parent.key` matches only under that parent.
     let keys: String
     let difference: Difference?
     let reason: String
@@ -47,7 +49,7 @@ struct Omission: Sendable {
     }
 }
 
-/// Reasons that hold for several systems.
+/// Remark texts that several formats share.
 enum Reason {
     static let unknown = "this is not known here, and is left out"
     static let service =

@@ -2,15 +2,15 @@ package import SlurmCLI
 
 /// A submission by Godwit's own `sbatch` or `srun`.
 ///
-/// Unlike `godwit job submit`, these take partitions, accounts and job numbers for those of this cluster, and refuse an
-/// option that they cannot carry out.
+/// Unlike `godwit job submit`, these commands treat partitions, accounts and job numbers as references to this cluster,
+/// and they refuse unsupported options.
 package struct SbatchCall: Sendable {
     /// Where the script's standard streams go.
     package enum Streams: Sendable {
         case files
         /// The output goes to the job's log.
         case log
-        /// All go to a client that attaches.
+        /// All three streams are connected to an attached client.
         case attached
     }
 
@@ -33,7 +33,7 @@ package struct SbatchCall: Sendable {
     package var streams = Streams.files
     /// The user's live jobs of the same name, for `--dependency=singleton`.
     package var namesakes: [String] = []
-    /// Whether the job names the partition that is no queue.
+    /// Whether the job requests the implicit partition, which has no Godwit queue behind it.
     package var isImplicitPartition = false
     /// The PEM identity of the token with which commands inside the job authenticate.
     package var identity = ""

@@ -2,11 +2,11 @@ import JobModel
 
 /// The keys of a job file that a batch script sets in lines `#GODWIT KEY=VALUE`, which its own scheduler ignores.
 ///
-/// They only add to the converted document, so the job file's parser checks them, and the agent treats the job as any.
+/// The keys are merged into the converted document, so they are validated and authorized like those of any job file.
 struct ScriptKeys {
     private static let mark = "#GODWIT"
     private static let example = "checkpoint.recovery=restore"
-    /// The script's variables and its start depend on these, so they need its scheduler's options.
+    /// Keys that `#GODWIT` lines cannot set, because the script's environment and launcher are derived from them.
     private static let reserved = """
         name image command arguments expandCommand env user array nodes launch attended service function batchScript \
         stdin stdout stderr
@@ -76,7 +76,7 @@ struct ScriptKeys {
         return true
     }
 
-    /// Also quotes what YAML would not read back as the same text.
+    /// Assigns a source position to a node and its children, and quotes scalars that YAML would otherwise misread.
     private static func placing(_ node: DocumentNode, at place: DocumentPlace) -> DocumentNode {
         switch node.content {
         case .scalar(let text, let isQuoted):
@@ -90,7 +90,7 @@ struct ScriptKeys {
     /// Whether the script chooses how it recovers.
     var setsRecovery: Bool { documents.contains { $0["checkpoint"]?["recovery"] != nil } }
 
-    /// The converted document with these keys; one that it has already is refused.
+    /// Merges the keys into the converted document, and reports an error for any that is already set.
     func adding(to document: DocumentNode, of draft: Draft) -> DocumentNode {
         documents.reduce(document) { Self.merge($1, into: $0, path: "", draft) }
     }

@@ -3,14 +3,16 @@ import JobModel
 /// One option in the directives of a script; a value that cannot be read is reported in its line.
 struct ScriptOption {
     let line: Int
-    /// As the script has it.
+    /// The option as written in the script.
     let written: String
     let value: String
     let draft: Draft
 
     var place: DocumentPlace { DocumentPlace(line: line, column: 1) }
 
-    /// `sbatch` has no way to accept a difference, and refuses it.
+    /// Adds a remark.
+    ///
+    /// Under `sbatch`, a difference in behaviour is an error, because the user has no way to accept it.
     func remark(_ difference: Difference?, _ reason: String) {
         if difference != nil, draft.submitter.sbatch != nil {
             return draft.refuse(place, written, "not supported: " + reason)
@@ -20,26 +22,30 @@ struct ScriptOption {
 
     func refuse(_ expected: String) { draft.refuse(place, written, "expected \(expected)") }
 
-    /// A part of the value that stands for itself, as `mem=4gb` in a list of resources.
+    /// Wraps one item of the value as a separate option, such as `mem=4gb` in a resource list.
     func part(_ written: String, value: String) -> ScriptOption {
         ScriptOption(line: line, written: written, value: value, draft: draft)
     }
 
-    /// At least 1.
+    /// The value as a positive integer.
+    ///
+    /// Any other value is reported as an error.
     var count: Int? {
         if let count = wholeNumber(value), count > 0 { return count }
         refuse("a whole number above 0")
         return nil
     }
 
-    /// `unit` is that of a number without one.
+    /// The value as a size in bytes.
+    ///
+    /// A number without a suffix is multiplied by `unit`.
     func bytes(unit: Double) -> Double? {
         if let bytes = binaryBytes(value, unit: unit) { return bytes }
         refuse("a size such as 512M or 4G")
         return nil
     }
 
-    /// Makes the job an array of `1-9:2%4`.
+    /// Makes the job an array from a value such as `1-9:2%4`.
     func makeArray() -> TaskIndices? {
         let (list, atOnce) = value.cut(at: "%")
         do {

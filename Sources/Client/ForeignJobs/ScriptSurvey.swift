@@ -1,8 +1,8 @@
 import JobModel
 
-/// Looks through a script for what it expects of the other cluster: folders, variables, modules, commands.
+/// Scans a batch script for dependencies on its original cluster: folders, variables, modules and commands.
 ///
-/// It reads words and runs nothing, so it does not see what the programs that the script calls expect.
+/// The scan is purely textual, so it misses the dependencies of programs that the script calls.
 struct ScriptSurvey {
     let script: BatchScript
 
@@ -19,7 +19,7 @@ struct ScriptSurvey {
 
     private var draft: Draft { script.draft }
 
-    /// The lines that are no comments, without the comment at their end.
+    /// The script's lines with comments removed.
     private var code: [(line: Int, text: String)] {
         zip(1..., script.lines).filter { $1.fields.first?.hasPrefix("#") == false }
             .map { ($0, String($1.split(separator: " #", maxSplits: 1).first ?? "")) }
@@ -89,7 +89,9 @@ struct ScriptSurvey {
         draft.remark(0, "", nil, "the script sees \(draft.visibleFiles)")
     }
 
-    /// The words of each command of a line, and once more without each word that only opens it.
+    /// Splits a line into commands.
+    ///
+    /// A wrapped command such as `time make` is listed both with and without its wrapper.
     func commands(in text: String) -> [[String]] {
         text.split { ";|&()`".contains($0) }.flatMap { part -> [[String]] in
             var words = String(part).fields.drop { isVariableName($0.cut(at: "=").head) && $0.contains("=") }
@@ -122,7 +124,7 @@ struct ScriptSurvey {
         return value + word.dropFirst().trimmingPrefix("{").dropFirst(name.count).trimmingPrefix("}")
     }
 
-    /// Words that look like a path of the node: above the script's folder, or absolute and none that containers have.
+    /// Finds words that look like node paths: those that start with `..`, and absolute paths that the container lacks.
     private func paths(in text: String, assigned: Set<String>) -> [(written: String, resolved: String)] {
         pathWords(in: text).compactMap { word in
             guard let path = expanded(word, assigned: assigned) else { return nil }

@@ -1,14 +1,16 @@
 import JobModel
 import SlurmCLI
 
-// What only Godwit's own `sbatch` carries over, because it is about this cluster.
+// Options that refer to this cluster, and therefore take effect only with Godwit's own `sbatch`.
 extension SlurmScript {
     /// The options that refer to this cluster; `sbatch` itself handles `wrap` and those after it.
     static let clusterOptions = """
         partition account reservation nice priority comment constraint nodelist dependency kill-on-invalid-dep begin \
         hold deadline wrap container-image clusters parsable quiet verbose wait test-only
         """.fields
-    /// Leaving these out is harmless only in a script that was written for another cluster.
+    /// Options that `sbatch` refuses.
+    ///
+    /// Ignoring them is safe only in a script that was written for another cluster.
     static let unsupported = ["exclude", "licenses"]
 
     private static let conditions = [
@@ -30,7 +32,9 @@ extension SlurmScript {
         if call.streams == .attached { draft.set("attended", .bare("true")) }
     }
 
-    /// Paths that are too long for a label are not shown.
+    /// Stores a value in a job label for Slurm's commands to show.
+    ///
+    /// Paths that are too long for a label are dropped.
     func label(_ key: SlurmJob.Label, _ value: String) {
         guard draft.submitter.sbatch != nil, !value.isEmpty, value.utf8.count <= 1024 || key == .name || key == .comment
         else { return }
@@ -40,7 +44,7 @@ extension SlurmScript {
     private func readShares(_ call: SbatchCall) {
         for (name, key) in [("partition", "queue"), ("account", "account"), ("reservation", "reservation")] {
             guard let option = options[name] else { continue }
-            // The job may run in any of several, so the first will do.
+            // A list of partitions allows any of them, so use the first.
             let value = option.value.cut(at: ",").head
             script.set("SLURM_JOB_" + name.uppercased(), to: value)
             if key == "queue", call.isImplicitPartition { continue }
@@ -79,7 +83,7 @@ extension SlurmScript {
                 continue
             }
             var words = part.parts(between: ":")
-            // Numbers after a comma keep the kind before them.
+            // A bare job number after a comma inherits the previous dependency type.
             if words.count > 1, let known = Self.conditions[words[0].lowercased()] {
                 condition = known
                 words = Array(words.dropFirst())
@@ -134,9 +138,10 @@ extension SlurmScript {
         script.set("GODWIT_PROGRAM", to: call.program)
         if !call.identity.isEmpty {
             script.set("GODWIT_AGENT", to: call.agents)
-            // Not in GODWIT_IDENTITY: a `godwit` that the script did not start would print it as a missing path.
+            // GODWIT_IDENTITY must hold a path. If it held the key, a `godwit` run outside the script would print the
+            // key in a file-not-found error.
             script.set("GODWIT_JOB_KEY", to: call.identity)
-            // The key leaves the environment, which scripts often print.
+            // Move the key to a file, because scripts often print their environment.
             script.preparations += [
                 "godwit_key=$(mktemp)", #"printf %s "$GODWIT_JOB_KEY" >"$godwit_key""#, "unset GODWIT_JOB_KEY",
             ]

@@ -4,11 +4,13 @@ import SlurmCLI
 /// Reads the `#SBATCH` lines of a script as sbatch(1) of Slurm 22.05 does.
 struct SlurmScript {
     let script: BatchScript
-    /// By long name; a later one wins.
+    /// The options by long name.
+    ///
+    /// A later occurrence overrides an earlier one.
     private(set) var options: [String: ScriptOption] = [:]
     var draft: Draft { script.draft }
 
-    /// Slurm leaves these unset too unless an option asks for them.
+    /// Environment variables that Slurm, too, sets only when the matching option is given.
     static let setOnRequest = """
         SLURM_NTASKS SLURM_NPROCS SLURM_CPUS_PER_TASK SLURM_NTASKS_PER_NODE SLURM_MEM_PER_NODE SLURM_MEM_PER_CPU \
         SLURM_ARRAY_JOB_ID SLURM_ARRAY_TASK_ID SLURM_ARRAY_TASK_COUNT SLURM_ARRAY_TASK_MIN SLURM_ARRAY_TASK_MAX \
@@ -48,13 +50,13 @@ struct SlurmScript {
         requeue no-requeue exclusive oversubscribe overcommit parsable quiet verbose no-kill contiguous get-user-env \
         wait hold test-only nice propagate
         """.fields
-    /// The variables `SBATCH_*` that stand for options, with the option where its name differs.
+    /// The `SBATCH_*` environment variables that set options, as `VARIABLE=option` where the names differ.
     private static let variables = """
         JOB_NAME OUTPUT ERROR INPUT OPEN_MODE EXPORT ARRAY_INX=array TIMELIMIT=time SIGNAL CPUS_PER_GPU \
         MEM_PER_NODE=mem MEM_PER_CPU MEM_PER_GPU GRES GPUS GPUS_PER_NODE GPUS_PER_TASK NO_REQUEUE REQUEUE CONSTRAINT \
         PARTITION ACCOUNT QOS RESERVATION CONTAINER_IMAGE
         """
-    /// Options of which only the last one given counts.
+    /// Groups of mutually exclusive options, in which the last one given wins.
     private static let alternatives = ["requeue no-requeue", "mem mem-per-cpu mem-per-gpu"].map(\.fields)
     private static let longNames: [Character: String] = [
         "J": "job-name", "o": "output", "e": "error", "i": "input", "D": "chdir", "a": "array", "t": "time",
@@ -93,7 +95,7 @@ struct SlurmScript {
         } else if word.hasPrefix("-"), let letter = word.dropFirst().first {
             name = longNames[letter]
             value = word.count > 2 ? String(word.dropFirst(2)) : nil
-            // As in -HQ.
+            // Short flags can be combined, as in -HQ.
             if let more = value, withoutValue.contains(name ?? "") {
                 word = "-\(letter)"
                 value = nil
@@ -158,7 +160,7 @@ struct SlurmScript {
         script.set("SLURM_SUBMIT_DIR", to: submitter.folder)
         script.set("SLURM_SUBMIT_HOST", to: submitter.host)
         script.set("SLURM_PROCID SLURM_LOCALID SLURM_NODEID SLURM_GTIDS", to: 0)
-        // Only the node knows as whom the script runs.
+        // Only the node knows which Unix user runs the script.
         script.setLate("SLURM_JOB_UID", to: "\"$(id -u 2>/dev/null)\"")
         script.setLate("SLURM_JOB_GID", to: "\"$(id -g 2>/dev/null)\"")
         script.setLate("SLURMD_NODENAME", to: "\"$HOSTNAME\"")
@@ -173,7 +175,8 @@ struct SlurmScript {
     }
 
     private func readArray() {
-        // Agents of 0.4.0 give jobs no numbers. They refuse `sbatch`, whose retries must all send the same job.
+        // The random fallback number is for 0.4.0 agents, which do not number jobs. `sbatch` uses 0, because its
+        // retries must send an identical job and those agents refuse it anyway.
         let number = draft.submitter.sbatch == nil ? draft.submitter.number : 0
         guard let array = options["array"], let indices = array.makeArray() else {
             return script.setLate("SLURM_JOB_ID SLURM_JOBID", to: "${GODWIT_JOB_NUMBER:-\(number)}")
@@ -190,7 +193,9 @@ struct SlurmScript {
         )
     }
 
-    /// Of a range of nodes, takes the fewest that hold the tasks.
+    /// Reads the node and task counts.
+    ///
+    /// Given a range of nodes, it takes the fewest that fit the tasks.
     private func readNodes() -> TaskLayout {
         let perNodeOption = options["ntasks-per-node"] ?? options["tasks-per-node"]
         let all = options["ntasks"]?.count
@@ -231,7 +236,7 @@ struct SlurmScript {
         script.setLate("SLURM_CPUS_ON_NODE", to: "$((godwit_cpus > \(cpus) ? godwit_cpus : \(cpus)))")
     }
 
-    /// Every node gets what the first one needs.
+    /// Requests the same resources on every node, sized for the first node, which has the most tasks.
     private func readResources(_ layout: TaskLayout) {
         let tasks = layout.most
         let perTask = options["cpus-per-task"]?.count
@@ -355,7 +360,7 @@ struct SlurmScript {
         )
     }
 
-    /// What `logFile` calls the numbers.
+    /// The `logFile` placeholder for each of Slurm's job and task numbers.
     private static let placeholders = [
         "SLURM_JOB_ID": "$GODWIT_JOB_NUMBER", "SLURM_ARRAY_JOB_ID": "$GODWIT_ARRAY_NUMBER",
         "SLURM_ARRAY_TASK_ID": "$GODWIT_TASK_INDEX",

@@ -2,7 +2,8 @@ import JobModel
 
 /// Quotes a text as one literal word for a POSIX shell.
 func shellWord(_ text: String) -> String {
-    // By scalars: a quote with a combining mark is one character, and still a quote to the shell.
+    // Split by Unicode scalars: Swift merges a quote and a combining mark into one character, but the shell still sees
+    // a quote.
     "'" + text.parts(between: "'").joined(separator: "'\\''") + "'"
 }
 
@@ -45,20 +46,20 @@ func isVariableName(_ text: String) -> Bool {
     text.first?.isNumber == false && text.allSatisfy(\.isOfName)
 }
 
-/// The names behind `$` and `${`.
+/// The variable names that follow `$` or `${`.
 func variableNames(in text: String) -> [String] {
     text.parts(between: "$").dropFirst().map { String($0.trimmingPrefix("{").prefix(while: \.isOfName)) }
         .filter(isVariableName)
 }
 
-/// The closest text that can be the name of a job.
+/// Converts a text to the closest valid job name.
 func label(from text: String) -> String {
     let words = text.lowercased().split { !$0.isOfName || $0 == "_" }
     let label = words.joined(separator: "-").prefix(63)
     return label.isEmpty ? "job" : isLabel(text) ? text : String(label.hasSuffix("-") ? label.dropLast() : label)
 }
 
-/// A whole number that can be multiplied with another such without overflow.
+/// Parses a non-negative 32-bit integer, so that the product of two results cannot overflow.
 func wholeNumber(_ text: String) -> Int? { Int32(text).flatMap { $0 < 0 ? nil : Int($0) } }
 
 /// The words of a line of shell that could be paths.
@@ -68,7 +69,9 @@ func pathWords(in text: String) -> [String] {
     return words.flatMap { $0.contains("://") ? [] : $0.split(separator: ":") }.map { String($0.trimmingPrefix("-")) }
 }
 
-/// Whether a mode of YAML, which is octal only behind a zero, lets anyone run the file.
+/// Whether a file mode has an execute bit.
+///
+/// As in YAML, the mode is octal only if it has a leading zero.
 func isExecutable(mode: String?) -> Bool { mode.map { bits(ofMode: $0) & 0o111 != 0 } ?? false }
 
 /// Whether a mode lets others read, as the defaults of Compose and Kubernetes do.
@@ -86,7 +89,7 @@ extension String {
     /// The words between white space.
     var fields: [String] { split(whereSeparator: \.isWhitespace).map(String.init) }
 
-    /// Whether an absolute path is a folder or below it.
+    /// Whether this absolute path equals `folder` or is inside it.
     func lies(in folder: String) -> Bool { self == folder || hasPrefix(folder == "/" ? folder : folder + "/") }
 
     /// Splits at a separator, keeping empty parts; the result is never empty.

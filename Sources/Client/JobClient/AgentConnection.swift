@@ -13,20 +13,20 @@ package protocol AgentConnection: Sendable {
     /// Calls a method that answers once.
     func call<Request, Reply>(_ method: Method<Request, Reply>, _ request: Request) async throws -> Reply
 
-    /// Hands over each reply until there are no more or `receive` returns false.
+    /// Passes each reply to `receive`, until the stream ends or `receive` returns false.
     func follow<Request, Reply>(
         _ method: Method<Request, Reply>,
         _ request: Request,
         while receive: (Reply) throws -> Bool
     ) async throws
 
-    /// Begins a call that streams both ways; what it gives throws `RPCFailure`.
+    /// Opens a bidirectional stream, whose operations throw `RPCFailure`.
     func exchange<Request, Reply>(
         _ method: Method<Request, Reply>,
         _ request: Request
     ) throws -> RPCExchange<Request, Reply>
 
-    /// Ends the connection; nothing may be asked after it.
+    /// Closes the connection, which must not be used afterwards.
     func close() async
 }
 
@@ -63,7 +63,7 @@ extension AgentConnection {
 
 /// The error type of a front end's connections; a submission inspects it and passes it on.
 package protocol AgentFailure: Error {
-    /// One line for people.
+    /// A human-readable description in one line.
     var message: String { get set }
     /// Its code and details.
     var rpcFailure: RPCFailure { get }

@@ -5,13 +5,13 @@ import JobModel
 import Transport
 import YAML
 
-/// What a submitter adds to a file of another system.
+/// Converts another system's job file, using the options that the submitter gave.
 package struct Conversion: Sendable {
     /// The file's path; nil when it came as a text or on standard input.
     package var file: String?
     /// Replaces the file's image: a reference, or a path that starts with `/` or `.`.
     package var image: String?
-    /// The folders that stand for volumes, by the volumes' names; absolute, or from the submitter's folder.
+    /// The folder to mount for each volume name, absolute or relative to the submitter's working directory.
     package var volumes: [String: String] = [:]
     /// Options of `sbatch`; each text is split as a shell would.
     package var sbatchOptions: [String] = []
@@ -34,12 +34,14 @@ package struct Conversion: Sendable {
         ].first(where: \.1)?.0
     }
 
-    /// Converts a file for printing, without asking a cluster; nil when it is of no other system.
+    /// Converts a file for printing, without contacting a cluster.
+    ///
+    /// Returns nil if it is not in another system's format.
     package func printableJob(_ source: WireDocument, by submitter: SubmitterContext) throws -> ForeignJob? {
         try job(source, by: submitter, supply: ClusterDefaults(), isExpected: true, isPrinted: true)
     }
 
-    /// The same for the services of a file.
+    /// Converts a file's services for printing, without contacting a cluster.
     package func printableServices(_ source: WireDocument, by submitter: SubmitterContext) throws -> [ForeignJob] {
         try services(source, by: submitter, supply: ClusterDefaults(), isExpected: true, isPrinted: true)
     }
@@ -50,9 +52,9 @@ package struct Conversion: Sendable {
             == true
     }
 
-    /// The file as a job of Godwit; nil when it is of no other system.
+    /// Converts a file to a Godwit job, or returns nil if it is not in another system's format.
     ///
-    /// What cannot be parsed at all is left to the agent, unless another system's file `isExpected`.
+    /// With `isExpected`, a file that cannot be parsed is an error. Otherwise the agent is left to report it.
     func job(
         _ source: WireDocument,
         by context: SubmitterContext,
@@ -67,7 +69,7 @@ package struct Conversion: Sendable {
         }.first
     }
 
-    /// The same for the services of a file; none when it is of no other system.
+    /// Converts a file to Godwit services, or returns none if it is not in another system's format.
     func services(
         _ source: WireDocument,
         by context: SubmitterContext,
@@ -152,13 +154,13 @@ package struct Conversion: Sendable {
     }
 }
 
-/// What a cluster adds to a file of another system.
+/// The cluster settings that a conversion depends on.
 struct ClusterDefaults {
     /// The default image, for a file that names none.
     var image: Submitter.Image?
-    /// What the user's jobs see among the node's own programs.
+    /// The node folders that are mounted automatically into the user's jobs without an image.
     var openFolders: [String] = []
-    /// What the user may mount; nil when anything.
+    /// The folders that the user may mount, or nil if there is no restriction.
     var allowedFolders: [(path: String, isWritable: Bool)]?
     /// The names of the user's stored secrets.
     var secretNames: [String] = []
@@ -182,9 +184,9 @@ extension ClusterDefaults {
 }
 
 extension WireDocument {
-    /// The same with its content as plain UTF-8, which agents of every release read.
+    /// The document re-encoded as plain UTF-8, which agents of every release can read.
     ///
-    /// A script keeps its bytes, and what is no text is left for the agent to refuse.
+    /// Scripts are kept byte for byte. Binary content is left for the agent to refuse.
     package var normalized: Self {
         let bytes = Array(content)
         guard ForeignJob.text(ofScript: bytes) == nil, let text = try? SavedText.read(bytes) else { return self }

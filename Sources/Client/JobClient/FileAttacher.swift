@@ -17,7 +17,7 @@ package enum Attachments {
     case content
 }
 
-/// Adds to a document the submitter's files that its jobs name.
+/// Attaches the local files that a document's jobs refer to.
 final class FileAttacher {
     private let extent: Attachments
     private let submission: Submission
@@ -31,14 +31,16 @@ final class FileAttacher {
         self.submission = submission
     }
 
-    /// What is wrong with the document itself is left to the agent.
+    /// Returns the document with its attachments.
+    ///
+    /// An invalid document is left for the agent to refuse.
     func attach(to document: WireDocument) async throws -> WireDocument {
         var document = document
         var seen = Set<String>()
         for job in jobs(of: document) {
             for (need, path) in job.needs where extent != .variables || need == .variables {
                 let digests = (job.files.inputs ?? []).filter { $0.source == .upload(path: path) }.map(\.digest)
-                // What was sent before needs no file here.
+                // A file that is identified by its digest may have been uploaded earlier, and need not exist locally.
                 if need == .image
                     ? job.files.imageDigest != nil : need == .input && !digests.contains(nil) && !files.exists(path)
                 {
@@ -107,7 +109,9 @@ final class FileAttacher {
         return attachment
     }
 
-    /// Whether the leader lacks an image; an older leader takes none.
+    /// Whether the image must be uploaded because the leader lacks it.
+    ///
+    /// False if the leader is too old for image uploads.
     private func isLacking(image path: String) async throws -> Bool {
         try await submission.unlessRefused {
             try await !$0.call(.imageFind, .with { $0.path = path }).isOnNode

@@ -5,12 +5,12 @@ import ForeignJobs
 import FoundationEssentials
 import Methods
 
-// Files of other systems.
+// Submission of other systems' job files.
 extension Submission {
     /// The most attempts to find a free name, which concurrent submissions may take first.
     private static let attemptLimit = 100
 
-    /// The converted file; nil when it is of no other system.
+    /// Converts the file, or returns nil if it is not in another system's format.
     func foreignJob() async throws -> ForeignJob? {
         try await convert { supply in
             try conversion.job(source, by: submitter, supply: supply, isExpected: conversion.givenOption != nil).map {
@@ -30,7 +30,7 @@ extension Submission {
         {
             needsAccess = true
         }
-        // An older agent has neither a default image nor secrets, and a user who may only plan has no secrets.
+        // Tolerate refusals: older agents lack these calls, and a user who may only plan cannot list secrets.
         if needsAccess || jobs.contains(where: { $0.needsAllowedFolders || $0.isScript }) {
             supply =
                 try await unlessRefused { ClusterDefaults(try await $0.call(.accessShow), user: $0.user) } ?? supply
@@ -41,7 +41,8 @@ extension Submission {
         return try translate(supply)
     }
 
-    /// Reports the remarks and, if all differences are accepted, asks about the job under the first free name.
+    /// Reports the remarks and, if all differences are accepted, passes the job to `question` under the first free
+    /// name.
     func ask<Reply>(about job: ForeignJob, _ question: (WireDocument) async throws -> Reply) async throws -> Reply {
         report(.remarks(job.remarks))
         let differences = job.differences(beyond: conversion.accepted)

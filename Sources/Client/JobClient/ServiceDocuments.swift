@@ -16,8 +16,8 @@ struct ServiceDocument {
 extension Submission {
     /// The source as Godwit's own documents, one for each service, in the order in which they are to be applied.
     ///
-    /// A file of another system is converted, and its remarks are reported. A file of Godwit is split at lines of
-    /// `---`. All parts are checked before any is applied.
+    /// Another system's file is converted, and its remarks are reported. A native file is split at `---` lines. All
+    /// parts are validated before any is applied.
     func serviceDocuments() async throws -> [ServiceDocument] {
         let services = try await convert { supply in
             try conversion.services(source, by: submitter, supply: supply, isExpected: conversion.givenOption != nil)

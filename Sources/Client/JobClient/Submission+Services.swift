@@ -27,7 +27,9 @@ extension Submission {
         }
     }
 
-    /// Fails if another project has one of the names, since the services before it would then talk to that project's.
+    /// Fails if another project uses one of the names.
+    ///
+    /// Otherwise the services applied first would connect to that project's service.
     private func requireOwnNames(of services: ArraySlice<ServiceDocument>) async throws {
         for service in services {
             do {
@@ -37,7 +39,8 @@ extension Submission {
             } catch let failure as any AgentFailure where failure.rpcFailure.reason.code == .nameTaken {
                 throw failure
             } catch {
-                // An earlier service may remove the obstacle; otherwise applying this one reports it.
+                // Applying an earlier service may resolve this error. If not, it is reported when this service is
+                // applied.
                 continue
             }
         }

@@ -9,9 +9,9 @@ package import Transport
 
 /// The submission of one document: conversion, attachment of its files, and the request to an agent.
 package struct Submission {
-    /// What a front end may show meanwhile.
+    /// Progress and notes that a front end may display during the submission.
     package enum Event {
-        /// What the conversion does not carry over as it is.
+        /// The settings that the conversion changed or dropped.
         case remarks([Remark])
         /// The clocks skip or repeat the time of the deadline; the text says which moment is used.
         case ambiguousDeadline(String)
@@ -23,7 +23,7 @@ package struct Submission {
     package var conversion = Conversion()
     /// Receives the events in order.
     package var report: (Event) -> Void = { _ in }
-    /// Runs the reading of a path for its digest, which can take long.
+    /// Wraps the hashing of a file or folder, which can be slow, so that a front end can show progress.
     package var whileReading: (String, () async throws -> Void) async throws -> Void = { try await $1() }
 
     var source: WireDocument
@@ -76,10 +76,10 @@ package struct Submission {
         throw SubmissionFailure.infeasible(RPCFailure(.conflict, message))
     }
 
-    /// Calls `question` with the converted document and its attachments, again for refusals that a change can avoid.
+    /// Calls `question` with the converted document and its attachments, and retries if a change can fix a refusal.
     ///
-    /// The agent cannot know the time zone of a deadline that does not name one. It says where that deadline stands,
-    /// and is asked once more with the user's zone written there, which agents of every release understand.
+    /// An agent refuses a deadline without a time zone, and reports its position. The client inserts the user's zone
+    /// there and retries, which works with agents of every release.
     package func ask<Reply>(
         attaching extent: Attachments,
         _ question: (WireDocument) async throws -> Reply
@@ -112,7 +112,9 @@ package struct Submission {
         }
     }
 
-    /// Sends the request, once more when the agent went away meanwhile: the key makes that harmless.
+    /// Sends the request, and retries once if the connection is lost.
+    ///
+    /// The idempotency key prevents a duplicate job.
     private func send(_ request: WireJobSubmitRequest) async throws -> WireJobSubmitReply {
         var wasConnected = false
         func attempt() async throws -> WireJobSubmitReply {
@@ -144,7 +146,7 @@ package struct Submission {
         try await connect().closing(after: body)
     }
 
-    /// Nil when the agent refuses.
+    /// Runs `body` on a new connection, or returns nil if the agent refuses the call.
     func unlessRefused<Value>(_ body: (any AgentConnection) async throws -> Value) async throws -> Value? {
         try await withConnection {
             do { return try await body($0) } catch let failure as any AgentFailure where failure.isRefusal {
@@ -154,11 +156,17 @@ package struct Submission {
     }
 }
 
-/// Why a document was not submitted, beside the failures of connections and files, which pass as they are.
+/// The reasons why a document was not submitted.
+///
+/// Connection and file errors are thrown unwrapped instead.
 package enum SubmissionFailure: Error {
-    /// The failure's problems have places in this document, which may be the converted one.
+    /// The document is invalid.
+    ///
+    /// The problems' positions refer to this document, which may be the converted one.
     case invalidDocument(WireDocument, RPCFailure)
-    /// The converted job would do something else; it would be taken with all of these differences accepted.
+    /// The converted job would behave differently.
+    ///
+    /// `accept` lists the differences that the user must accept.
     case differs(ForeignJob.Kind, accept: [Difference])
     /// An option does not fit the document, or an environment file is malformed.
     case usage(String)

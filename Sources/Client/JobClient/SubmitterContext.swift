@@ -1,6 +1,6 @@
 package import Reports
 
-/// Who submits, and from where: all that a submission takes from the submitter's side.
+/// The submitting user's identity, environment and files.
 package struct SubmitterContext: Sendable {
     /// As `uid:gid`; a converted script runs as this user.
     package var user: String
@@ -18,7 +18,7 @@ package struct SubmitterContext: Sendable {
     package var environmentNames: [String] = []
     /// The time zone of a deadline that names none.
     package var calendar = LocalCalendar.utc
-    /// No file is read except through these.
+    /// The submission's only access to files.
     package var files: any SubmitterFiles
 
     package init(user: String, userName: String, files: any SubmitterFiles) {

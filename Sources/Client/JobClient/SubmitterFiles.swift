@@ -25,7 +25,7 @@ package protocol SubmitterFiles: Sendable {
     ) async throws
 }
 
-/// What a submission needs to know about a path.
+/// The metadata of a local file or folder.
 package struct FileStatus: Sendable {
     enum Kind { case file, folder, other }
 

@@ -7,7 +7,8 @@ import Transport
 
 /// The upload of a submitter's file to the leader; a folder is sent as a tar archive.
 ///
-/// It is read twice and kept nowhere: once for its digest, and once more for what the leader lacks of it.
+/// The content is read twice rather than stored: once to compute its digest, and once to send the part that the leader
+/// lacks.
 struct Upload: Sendable {
     /// The most consecutive attempts without progress.
     private static let tryLimit = 5

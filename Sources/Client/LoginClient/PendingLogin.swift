@@ -7,26 +7,26 @@ import SwiftProtobuf
 import TLS
 import Transport
 
-/// A login that waits for the person to confirm it at the provider.
+/// An OpenID Connect login that the user has yet to confirm at the identity provider.
 package struct PendingLogin: Sendable {
     private enum Flow {
         case code(redirect: String, verifier: String)
         case device(OpenIDClient.DeviceRequest)
     }
 
-    /// What the person opens in a browser.
+    /// The URL that the user opens in a browser.
     package let address: String
-    /// Comes back with the browser, and names this login.
+    /// The OAuth `state` value, which identifies this login when the browser is redirected back.
     package let state: String
     private let provider: WireLoginClient
     private let client: OpenIDClient
     private let key: TokenKey
     private let flow: Flow
 
-    /// What the person enters or compares in the device flow; nil in the code flow.
+    /// The code that the user enters or confirms in the device flow; nil in the authorization code flow.
     package var userCode: String? { if case .device(let request) = flow { request.userCode } else { nil } }
 
-    /// Begins the code flow with the address that the browser comes back to, or without one the device flow.
+    /// Begins the authorization code flow, or the device flow if `redirect` is nil.
     ///
     /// - Throws: `RPCFailure`.
     package init(provider: WireLoginClient, redirect: String?) async throws {
@@ -58,9 +58,10 @@ package struct PendingLogin: Sendable {
         }
     }
 
-    /// Gets the ID token, has the cluster register the key, and returns that with the text of its token.
+    /// Obtains the ID token, uses it to register this login's key with the cluster, and returns the new access token.
     ///
-    /// `query` is what the browser came back with; the device flow waits for the person instead.
+    /// `query` holds the parameters of the browser's redirect. The device flow waits for the user's confirmation
+    /// instead.
     ///
     /// - Throws: `RPCFailure`.
     package func finish(

@@ -5,7 +5,7 @@ import Methods
 /// The cluster's health and its problems, as a front end shows them.
 package struct ClusterVerdict {
     package var health: Health
-    /// What is wrong, each with its remedy.
+    /// The current problems, each with its remedy.
     package var problems: [Problem]
 
     package init(_ reply: WireStatusReply, _ style: Presentation) {
@@ -31,7 +31,7 @@ package struct ClusterVerdict {
         }
     }
 
-    /// `2 of 3 answer, none may fail`.
+    /// Summarizes the voters, as in `2 of 3 answer, none may fail`.
     package static func voters(_ health: WireClusterHealth) -> String {
         let majority = health.voterCount / 2 + 1
         let answering =
@@ -46,7 +46,7 @@ package struct ClusterVerdict {
         return "\(answering), \(spare == 0 ? "none" : "\(spare)") may fail\(learners)"
     }
 
-    /// `5: 3 alive, 1 draining, 1 lost`.
+    /// Summarizes the nodes, as in `5: 3 alive, 1 draining, 1 lost`.
     package static func nodes(_ count: UInt32, _ health: WireClusterHealth) -> String {
         let parts: [(Int, String)] = [
             (Int(health.nodesAlive), "alive"), (health.joiningNodes.count, "joining"),

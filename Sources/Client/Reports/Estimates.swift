@@ -10,7 +10,7 @@ extension Presentation {
     /// For example `position 3, expected to start at 12:00:05 (in 5 min)`; empty without a position.
     package func estimateText(_ estimate: WireEstimate) -> String {
         guard estimate.position > 0 else { return "" }
-        // Run times of ten years add up to more than a calendar holds.
+        // Clamp the estimate, because very long jobs in the queue can push it beyond the representable dates.
         let start = min(max(now, estimate.startUnixSeconds), 9e9)
         let when = "expected to start \(estimate.isRough ? "roughly " : "")at \(moment(start))"
         let by = estimate.overtakenBy.map(printable).joined(separator: ", ")

@@ -3,8 +3,8 @@ package import ControlMessages
 
 /// A job's history as a drawing: CPU time against the plan above, allocation and usage below, decisions between them.
 ///
-/// The result is one SVG 1.1 document without references to anything else. It has its own background, so that it can be
-/// read on any page, and turns dark where the reader prefers that.
+/// The result is a self-contained SVG 1.1 document. It has its own background, so that it is legible on any page, and
+/// it follows the viewer's dark mode.
 package struct Figure {
     /// The job, its samples and its decisions.
     var reply: WireJobExplainReply
@@ -75,7 +75,7 @@ package struct Figure {
         return canvas.document
     }
 
-    /// At most 40 steps: a legend longer than that is not read.
+    /// The steps to draw, limited to 40 to keep the legend readable.
     private func visibleSteps() -> [HistoryStep] {
         let steps = HistoryStep.steps(reply.decisions.filter { $0.isRelevant(to: reply.job) }, style: style.plain)
         guard steps.count > 40 else { return steps }
@@ -195,7 +195,7 @@ package struct Figure {
         var consumed = samples.map { (scale.x($0.timeUnixSeconds), axis.y($0.consumedCpuSeconds)) }
         let job = reply.job
         if job.hasEnded, let last = samples.last, last.timeUnixSeconds < job.endedUnixSeconds {
-            // The last reading is a little older than the end, at which the ledger was settled.
+            // The last sample precedes the job's end, so extend the line to the final CPU time.
             consumed.append((scale.x(job.endedUnixSeconds), axis.y(job.consumedCpuSeconds)))
         }
         canvas.path(consumed, classes: "consumed")
@@ -235,7 +235,7 @@ package struct Figure {
         canvas.verticalText(label, x: 22, y: axis.top + axis.height / 2, classes: "axis")
     }
 
-    /// The deadline, and the job's end or where it is predicted: vertical lines with their names above.
+    /// Draws labelled vertical lines for the deadline and for the job's actual or predicted end.
     private func drawMoments(_ canvas: inout SVGCanvas, scale: TimeScale, bottom: Double) {
         let job = reply.job
         var moments: [(time: Double, name: String, classes: String)] = []
@@ -247,7 +247,7 @@ package struct Figure {
         }
         for (index, moment) in moments.enumerated() {
             let x = scale.x(moment.time)
-            // Each has a row of its own; the lower one leans away from the line that comes down from the upper one.
+            // Each label has its own row. The lower label is aligned away from the upper label's line.
             let row = index == 0 ? Self.labelRows.upper : Self.labelRows.lower
             canvas.path([(x, row + 4), (x, bottom)], classes: moment.classes)
             let label = "\(moment.name) \(style.elapsed(moment.time - scale.origin))"

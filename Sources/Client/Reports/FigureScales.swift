@@ -25,7 +25,7 @@ struct TimeScale {
         self.right = right
     }
 
-    /// Where a moment is; moments outside the axis are at its ends.
+    /// The x coordinate of a time, clamped to the axis.
     func x(_ time: Double) -> Double {
         left + min(max((time - origin) / span, 0), 1) * (right - left)
     }
@@ -68,7 +68,7 @@ struct ValueAxis {
 
     init(highest: Double, top: Double, height: Double) {
         let wanted = max(highest * 1.05, 0.01)
-        // 1, 2, 5 and their multiples by ten: the steps that people read without thinking.
+        // Use a round step: 1, 2 or 5 times a power of ten.
         var magnitude = 0.001
         while magnitude * 10 <= wanted / 4 { magnitude *= 10 }
         let choices = [1, 2, 5, 10].map { $0 * magnitude }
@@ -78,7 +78,7 @@ struct ValueAxis {
         self.height = height
     }
 
-    /// Where a value is; values outside the axis are at its ends.
+    /// The y coordinate of a value, clamped to the axis.
     func y(_ value: Double) -> Double {
         let part = value.isFinite ? min(max(value / highest, 0), 1) : 0
         return bottom - part * height
@@ -94,9 +94,11 @@ struct ValueAxis {
     }
 }
 
-/// Places for numbered marks at given moments, in lanes so that no two touch.
+/// Positions numbered marks along the time axis, in several lanes so that none overlap.
 struct MarkLayout {
-    /// Where one mark is: its centre, its lane, and the true place of its moment on the axis.
+    /// A mark's centre and lane.
+    ///
+    /// `time` is the x coordinate of its event, which differs from `x` if the mark was shifted.
     struct Place: Equatable {
         var x: Double
         var lane: Int
@@ -108,8 +110,9 @@ struct MarkLayout {
 
     private static let laneLimit = 5
 
-    /// Each mark takes the first lane in which it does not touch the one before; with all lanes taken it moves right in
-    /// the lane that has room first.
+    /// Puts each mark in the first lane where it fits.
+    ///
+    /// If it fits nowhere, it is shifted right in the lane that ends first.
     init(times: [Double], scale: TimeScale, spacing: Double) {
         var ends: [Double] = []
         for time in times {
@@ -127,7 +130,7 @@ struct MarkLayout {
             }
         }
         laneCount = ends.count
-        // Marks pushed beyond the axis come back, tightly packed, each still right of the one before in its lane.
+        // Shift marks that overflow the axis back to the left, keeping their order within each lane.
         for lane in 0..<laneCount {
             var limit = scale.right + spacing / 2
             for index in places.indices.reversed() where places[index].lane == lane {

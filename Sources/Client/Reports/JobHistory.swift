@@ -2,7 +2,7 @@ import JobModel
 package import ControlMessages
 import Methods
 
-/// A job's history in sentences: what was asked, what happened, and how the job stands.
+/// A job's history as prose: its submission, the events since then, and its current state.
 package struct JobHistory {
     /// Who submitted the job, when, and with which deadline.
     package let opening: String
@@ -29,9 +29,11 @@ package struct JobHistory {
     }
 }
 
-/// One step of a job's history: a decision, or several of one kind told as one.
+/// One step of a job's history: a single entry, or several of the same kind merged into one.
 package struct HistoryStep: Equatable {
-    /// In the order in which they were taken; never empty.
+    /// The entries, oldest first.
+    ///
+    /// The list is never empty.
     var decisions: [WireDecision]
     /// The message of the decision, or a summary of several.
     package var sentence: String
@@ -107,8 +109,8 @@ extension WireDecision {
 
     /// Whether the entry belongs in the short history.
     ///
-    /// It leaves out the frequent CPU reallocations, which the closing summary covers; the entries without a generation
-    /// that describe paging after a restore; and the admission of a job without a deadline.
+    /// Three kinds are omitted: the frequent CPU reallocations, which the closing summary covers; reports on paging
+    /// after a restore, recognizable by their lack of a generation; and the admission of a job without a deadline.
     package func isRelevant(to job: WireJobSummary) -> Bool {
         switch Decision.Kind(rawValue: kind) {
         case .resized: !isPolicyResize
@@ -190,7 +192,9 @@ extension Presentation {
         return sentences.joined(separator: ". ") + "."
     }
 
-    /// The mean of the usage over time; samples are thinned out, so they do not weigh the same.
+    /// The time-weighted mean of the CPU usage.
+    ///
+    /// Weights are needed because the samples are unevenly spaced.
     private func averageUsage(_ samples: [WireSample]) -> Double? {
         guard let first = samples.first, let last = samples.last, last.timeUnixSeconds > first.timeUnixSeconds else {
             return nil

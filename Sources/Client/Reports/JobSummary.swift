@@ -2,7 +2,7 @@ package import ControlMessages
 import JobModel
 
 extension WireJobSummary {
-    /// Whether a batch system runs the job, so that Godwit neither allocates nor measures its CPU time.
+    /// Whether an external batch system runs the job, so that Godwit neither allocates nor measures its CPU time.
     package var isMirrored: Bool { stateReason.code == "mirrored" }
 
     /// Whether the cluster allocates and measures its CPU and memory.
@@ -23,7 +23,9 @@ extension WireJobSummary {
     /// How many CPU seconds the job is ahead of its plan, negative when behind; nil without a plan.
     package var lead: Double? { hasDeadline && desiredCpuSeconds > 0 ? consumedCpuSeconds - desiredCpuSeconds : nil }
 
-    /// Its warnings; agents up to 0.5.0 send only that about its output.
+    /// The job's warnings.
+    ///
+    /// Agents up to 0.5.0 send only the output warning.
     package var allWarnings: [String] { warnings.isEmpty && !outputWarning.isEmpty ? [outputWarning] : warnings }
 
     /// Its warnings in one text, the latest first; empty if it has none.
@@ -63,7 +65,7 @@ extension WireJobSummary {
         }
     }
 
-    /// Whether what the job uses is known: a container that runs has some memory.
+    /// Whether usage has been measured, which shows in the memory: a running container always uses some.
     package var isMeasured: Bool { memoryBytes > 0 }
 
     /// `3 of 10`, or nothing for a job that is not iterative.
@@ -77,15 +79,17 @@ extension WireJobSummary {
         return (halt.isEmpty || state == "unknown" ? state : halt) + (nodeSuspect ? " (node suspect)" : "")
     }
 
-    /// Why it is in its state; for an array of which no task runs, first what its tasks wait for.
+    /// The reason for the job's state.
+    ///
+    /// For an array with no running task, it begins with the reason why the tasks wait.
     package var explanation: String {
         hasCounts && hasWaitReason && !waitsFor.isEmpty && waitsFor != message && halt.isEmpty
             ? "\(waitsFor) \(message)" : message
     }
 
-    /// What a list says at the end of its row.
+    /// The text for the last column of a job list.
     package var note: String {
-        // First, because a narrow table cuts the note.
+        // The warning comes first, because a narrow table truncates the note.
         if ["running", "checkpointing", "completed"].contains(state) || hasCounts && !hasEnded,
             let latest = allWarnings.last
         {

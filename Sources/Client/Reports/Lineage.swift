@@ -2,7 +2,7 @@ import ClusterModel
 package import ControlMessages
 
 extension WireLineageReply {
-    /// Joins pages until there are no more, or at least `limit` versions and jobs; each occurs once.
+    /// Fetches and merges pages, without duplicates, until the last page or until there are `limit` versions and jobs.
     package init(
         _ request: WireLineageRequest,
         limit: Int,
@@ -73,7 +73,7 @@ private struct ProvDocument {
         attributes["prov:startTime"] = Self.time(job.startedUnixSeconds)
         attributes["prov:endTime"] = Self.time(job.endedUnixSeconds)
         attributes["godwit:imageDigest"] = job.imageDigests.joined(separator: " ")
-        // The values of an attribute have no order, so each list is one text.
+        // PROV attribute values are unordered, so each list is encoded as one string.
         attributes["godwit:command"] = jsonList(job.command)
         attributes["godwit:destinations"] = jsonList(job.destinations)
         add("activity", id, attributes)
@@ -89,7 +89,9 @@ private struct ProvDocument {
         return id
     }
 
-    /// Leaves out empty attributes; a relation has no identifier of its own.
+    /// Adds a record without its empty attributes.
+    ///
+    /// A relation passes nil as `id`, and gets a generated identifier.
     private mutating func add(_ kind: String, _ id: String?, _ attributes: [String: String]) {
         let key = id ?? "_:\(kind)\(records[kind]?.count ?? 0)"
         records[kind, default: [:]][key] = Self.object(attributes.filter { !$1.isEmpty }.mapValues(jsonString))
@@ -103,7 +105,7 @@ private struct ProvDocument {
     private static func time(_ seconds: Double) -> String { seconds > 0 ? Timestamp(seconds: seconds).secondsText : "" }
 }
 
-/// Words as a JSON array, which keeps them apart; empty without any.
+/// Encodes words as a JSON array, or returns an empty string if there are none.
 package func jsonList(_ words: [String]) -> String {
     words.isEmpty ? "" : "[\(words.map(jsonString).joined(separator: ", "))]"
 }

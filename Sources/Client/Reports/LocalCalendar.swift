@@ -1,9 +1,9 @@
 import ClusterModel
 import Glibc
 
-/// Turns seconds since 1970 into the date and time of the reader's clock.
+/// Converts Unix times to dates in the user's time zone.
 package struct LocalCalendar: Sendable {
-    /// A moment as people write it.
+    /// A local date and time of day.
     package struct Date: Sendable, Equatable {
         var year: Int
         var month: Int
@@ -11,10 +11,10 @@ package struct LocalCalendar: Sendable {
         var hour: Int
         var minute: Int
         var second: Int
-        /// East of Greenwich.
+        /// The UTC offset, positive east of Greenwich.
         var offsetMinutes: Int
 
-        /// The form of every point in time in output for people: `2026-11-21 09:05:00`.
+        /// The standard display format: `2026-11-21 09:05:00`.
         package var text: String { "\(year)-\(two(month))-\(two(day)) \(two(hour)):\(two(minute)):\(two(second))" }
         /// For example `+01:00`, or `UTC`.
         package var zone: String {
@@ -31,10 +31,12 @@ package struct LocalCalendar: Sendable {
     /// Takes the time zone as its seconds east of Greenwich at each moment.
     package init(offsetSeconds: @escaping @Sendable (Int) -> Int) { self.offsetSeconds = offsetSeconds }
 
-    /// A zone without summer time, so many minutes east of Greenwich.
+    /// A time zone with a fixed UTC offset.
     package static func fixed(minutes: Int) -> LocalCalendar { LocalCalendar { _ in minutes * 60 } }
 
-    /// The date of a moment; one that no calendar holds becomes 1970.
+    /// The local date of a Unix time.
+    ///
+    /// Values out of range are treated as zero.
     package func date(_ moment: Double) -> Date {
         var seconds = moment.isFinite && abs(moment) < 1e13 ? time_t(moment.rounded(.down)) : 0
         var parts = unsafe tm()
@@ -75,9 +77,9 @@ package struct LocalCalendar: Sendable {
     package enum ClockReading: Sendable, Equatable {
         /// It occurs once, at this UTC offset.
         case once(offsetMinutes: Int)
-        /// Clocks are set forward across it.
+        /// The time is skipped when the clocks go forward.
         case never(before: Int, after: Int)
-        /// Clocks are set back across it: the first and the second time that they show it.
+        /// The time occurs twice, at these UTC offsets, when the clocks go back.
         case twice(first: Int, second: Int)
     }
 
@@ -86,7 +88,7 @@ package struct LocalCalendar: Sendable {
         Self.reading(ofClock: clock) { date($0).offsetMinutes }
     }
 
-    /// The same for any zone, given as its offset at each moment; clocks are set at most once within two days.
+    /// Resolves a local time in the zone that `offset` describes, assuming at most one clock change within two days.
     package static func reading(ofClock clock: Double, offset: (Double) -> Int) -> ClockReading {
         let before = offset(clock - 86_400)
         let after = offset(clock + 86_400)

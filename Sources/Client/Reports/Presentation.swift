@@ -6,7 +6,7 @@ package struct Presentation: Sendable {
     package var usesColor: Bool
     /// Whether the reader's locale shows more than ASCII.
     package var usesUnicode: Bool
-    /// Columns; nil when nothing is shortened.
+    /// The output width in columns, or nil for no limit.
     package var width: Int?
     /// Seconds since 1970.
     package var now: Double
@@ -29,7 +29,7 @@ package struct Presentation: Sendable {
 
     /// A mark that separates parts of one line.
     package var dot: String { usesUnicode ? " · " : ", " }
-    /// Stands for what is not known.
+    /// The placeholder for an unknown value.
     package var unknown: String { usesUnicode ? "–" : "-" }
 
     /// A length of time: `9.0 s`, `3 min 20 s`.
@@ -42,7 +42,7 @@ package struct Presentation: Sendable {
     package func distance(to moment: Double) -> String {
         let seconds = moment - now
         if abs(seconds) < 0.5 { return "now" }
-        // Beyond a few seconds tenths only flicker.
+        // Round to whole seconds, because tenths would flicker in a live display.
         let shown = abs(seconds) < 1 ? abs(seconds) : abs(seconds).rounded()
         let text = abs(seconds) < 10 ? "\(shown.text(decimals: shown < 1 ? 1 : 0)) s" : length(shown)
         return seconds > 0 ? "in \(text)" : "\(text) ago"
@@ -77,7 +77,7 @@ package struct Presentation: Sendable {
 }
 
 extension Presentation {
-    /// The same reader, without colours, widths and distances from now: for texts that are looked at later.
+    /// These settings without colours, width limit or relative times, for output that is read later.
     package var plain: Presentation {
         var copy = self
         copy.usesColor = false

@@ -48,7 +48,9 @@ extension WireClusterEvent {
 
 private func line(_ cells: [String]) -> String { cells.map(cell).joined(separator: ",") + "\r\n" }
 
-/// A spreadsheet would run text that begins like a formula, so an apostrophe goes before it.
+/// Escapes a CSV cell.
+///
+/// Text that begins like a formula gets a leading apostrophe, so that spreadsheets do not run it.
 private func cell(_ value: String) -> String {
     var text = printable(value)
     if let first = text.utf8.first(where: { $0 != 0x20 }), "=+-@".utf8.contains(first) { text = "'" + text }

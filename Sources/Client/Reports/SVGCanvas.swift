@@ -137,7 +137,7 @@ struct SVGCanvas {
     /// Text as XML 1.0 allows it.
     private func escaped(_ text: String) -> String {
         var result = ""
-        // XML has no way to write most control characters, whatever the user wants for the terminal.
+        // XML cannot represent most control characters, so replace them even with `--raw`.
         for character in RawText.$isEnabled.withValue(false, operation: { printable(text) }) {
             switch character {
             case "&": result += "&amp;"

@@ -1,8 +1,8 @@
 import ClusterModel
 
-/// Whether control characters in other people's text are passed on.
+/// Controls whether control characters in untrusted text are printed unchanged.
 package enum RawText {
-    /// Set for a task whose reader asked for that, as with `--raw`.
+    /// True in a task whose user asked for raw output, for example with `--raw`.
     @TaskLocal package static var isEnabled = false
 }
 
@@ -87,7 +87,7 @@ package func trimmed(_ text: String) -> String {
     return String(rest)
 }
 
-/// A sentence as part of a longer one.
+/// Removes a sentence's final full stop, so that it can be embedded in another sentence.
 package func withoutStop(_ sentence: String) -> String {
     sentence.hasSuffix(".") ? String(sentence.dropLast()) : sentence
 }

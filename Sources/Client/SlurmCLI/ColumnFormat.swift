@@ -1,10 +1,10 @@
 import JobModel
 
-/// What `squeue` or `sinfo` can print of a row.
+/// An output column of `squeue` or `sinfo`.
 struct Column<Row> {
-    /// After `%` in `--format`.
+    /// The letter that follows `%` in `--format`.
     let letter: Character?
-    /// In `--Format`, in lower case.
+    /// The name in `--Format`, in lower case.
     let name: String
     let header: String
     let value: (Row) -> String
@@ -21,7 +21,7 @@ struct Column<Row> {
 struct ColumnFormat<Row> {
     private struct Field {
         let column: Column<Row>
-        /// 0 prints the whole value; nil is the width of the longest.
+        /// The column width: 0 prints each value at its own length, and nil pads to the longest value.
         var width: Int?
         let isRightAligned: Bool
         let suffix: String

@@ -2,7 +2,7 @@
 package enum HostList {
     private static let limit = 100_000
 
-    /// The names; nil when the text is malformed, or has more than 100,000.
+    /// Expands a host list, or returns nil if it is malformed or has more than 100,000 names.
     package static func expand(_ text: String) -> [String]? {
         var names = [String]()
         var open = [""]

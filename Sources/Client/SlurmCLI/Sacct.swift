@@ -1,6 +1,6 @@
-/// `sacct`.
+/// Parses the command line of `sacct` and formats its output.
 package struct Sacct {
-    /// A job, or the step that is its script.
+    /// A job or its `batch` step.
     private typealias Row = (job: SlurmJob, isStep: Bool)
 
     private struct Field {
@@ -34,14 +34,16 @@ package struct Sacct {
     /// The options.
     package static var help: [String] { SlurmArguments.help(table) }
 
-    /// The jobs that it needs.
+    /// The jobs to fetch from the cluster.
     package private(set) var selection: SlurmSelection
     private let arguments: SlurmArguments
     private let known: [Field]
     private let until: Int?
     private var fields: [Field] = []
 
-    /// Reads the command line; words that are no options are ignored, as in Slurm.
+    /// Parses the command line.
+    ///
+    /// As in Slurm, positional arguments are ignored.
     package init(_ words: [String], caller: SlurmCaller) throws(SlurmError) {
         let arguments = try SlurmArguments(words, table: Self.table)
         func moment(_ text: String) throws(SlurmError) -> Int {
@@ -89,7 +91,7 @@ package struct Sacct {
         }
     }
 
-    /// The output for what the cluster has answered.
+    /// Formats the jobs that the cluster returned.
     package func lines(_ found: [SlurmJob]) -> [String] {
         if arguments.has("helpformat") { return known.map(\.name) }
         var jobs = found.filter { $0.submitted <= until ?? .max }
@@ -132,7 +134,9 @@ package struct Sacct {
         return (isWhole ? [(whole, false)] : []) + (hasStep ? [(step, true)] : [])
     }
 
-    /// In alphabetical order, which decides what an abbreviation means.
+    /// The fields in alphabetical order.
+    ///
+    /// The order matters, because an abbreviation selects the first match.
     private static func fields(_ caller: SlurmCaller, memory: @escaping (Int) -> String) -> [Field] {
         let clock = caller.clock
         let measured: [Field] = [
@@ -175,7 +179,7 @@ package struct Sacct {
             .job("User", 9, \.user),
             .job("WorkDir", 20, \.folder),
         ]
-        // Empty in a Slurm that does not gather them, too.
+        // These fields are always empty, as they are in a Slurm cluster that does not gather them.
         let empty = ["AveCPU", "AveRSS", "AveVMSize", "MaxDiskRead", "MaxDiskWrite", "MaxRSS", "MaxVMSize"]
         return (measured + empty.map { Field($0, 10) { _ in "" } }).sorted {
             $0.name.lowercased() < $1.name.lowercased()

@@ -1,4 +1,4 @@
-/// `sacctmgr`, as far as it lists a user's accounts; Snakemake checks an account with it.
+/// The part of `sacctmgr` that lists a user's accounts, which Snakemake uses to check an account.
 package struct Sacctmgr {
     private static let table = "associations|s noheader|n parsable|p parsable2|P"
 
@@ -7,7 +7,7 @@ package struct Sacctmgr {
         ["  list user|associations [NAME] [format=user,account,cluster]", ""] + SlurmArguments.help(table)
     }
 
-    /// Whose accounts are wanted.
+    /// The user whose accounts are listed.
     package private(set) var user: String
     private let caller: SlurmCaller
     private var format = "User%10,Account"

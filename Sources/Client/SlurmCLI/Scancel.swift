@@ -1,6 +1,6 @@
 import JobModel
 
-/// `scancel`.
+/// Parses the command line of `scancel` and selects the jobs to cancel or signal.
 package struct Scancel {
     private static let filters = ["account", "me", "name", "nodelist", "partition", "reservation", "state", "user"]
     private static let table = """
@@ -36,14 +36,14 @@ package struct Scancel {
         }
         guard let name = arguments["signal"] else { return }
         guard let number = SignalName.number(name.uppercased()) else { throw SlurmError("Unknown job signal: \(name)") }
-        // Slurm takes KILL for a cancellation.
+        // Slurm treats KILL as a cancellation.
         if number != 9 { signal = number }
     }
 
-    /// What sends a signal in a job's container: to all processes, to the script, or to what `srun` has started.
+    /// The command to run in a job's container to signal all processes, only the script, or the tasks of `srun`.
     package func command(sending signal: Int32) -> [String] {
         if arguments.has("full") { return ["/bin/sh", "-c", "kill -\(signal) -1"] }
-        // The init passes it on.
+        // The container's init process forwards the signal to the script.
         if arguments.has("batch") { return ["/bin/sh", "-c", "kill -\(signal) 1"] }
         return ["/.godwit-init", "--signal-steps", "\(signal)"]
     }
@@ -53,7 +53,7 @@ package struct Scancel {
         var rounds = [[String](), []]
         var seen = Set<String>()
         let jobs = selection.select(found)
-        // The tasks of one array can differ in these.
+        // These filters can match only some of an array's tasks.
         let splitsArrays = ["state", "nodelist", "partition", "account", "reservation"].contains(where: arguments.has)
         for job in jobs.filter({ $0.state == .pending }) + jobs {
             let isNamedWhole = selection.specifiers["\(job.order.0)"]?.contains { $0.indices == nil } == true

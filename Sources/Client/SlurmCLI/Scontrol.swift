@@ -1,28 +1,30 @@
 import JobModel
 
-/// `scontrol`.
+/// Parses the command line of `scontrol` and formats its output.
 package struct Scontrol {
-    /// What it is asked to do.
+    /// The requested operation.
     package enum Action {
-        /// The answer needs no cluster.
+        /// Output that is known without contacting the cluster.
         case text([String])
         case ping
         case showJobs(SlurmSelection)
-        /// None means all.
+        /// An empty list selects all nodes.
         case showNodes([String])
         case showPartitions([String])
-        /// With the verb of Godwit: `hold`, `release`, `pause`, `resume` or `update`.
+        /// A job control operation, named by Godwit's verb: `hold`, `release`, `pause`, `resume` or `update`.
         case control(String, SlurmSelection, Update)
         case requeue(SlurmSelection)
     }
 
-    /// What `update` changes; nil stays.
+    /// The new values for `scontrol update`.
+    ///
+    /// A nil field is left unchanged.
     package struct Update {
         /// In seconds; 0 removes the limit.
         package var timeLimit: Int?
-        /// Godwit's priority, and the most tasks at once.
+        /// Godwit's priority, and the maximum number of concurrent array tasks.
         package var priority, atOnce: Int?
-        /// Names in Godwit.
+        /// The names of the Godwit account, queue and reservation.
         package var account, partition, reservation: String?
     }
 
@@ -40,7 +42,7 @@ package struct Scontrol {
         ] + SlurmArguments.help(table)
     }
 
-    /// What the command line asks for.
+    /// The operation that the command line requests.
     package let action: Action
     let clock: SlurmClock
     let isOneLiner: Bool

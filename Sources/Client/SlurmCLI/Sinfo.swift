@@ -1,11 +1,11 @@
-/// `sinfo`.
+/// Parses the command line of `sinfo` and formats its output.
 package struct Sinfo {
     /// Nodes that share a line.
     private struct Group {
         let partition: SlurmCluster.Partition
         var nodes: [SlurmCluster.Node]
 
-        /// What all its nodes have in common.
+        /// A value that all nodes of the group share.
         func shared(_ value: (SlurmCluster.Node) -> String) -> String { nodes.first.map(value) ?? "n/a" }
 
         /// As `allocated/idle/other/total`.
@@ -21,7 +21,9 @@ package struct Sinfo {
         all|a clusters|M= dead|d exact|e format|o= Format|O= list-reasons|R local long|l Node|N nodes|n= noheader|h \
         partition|p= responding|r sort|S= states|t= summarize|s
         """
-    /// The columns that sum up the nodes of a line; nodes share a line if they agree in all others.
+    /// The columns that aggregate over nodes.
+    ///
+    /// Nodes share an output line if all their other columns are equal.
     private static let sums: Set<Character?> = ["A", "C", "D", "F", "N"]
 
     /// The options and fields.

@@ -1,6 +1,6 @@
-/// Why a command fails; the text follows `COMMAND: error: ` unless it is bare.
+/// An error of a Slurm command, printed after `COMMAND: error: ` unless `isBare` is set.
 package struct SlurmError: Error, Equatable {
-    /// Slurm's own words where programs look for them.
+    /// The message, which keeps Slurm's wording where other programs match on it.
     package let text: String
     /// Whether it is printed without the command's name.
     package let isBare: Bool
@@ -10,14 +10,16 @@ package struct SlurmError: Error, Equatable {
         self.isBare = isBare
     }
 
-    /// What `squeue` and `scontrol` say of an unknown job.
+    /// The error that `squeue` and `scontrol` print for an unknown job.
     package static let unknownJob = SlurmError("slurm_load_jobs error: Invalid job id specified", isBare: true)
 }
 
 /// A command line as getopt_long(3) reads it.
 struct SlurmArguments {
     private struct Option {
-        /// The first one is its key; single letters are short options.
+        /// The option's spellings.
+        ///
+        /// The first is its lookup key, and single letters are short options.
         let names: [String]
         let takesValue: Bool
     }
@@ -81,12 +83,14 @@ struct SlurmArguments {
 extension String {
     var commaSeparated: [String] { split(separator: ",").map(String.init) }
 
-    /// What stands before the first separator, and behind it if there is one.
+    /// Splits at the first separator.
+    ///
+    /// `tail` is nil if there is none.
     func halves(at separator: Character) -> (head: String, tail: String?) {
         guard let position = firstIndex(of: separator) else { return (self, nil) }
         return (String(self[..<position]), String(self[position...].dropFirst()))
     }
 
-    /// Itself, or what Slurm prints for an empty value.
+    /// The string, or `placeholder` if it is empty.
     func or(_ placeholder: String) -> String { isEmpty ? placeholder : self }
 }

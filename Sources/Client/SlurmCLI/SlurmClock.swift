@@ -1,6 +1,8 @@
 import JobModel
 
-/// Reads and writes times in the user's zone; all are whole seconds since 1970.
+/// Parses and formats Slurm's times in the user's time zone.
+///
+/// Times are whole seconds since 1970.
 package struct SlurmClock: Sendable {
     /// The time of the call.
     package let callTime: Int
@@ -32,7 +34,9 @@ package struct SlurmClock: Sendable {
         return "\(weekday) \(month) \(twoDigits(Int(date.day))) \(text(callTime).suffix(8)) \(date.year)"
     }
 
-    /// Reads a time as `--begin` takes it; a time of day alone is its next occurrence, or its last with `isPast`.
+    /// Parses a time in the syntax of `--begin`.
+    ///
+    /// A bare time of day means its next occurrence, or with `isPast` its previous one.
     package func moment(_ text: String, isPast: Bool = false) -> Int? {
         let text = text.lowercased()
         if text.hasPrefix("now") { return relative(text.dropFirst(3)) }
@@ -57,7 +61,7 @@ package struct SlurmClock: Sendable {
         return (0..<7_000_000_000).contains(time) ? time : nil
     }
 
-    /// Of `YYYY-MM-DD[THH[:MM[:SS]]]` and `MM/DD[/YY][-HH:MM[:SS]]`, where dots or nothing may replace the slashes.
+    /// Parses `YYYY-MM-DD[THH[:MM[:SS]]]` or `MM/DD[/YY][-HH:MM[:SS]]`, where the slashes may be dots or omitted.
     private func date(_ text: String, isPast: Bool) -> Int? {
         func start(of date: String) -> Int? { WrittenMoment(text: date + "T00:00").map { Int($0.clock.seconds) } }
         if let day = start(of: String(text.prefix(10))) {
@@ -101,13 +105,13 @@ package struct SlurmClock: Sendable {
     }
 }
 
-/// As `[D-]HH:MM:SS`.
+/// Formats a duration as `[D-]HH:MM:SS`.
 func longDuration(_ seconds: Int) -> String {
     let clock = [seconds / 3600 % 24, seconds / 60 % 60, seconds % 60].map(twoDigits).joined(separator: ":")
     return seconds < 86_400 ? clock : "\(seconds / 86_400)-\(clock)"
 }
 
-/// The same without leading zeros, down to `0:00`.
+/// Formats a duration without leading zeros, down to `0:00`.
 func shortDuration(_ seconds: Int) -> String {
     let text = longDuration(seconds)
     return String(text.dropFirst(min(4, text.prefix(while: "0:".contains).count)))

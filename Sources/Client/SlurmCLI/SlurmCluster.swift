@@ -1,4 +1,4 @@
-/// Nodes and partitions.
+/// The cluster's nodes and queues, as Slurm's commands present them.
 package struct SlurmCluster: Sendable {
     /// The partition of jobs without a queue; it has all nodes.
     package static let implicitPartition = "default"
@@ -50,17 +50,19 @@ package struct SlurmCluster: Sendable {
         var loadText: String { "\(load / 100)." + String(100 + load % 100).dropFirst() }
     }
 
-    /// A queue.
+    /// A Godwit queue, presented as a Slurm partition.
     package struct Partition: Sendable {
         let name: String
         let nodes: [Node]
-        /// Whether jobs that name no partition get it.
+        /// Whether this partition is used for jobs that do not request one.
         package var isDefault = false
         /// Whether it starts jobs.
         package var isUp = true
         /// In seconds.
         package var timeLimit: Int?
-        /// None means all.
+        /// The accounts that may use the partition.
+        ///
+        /// An empty list allows all.
         package var accounts: [String] = []
 
         package init(_ name: String, nodes: [Node]) {

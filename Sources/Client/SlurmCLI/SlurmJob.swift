@@ -1,8 +1,10 @@
 package import JobModel
 
-/// A job, a task, or the waiting tasks of an array; times are seconds since 1970.
+/// A job, an array task, or an array's pending tasks, as Slurm's commands show them.
+///
+/// Times are seconds since 1970.
 package struct SlurmJob: Sendable, Equatable {
-    /// The states that a job of Godwit can have.
+    /// The Slurm states that a Godwit job can have.
     package enum State: String, Sendable, CaseIterable {
         case pending = "PENDING", running = "RUNNING", suspended = "SUSPENDED", completing = "COMPLETING"
         case completed = "COMPLETED", cancelled = "CANCELLED", failed = "FAILED", timeout = "TIMEOUT"
@@ -30,19 +32,23 @@ package struct SlurmJob: Sendable, Equatable {
         }
     }
 
-    /// The labels in which `sbatch` stores what only Slurm's commands show.
+    /// The job labels in which `sbatch` stores values that only Slurm's commands show.
     package enum Label: String, Sendable {
         case name = "slurm.name", comment = "slurm.comment", command = "slurm.command"
         case output = "slurm.output", error = "slurm.error"
     }
 
-    /// Godwit's ID; that of the array for waiting tasks.
+    /// The Godwit job ID.
+    ///
+    /// Pending tasks have the ID of their array.
     package var id = ""
-    /// 0 for a job from before there were numbers.
+    /// The Slurm job number, or 0 if the job was submitted before Godwit numbered jobs.
     package var number = 0
-    /// For tasks; `isGroup` marks those that wait.
+    /// The array and indices of a task.
+    ///
+    /// `isGroup` is set if this entry stands for the array's pending tasks.
     package var array: Tasks?
-    /// As given to `sbatch`, else Godwit's.
+    /// The name given to `sbatch`, or otherwise the Godwit job name.
     package var name = ""
     /// The owner in Godwit.
     package var user = ""
@@ -64,13 +70,13 @@ package struct SlurmJob: Sendable, Equatable {
     package var error = ""
     /// Godwit's warnings about the job.
     package var systemComment = ""
-    /// What it is doing, or how it has ended.
+    /// The job's state in Slurm's terms.
     package var state = State.pending
-    /// Why it waits or has failed, as one of Slurm's words.
+    /// Slurm's reason code for a pending or failed job.
     package var reason = "None"
     /// The unmet dependencies, such as `afterok:12(unfulfilled)`.
     package var dependencies: [String] = []
-    /// Empty while it waits.
+    /// The allocated nodes, which are none while the job is pending.
     package var nodes: [String] = []
     /// The number of nodes that it requests.
     package var nodeCount = 1
@@ -150,7 +156,7 @@ extension SlurmJob {
             + ["node=\(nodeCount)", "billing=\(allCPUs)"] + (gpus > 0 ? ["gres/gpu=\(gpus * nodeCount)"] : [])
     }
 
-    /// One for each waiting task.
+    /// One entry per task if this is a group of pending tasks, and otherwise the job itself.
     var expanded: [SlurmJob] {
         guard let array, array.isGroup else { return [self] }
         return (0..<array.indices.count).map { position in
@@ -169,7 +175,7 @@ extension SlurmJob {
     }
 }
 
-/// In the largest unit that gives a whole number.
+/// Formats a memory size in the largest unit that gives a whole number.
 func memoryText(_ mebibytes: Int) -> String {
     let unit = [(1 << 20, "T"), (1 << 10, "G")].first { mebibytes.isMultiple(of: $0.0) } ?? (1, "M")
     return mebibytes == 0 ? "0" : "\(mebibytes / unit.0)\(unit.1)"

@@ -1,6 +1,6 @@
 import JobModel
 
-/// Who calls, and when.
+/// The user, cluster, time and environment of a Slurm command's invocation.
 package struct SlurmCaller: Sendable {
     /// The user in Godwit.
     package let user: String
@@ -34,7 +34,7 @@ package struct SlurmCaller: Sendable {
     }
 }
 
-/// A job as a command line names it: `12`, `12_3`, `12_[3-9]`, with `.batch` or another step behind it.
+/// A job ID on the command line: `12`, `12_3` or `12_[3-9]`, optionally followed by a step such as `.batch`.
 struct JobSpecifier: Sendable {
     /// The number, or Godwit's ID.
     let job: String
@@ -67,7 +67,9 @@ struct JobSpecifier: Sendable {
 
     var wholeReference: String { JobNumber(job) == nil ? job : "#" + job }
 
-    /// A range is left to the client, since the cluster lists whole arrays or single tasks.
+    /// The reference to send to the cluster.
+    ///
+    /// It lists only whole arrays or single tasks, so the client filters ranges.
     var reference: String {
         wholeReference + (indices.flatMap { $0.count == 1 ? "[\($0)]" : nil } ?? "")
     }
@@ -79,7 +81,7 @@ package struct SlurmSelection: Sendable {
     package var users: [String] = []
     /// Empty selects all names.
     package var names: [String] = []
-    /// Nil selects no ended jobs.
+    /// The earliest end time of the ended jobs to include, or nil to include none.
     package var endedSince: Int?
     private(set) var specifiers: [String: [JobSpecifier]] = [:]
     var states: Set<SlurmJob.State>?
@@ -88,7 +90,7 @@ package struct SlurmSelection: Sendable {
     private var reservations = [String]()
     private var nodes = [String]()
 
-    /// Valid in a filter, although no job has them here.
+    /// Slurm states that filters accept, although no Godwit job ever has them.
     private static let otherStates = """
         CF CONFIGURING PR PREEMPTED BF BOOT_FAIL RS RESIZING RD RESV_DEL_HOLD RQ REQUEUED RF REQUEUE_FED RH REQUEUE_HOLD \
         RV REVOKED SI SIGNALING SE SPECIAL_EXIT SO STAGE_OUT ST STOPPED
@@ -120,7 +122,7 @@ package struct SlurmSelection: Sendable {
     /// The jobs to ask the cluster for; none means all.
     package var references: [String] { specifiers.values.joined().map(\.reference).sorted() }
 
-    /// The named jobs and ranges of tasks, as Godwit's methods call them.
+    /// The selected jobs and task ranges, in the notation of Godwit's API.
     package var targets: [String] {
         specifiers.values.joined().map { $0.wholeReference + ($0.indices.map { "[\($0)]" } ?? "") }.sorted()
     }

@@ -1,4 +1,4 @@
-/// `squeue`.
+/// Parses the command line of `squeue` and formats its output.
 package struct Squeue {
     /// How long ended jobs are listed: Slurm's `MinJobAge`.
     static let endedSeconds = 300
@@ -13,7 +13,7 @@ package struct Squeue {
         SlurmArguments.help(table) + ColumnFormat.help(columns(SlurmClock(now: 0) { _ in 0 }, cluster: ""))
     }
 
-    /// The jobs that it needs.
+    /// The jobs to fetch from the cluster.
     package private(set) var selection: SlurmSelection
     private let arguments: SlurmArguments
     private let caller: SlurmCaller
@@ -39,7 +39,7 @@ package struct Squeue {
         if !selection.specifiers.isEmpty { selection.endedSince = 0 }
     }
 
-    /// The output for what the cluster has answered.
+    /// Formats the jobs that the cluster returned.
     package func lines(_ found: [SlurmJob]) throws(SlurmError) -> [String] {
         if found.isEmpty, selection.specifiers.count == 1, selection.users.isEmpty, selection.names.isEmpty {
             throw .unknownJob

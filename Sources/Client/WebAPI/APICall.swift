@@ -5,7 +5,7 @@ import SwiftProtobuf
 
 /// One request to an endpoint.
 struct APICall: Sendable {
-    /// As much as an agent takes in one request.
+    /// The body size limit, which matches the largest request that an agent accepts.
     static let bodyLimit = 1 << 20
 
     let request: Request
@@ -42,7 +42,9 @@ struct APICall: Sendable {
 
     var contentLength: Int? { request.headers.first(name: "content-length").flatMap { Int($0) } }
 
-    /// Hands over the body piece by piece; a body that declares more than the limit is refused before it is read.
+    /// Streams the body to `take`.
+    ///
+    /// A body whose declared length exceeds the limit is refused without being read.
     func forEachPiece(limit: Int, _ take: (ByteBuffer) async throws -> Void) async throws {
         let size = limit >= 1 << 20 ? "\(limit >> 20) MiB" : "\(limit >> 10) KiB"
         let refusal = APIError(.payloadTooLarge, "the body of this request may have at most \(size)")
@@ -70,7 +72,9 @@ extension Response {
         return Self(.ok, "{" + members.joined(separator: ",") + "}\n", type: "application/json")
     }
 
-    /// A file that the browser saves; an error before its first byte is sent as a problem.
+    /// A file download.
+    ///
+    /// An error before the first byte is sent as an ordinary error response.
     static func download(
         named name: String,
         type: String,
@@ -98,7 +102,7 @@ extension Response {
 
     static func redirect(to address: String) -> Self { Self(.seeOther, headers: ["location": address]) }
 
-    /// With the headers that every response carries.
+    /// The response with the security headers that every response carries.
     func secured() -> Self {
         let policy =
             "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self' blob:; "

@@ -12,12 +12,12 @@ import Transport
 typealias Request = HTTPListener.Request
 typealias Response = HTTPListener.Response
 
-/// An error as a client gets it: `application/problem+json`.
+/// An error that is sent to the client as `application/problem+json`.
 struct APIError: Error {
     var details = WireProblemDetails()
     var headers = HTTPHeaders()
 
-    /// Without a `code`, the status gives a general one.
+    /// If `code` is nil, a generic reason code is derived from the status.
     init(_ status: HTTPResponseStatus, _ message: String, code: Reason.Code? = nil) {
         let general: Reason.Code =
             switch status {
@@ -34,7 +34,7 @@ struct APIError: Error {
         details.reason.code = details.code
     }
 
-    /// Translates whatever answering a request has thrown.
+    /// Converts any error thrown by a request handler.
     init(_ error: any Error) {
         switch error {
         case let error as APIError: self = error

@@ -5,12 +5,16 @@ import NIOCore
 import NIOHTTP1
 import SwiftProtobuf
 
-/// One verb on one path below `/api/v1`; the routing and the OpenAPI document are derived from these.
+/// An HTTP method and a path under `/api/v1`.
+///
+/// Routing and the OpenAPI document are derived from the endpoints.
 struct Endpoint: Sendable {
-    /// What the body of a request holds.
+    /// The kind of request body.
     enum Body {
         case none
-        /// The input message; otherwise the query gives its fields.
+        /// The input message as JSON.
+        ///
+        /// With any other kind of body, the message's fields come from the query.
         case json
         case bytes
         /// A job file, alone or in a form with its attachments.
@@ -19,7 +23,7 @@ struct Endpoint: Sendable {
         case files
     }
 
-    /// What a successful request gets.
+    /// The kind of response to a successful request.
     enum Output: Sendable {
         /// One object with the fields of all these messages.
         case json([any Message.Type])
@@ -32,7 +36,9 @@ struct Endpoint: Sendable {
 
     let verb: HTTPMethod
     let summary: String
-    /// The methods that it calls; the first decides the role.
+    /// The RPC methods that the endpoint calls.
+    ///
+    /// The first determines the required role.
     let methods: [MethodFacts]
     let body: Body
     let output: Output
@@ -86,12 +92,12 @@ struct Endpoint: Sendable {
         }
     }
 
-    /// As OpenAPI writes it.
+    /// The path in OpenAPI's notation.
     var path: String {
         segments.map { "/" + ($0.hasPrefix("{") ? "{\(Self.placeholder($0).name)}" : String($0)) }.joined()
     }
 
-    /// The values of the placeholders; nil when the path is another.
+    /// The values of the placeholders, or nil if the path does not match.
     func match(_ parts: [String]) -> [String]? {
         var parts = parts
         // A file's path may be written with its slashes.
@@ -146,7 +152,7 @@ struct Endpoint: Sendable {
             try parameter.assign(decoded(value), in: &message)
         }
         let parameters = queryParameters
-        // A mistyped filter must not select everything.
+        // Refuse unknown parameters, because ignoring a mistyped filter would select everything.
         for (name, value) in call.query where name != Sessions.keyParameter && !isPublic {
             guard let parameter = parameters.first(where: { $0.name == name }) else {
                 let known = parameters.isEmpty ? "none" : parameters.map(\.name).joined(separator: ", ")

@@ -25,7 +25,7 @@ final class EventStream: Sendable {
         try await write((name.map { "event: \($0)\n" } ?? "") + "data: \(json)\n\n")
     }
 
-    /// A long event is written in pieces, and no other may come between them.
+    /// The latest write, which the next one waits for, so that the chunks of long events do not interleave.
     private let lastWrite = Mutex<Task<Void, any Error>?>(nil)
 
     fileprivate func write(_ text: String) async throws {

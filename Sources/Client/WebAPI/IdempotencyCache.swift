@@ -5,7 +5,7 @@ import LinuxSystem
 import NIOHTTP1
 import Transport
 
-/// Answers a repeated request with its first response, for methods of which the cluster keeps no key.
+/// Replays the first response to a repeated request, for methods that the cluster does not deduplicate itself.
 actor IdempotencyCache {
     static let keyLimit = 64
     /// The oldest response is forgotten first.

@@ -8,7 +8,7 @@ import Synchronization
 
 /// The files of the web page; they are the same for everybody and hold no data.
 ///
-/// `index.html` names the others below `version/DIGEST/`, so a browser need not ask whether each has changed.
+/// `index.html` refers to the other files under `version/DIGEST/`, so browsers can cache them without revalidating.
 final class PageFiles: Sendable {
     private static let mediaTypes = [
         "html": "text/html; charset=utf-8", "js": "text/javascript; charset=utf-8", "css": "text/css; charset=utf-8",
@@ -37,11 +37,11 @@ final class PageFiles: Sendable {
                 String(decoding: bytes, as: UTF8.self).replacing("\"./", with: "\"version/\(try version())/").utf8
             )
         }
-        // Packages give all files one time, so only the content tells versions apart.
+        // Packages give all files a fixed modification time, so the ETag must come from the content.
         let digest = try RunningDigest()
         digest.update(bytes)
         let tag = "\"\(digest.text().prefix(32))\""
-        // A page from before an upgrade gets the new files, but must not keep them under its own version.
+        // A page loaded before an upgrade receives the new files, but must not cache them under the old version's URL.
         let isCurrent = wanted == lastVersion.withLock { $0 }
         let caching = isCurrent ? "max-age=31536000, immutable" : "no-cache"
         let headers: HTTPHeaders = ["content-type": type, "etag": tag, "cache-control": caching]

@@ -8,7 +8,9 @@ import TLS
 import Transport
 
 extension Endpoint {
-    /// Every endpoint; of two that match a path, the earlier one answers.
+    /// All endpoints.
+    ///
+    /// The first one that matches a request handles it.
     static let all: [Endpoint] = [
         general, sessions, logins, functions, datasets, jobs, jobFiles, checkpointsAndOutput, transfers, commands,
         services,
@@ -41,7 +43,7 @@ extension Endpoint {
         ]
     }
 
-    /// One stream serves a whole tab, because a browser opens only six connections to a host.
+    /// Streams cluster changes and a job's log together, because a browser opens only six connections to a host.
     private static func changes(_ request: WireEventsRequest, _ call: APICall) throws -> Response {
         let agent = try call.agent
         let logs = WireJobLogsRequest.with {

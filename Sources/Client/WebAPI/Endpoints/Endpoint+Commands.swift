@@ -65,7 +65,7 @@ extension Endpoint {
         )
     }
 
-    /// The command gets no input and no terminal.
+    /// Runs a command without standard input or a terminal, and streams its output.
     private static func execute(_ input: WireJobExecRequest, _ call: APICall) async throws -> Response {
         guard !input.command.isEmpty else {
             throw APIError(.badRequest, #"send the command, as in {"command": ["ls"]}"#)

@@ -117,7 +117,7 @@ extension Endpoint {
         request.parameters = try assignments(options.parameter, parameter: "parameter")
         request.idempotencyKey = try call.idempotencyKey ?? ""
         request.waitSeconds = options.returnResult && options.waitSeconds == 0 ? 60 : options.waitSeconds
-        // Before the upload, which may be large.
+        // Check the permission before receiving the upload, which may be large.
         guard try await call.agent.call(.functionShow, .with { $0.function = options.function }).function.mayCall else {
             throw RPCFailure(.forbidden, "you may not call this function; its owner can add your account to `callers`")
         }
@@ -173,7 +173,7 @@ extension Endpoint {
         return paths
     }
 
-    /// Never with a type that a browser would run.
+    /// Downloads one result file, always as `application/octet-stream` so that a browser cannot execute it.
     private static func result(_ path: String, of name: String, _ call: APICall) -> Response {
         .download(named: String(path.split(separator: "/").last ?? ""), type: "application/octet-stream") { write in
             try await call.agent.forEach(
@@ -188,7 +188,7 @@ extension Endpoint {
         }
     }
 
-    /// The only file, or else a ZIP archive of all.
+    /// Downloads a call's results: a single file as it is, or several as a ZIP archive.
     private static func results(of name: String, _ call: APICall) async throws -> Response {
         let paths = try await call.agent.call(.functionResultList, .with { $0.call = name }).files.map(\.path)
         if paths.count == 1 { return result(paths[0], of: name, call) }
@@ -212,7 +212,9 @@ extension Endpoint {
 }
 
 extension WireCallAddress {
-    /// As agents take it; IDs are longer than any number of a call.
+    /// The call's name in the form that agents accept.
+    ///
+    /// A call number is distinguished from an ID by being shorter.
     fileprivate var name: String { call.count < 10 && UInt32(call) != nil ? "\(function)[\(call)]" : call }
 
     fileprivate func id(_ request: APICall) async throws -> String {

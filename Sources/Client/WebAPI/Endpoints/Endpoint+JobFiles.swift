@@ -82,9 +82,9 @@ extension Endpoint {
     }
 }
 
-/// A job file with its attachments, as one request brought them.
+/// A job file and its attachments, received in one request.
 ///
-/// The submitter has these files and no others, and no environment: nothing of the server reaches a job.
+/// The submission sees only these files and an empty environment, so the server's own data cannot leak into a job.
 final class JobFileUpload {
     let options: WireJobFileOptions
     private(set) var remarks: [String] = []

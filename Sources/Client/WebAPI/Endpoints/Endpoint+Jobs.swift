@@ -71,7 +71,9 @@ extension Endpoint {
         ]
     }
 
-    /// The method counts refusals, because it acts on many jobs; for one job a refusal is an error.
+    /// Declares a control endpoint for one job.
+    ///
+    /// The bulk RPC method only lists refusals, so this turns one into an error.
     private static func control(_ verb: String, _ summary: String) -> Endpoint {
         let isUpdate = verb == "update"
         return Endpoint(

@@ -28,7 +28,9 @@ extension Endpoint {
         ].map { $0.withoutCredential() }
     }
 
-    /// The browser has left the page, so an error leads back to it.
+    /// Declares an endpoint that the browser navigates to.
+    ///
+    /// An error redirects back to the web page, which displays it.
     private static func navigation<Input: Message>(
         _ path: String,
         _ summary: String,
@@ -55,7 +57,7 @@ extension Endpoint {
     private static func finishLogin(_ call: APICall) async throws -> Response {
         let server = call.server
         let query = Dictionary(call.query.map { ($0.name, $0.value) }) { first, _ in first }
-        // Without the cookie, anybody could make a browser finish their own login.
+        // The cookie prevents login CSRF, in which an attacker makes a victim's browser finish the attacker's login.
         guard let state = query["state"], server.sessions.cookies("login", of: call.request).contains(state[...]),
             let login = await server.logins.take(state)
         else { throw APIError(.badRequest, "this login was begun in another browser, or too long ago; sign in again") }

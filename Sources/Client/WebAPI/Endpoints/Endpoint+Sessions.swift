@@ -11,7 +11,9 @@ import TLS
 import Transport
 
 extension Endpoint {
-    /// The cookie may outlast its token, which then decides.
+    /// The lifetime of the session cookie.
+    ///
+    /// The session ends earlier if its token expires.
     private static let cookieSeconds = 30 * 86400
 
     static var sessions: [Endpoint] {
@@ -105,7 +107,7 @@ extension Endpoint {
             call.server.workspaces.signOut(try call.credential)
             await sessions.signOut(content)
             if content.kind == .session, let token = try? AccessToken(content.secret) {
-                // Without a leader it stays valid, but its only copy is in the cookie.
+                // Revocation fails without a leader, but the token's only copy is in the cookie that is cleared below.
                 _ = try? await revoke(.with { $0.id = token.id }, call)
             }
         }

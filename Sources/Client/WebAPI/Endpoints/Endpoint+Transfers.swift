@@ -99,7 +99,7 @@ extension Endpoint {
         }
     }
 
-    /// Passes the body on as it arrives; what the leader has already is skipped.
+    /// Streams the body to the leader, skipping the bytes that the leader already has.
     private static func uploadFile(_ input: WireFileUploadRequest, _ call: APICall) async throws -> WireFileUploadReply
     {
         guard let size = call.contentLength else {
@@ -166,7 +166,9 @@ extension Endpoint {
         }
     }
 
-    /// The body is the passphrase, if the backup is to have one.
+    /// Downloads a backup.
+    ///
+    /// The request body is an optional passphrase.
     private static func backUp(_ request: WireClusterBackupRequest, _ call: APICall) async throws -> Response {
         let passphrase = Array(try await call.wholeBody(limit: 4 << 10).prefix { $0 != 10 && $0 != 13 })
         let backup = try await WireClusterBackup(fetchingFrom: call.agent, withRecords: request.withRecords)

@@ -2,7 +2,7 @@ import FoundationEssentials
 import SwiftProtobuf
 import Synchronization
 
-/// A field of a message, as its JSON has it.
+/// A field of a protobuf message, as it appears in JSON.
 struct Field: Sendable {
     enum Kind: Sendable {
         case text, bytes, flag, number, int32, uint32, int64, uint64, enumeration
@@ -26,7 +26,9 @@ struct Field: Sendable {
 
     enum Shape { case single, list, map }
 
-    /// Fields with higher numbers are not found; a test holds `proto/` to that.
+    /// The highest field number that is probed.
+    ///
+    /// A test checks that `proto/` uses no higher one.
     static let numberLimit = 200
     private static let known = Mutex([ObjectIdentifier: [Field]]())
 

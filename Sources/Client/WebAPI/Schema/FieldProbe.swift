@@ -1,16 +1,16 @@
 import FoundationEssentials
 import SwiftProtobuf
 
-/// Finds the type of one field: a message that decodes from it calls the function for that type, and gets a value.
+/// A fake decoder that discovers a field's type from the decoding function that the message calls for it.
 ///
-/// SwiftProtobuf has no descriptors at run time, and this way no generated copy of `proto/` can go stale.
+/// SwiftProtobuf has no descriptors at run time, and a generated copy of the schema could go stale.
 struct FieldProbe: SwiftProtobuf.Decoder {
-    /// Cleared when it has been handed out.
+    /// The number of the field to probe, cleared once `nextFieldNumber` has returned it.
     var number: Int?
     /// Nil while the message has no field of that number.
     private(set) var kind: Field.Kind?
     private(set) var shape = Field.Shape.single
-    /// For enumerations.
+    /// The raw value to assign to an enumeration field.
     var rawValue = 1
 
     init(number: Int) { self.number = number }

@@ -1,7 +1,7 @@
 import ClusterModel
 import SwiftProtobuf
 
-/// JSON that is to be written.
+/// A JSON value for building output.
 enum JSON: Sendable, ExpressibleByStringInterpolation, ExpressibleByArrayLiteral, ExpressibleByDictionaryLiteral {
     case string(String)
     /// A number, a Boolean or finished JSON, as it is written.
@@ -28,7 +28,7 @@ enum JSON: Sendable, ExpressibleByStringInterpolation, ExpressibleByArrayLiteral
 }
 
 extension Message {
-    /// As `godwit -o json` prints it, in one line.
+    /// The message as one line of JSON, in the format of `godwit -o json`.
     var json: String {
         get throws {
             var options = JSONEncodingOptions()

@@ -10,7 +10,9 @@ struct Parameter: Sendable {
     let keys: [String]
     let field: Field
 
-    /// The scalar fields of a message and of the messages directly in it; a job reference counts as its name.
+    /// The scalar fields of a message and of its direct submessages.
+    ///
+    /// A job reference becomes a single string parameter.
     static func all(of type: any Message.Type) -> [Parameter] {
         Field.all(of: type).flatMap { outer -> [Parameter] in
             guard case .message(let inner) = outer.kind else {
