@@ -3,9 +3,12 @@ package import ClusterState
 
 /// Detects partitioned sites from lease renewals, and puts changed timeouts into effect.
 ///
-/// A new partition or election timeout is settled only when every live node that it concerns has confirmed it.
+/// A change of the partition or election timeout is complete ("settled") only when every affected live node has
+/// confirmed it.
 package struct SitePlan: Sendable {
-    /// The jobs that were warned of a partition in this term; they may run elsewhere when their site returns.
+    /// The jobs that were warned of a partition in this leader's term.
+    ///
+    /// They are told when the site returns, even if they run elsewhere by then.
     private var notifiedJobs: [SiteID: Set<JobID>] = [:]
 
     /// The most history notes per command, which stays well below the size limit of a log entry.
@@ -22,7 +25,8 @@ package struct SitePlan: Sendable {
     package static func awaited(by site: SiteID, _ state: ClusterState, _ liveness: NodeLiveness) -> [NodeID] {
         let time = state.sites[site].partitionTimeout
         guard !time.isSettled else { return [] }
-        // A longer timeout must be in every log from which the cluster could be recovered.
+        // A longer timeout must also be confirmed by nodes at other sites, because the cluster could be recovered from
+        // their Raft logs.
         return state.nodes.filter {
             $0.state.isLive && ($0.site == site || time.wanted > time.settled && $0.owner == nil)
                 && liveness.revision(of: $0.node) < time.revision

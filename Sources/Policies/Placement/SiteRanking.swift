@@ -9,7 +9,8 @@ package struct SiteRanking: Sendable {
         var availability: Double
         var preference: Int
         var price: Double
-        /// Whole points, so that a short outage or a small difference in price changes nothing.
+        /// The score, rounded to whole points so that a short outage or a small price difference does not change the
+        /// order.
         var score: Int
 
         /// Smaller is better.
@@ -18,15 +19,19 @@ package struct SiteRanking: Sendable {
 
     private static let pointsPerPercentDown = 5.0
     private static let pointsForHighestPrice = 50.0
-    /// The most sites in a comparison, which is stored with each job.
+    /// The maximum number of top sites that an explanation lists.
+    ///
+    /// It is small because each job stores its explanation.
     private static let shownLimit = 4
 
-    /// The best first.
+    /// The sites, best first.
     private var entries: [Entry] = []
     private var ranks: [SiteID: Int] = [:]
     private let hasData: Bool
 
-    /// Nil if the job has only one site, or if neither its data sets nor an administrator ask for a comparison.
+    /// Ranks the sites for a job.
+    ///
+    /// Fails if the job may run at only one site, or if it reads no data sets and no site has a ranking policy.
     package init?(for job: JobRecord, in state: ClusterState, now: Timestamp) {
         var inputs: [DatasetVersionID]? = job.datasets?.inputs
         // The dry run of a submission chooses a node before the job's data set versions are pinned.
@@ -42,7 +47,7 @@ package struct SiteRanking: Sendable {
         if let allowed = job.specification.allowedSites { sites.formIntersection(allowed) }
         if case let named = job.specification.constraints.sites, !named.isEmpty { sites.formIntersection(named) }
         guard sites.count > 1 else { return nil }
-        // For versions that are not stored in the cluster, holders have only the manifest.
+        // Ignore data set versions that are stored outside the cluster, because nodes hold only their manifests.
         let stored = versions.filter { $0.content.origin == .stored }
         hasData = !stored.isEmpty
         for site in sites.sorted() {
@@ -83,7 +88,7 @@ package struct SiteRanking: Sendable {
     /// Whether any site is better than another.
     var hasPreference: Bool { ranks.values.contains { $0 > 0 } }
 
-    /// How many sites are better.
+    /// The number of sites that rank above this one.
     func rank(of site: SiteID) -> Int { ranks[site] ?? entries.count }
 
     /// A sentence with the best sites and the chosen one, with a leading space.
@@ -101,7 +106,7 @@ package struct SiteRanking: Sendable {
 }
 
 extension PlacementCandidate {
-    /// Why the job goes to a site, with a leading space; empty if nothing speaks for or against any.
+    /// Explains the choice of site, with a leading space; empty if the job neither restricts nor ranks sites.
     func explanation(ofSite site: SiteID) -> String {
         let restriction: String = specification.allowedSites.map { " Its data may not leave \($0.siteNames)." } ?? ""
         return restriction + (siteRanking?.comparison(chosen: site) ?? "")

@@ -4,7 +4,8 @@ package import ClusterState
 /// Fits Raft's election timeout to the latency between the voters' sites.
 ///
 /// The timeout is five round trips: two voters may be twice as far from each other as from the leader, and an election
-/// takes two exchanges. It rises at once and falls only after a minute, since too short a timeout prevents elections.
+/// takes two exchanges. The timeout is raised at once, because one that is too short prevents elections. It is lowered
+/// only after a minute.
 package struct TimingPlan: Sendable {
     private let builtIn: Duration
     private var tooLongSince: ContinuousClock.Instant?

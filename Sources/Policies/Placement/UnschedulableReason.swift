@@ -33,7 +33,7 @@ package enum UnschedulableReason: Sendable, Equatable {
     case lacks(NodeFeature)
     /// The node takes only jobs that name it or its role.
     case takesNoJobs
-    /// The job is mirrored, and the node cannot submit to a batch system.
+    /// The job must run in a batch system such as Slurm, and the node cannot submit to one.
     case batchSystem
     /// The node's disk has no space for another container.
     case fullDisk
@@ -41,7 +41,7 @@ package enum UnschedulableReason: Sendable, Equatable {
     case checkpoint([NodeID])
     /// The node cannot restore the job's memory image.
     case platform(PlatformObstacle)
-    /// The node is a pilot that may end before the job, which cannot be checkpointed there.
+    /// The node runs in a batch allocation that may end before the job does, and it cannot checkpoint the job.
     case allocationEnds
     case vcpus
     /// The job is pinned to more vCPUs than the node has.

@@ -64,11 +64,11 @@ package enum VoterStep: Sendable, Equatable {
     case remove(UInt64)
 }
 
-/// What should happen to the membership next, and why.
+/// The next membership change, with its reason.
 package struct VoterAdvice: Sendable, Equatable {
     /// The next change, or nil if none is due.
     package var step: VoterStep?
-    /// One sentence for the audit and for `cluster voters`.
+    /// A one-sentence explanation for the audit log and for `cluster voters`.
     package var reason: String
 }
 
@@ -77,8 +77,9 @@ package struct VoterAdvice: Sendable, Equatable {
 /// Each call advises one step from the current membership, so a new leader continues where the old one stopped. The
 /// invariant is that the live voters form a quorum after every step.
 ///
-/// The count goes from one odd number to the next in a single joint change, since an even count tolerates no more
-/// failures. It is even only temporarily, after a voter is lost or while one is exchanged.
+/// The number of voters goes from one odd number to the next in a single joint-consensus change, since an even number
+/// tolerates no additional failure. An even number occurs only temporarily, after a voter is lost or while one is
+/// replaced.
 package struct VoterPlan: Sendable, Equatable {
     /// How long a learner must have responded continuously before it may be promoted.
     package var stabilizationTime: Duration
@@ -92,8 +93,9 @@ package struct VoterPlan: Sendable, Equatable {
 
     /// The desired number of voters, given the site of each stable member: 1, 3 or 5.
     ///
-    /// An even count tolerates no more failures than the odd one below it, and more than five only slow down writes.
-    /// With three or more sites no site gets a quorum, even if that means three voters instead of five.
+    /// An even count tolerates no more failures than the odd one below it, and more than five voters only slow down
+    /// writes. With three or more sites, no single site may hold a quorum, even if that means three voters instead of
+    /// five.
     package static func wantedCount(at sites: [SiteID]) -> Int {
         guard sites.count >= 5 else { return sites.count >= 3 ? 3 : 1 }
         let places = Dictionary(sites.lazy.map { ($0, 1) }) { _, _ in 2 }
@@ -233,8 +235,8 @@ package struct VoterPlan: Sendable, Equatable {
     /// Demotes surplus voters once their replacements have been promoted.
     private func demotion(_ members: [VoterMember], _ target: Set<UInt64>, _ leader: UInt64) -> VoterAdvice? {
         let voters = members.filter(\.isVoter)
-        // Count live members that are not stable yet. A new leader sees no learner as stable, which is no reason to
-        // shrink to a single voter.
+        // Also count live members that are not stable yet. A new leader has not watched any learner for long enough,
+        // and would otherwise reduce the number of voters.
         let potentialVoters = members.filter {
             (isStable($0, leader) || isLive($0, leader)) && ($0.mayVote || $0.member == leader)
         }

@@ -16,23 +16,27 @@ package indirect enum WaitReason: Sendable {
     case guaranteedVCPUs
     case jobLimit(NodeID)
     case members(MemberShortage)
-    /// The job is exclusive.
+    /// The job is exclusive, and needs a node without other jobs.
     case emptyNode
     case exclusiveJob(NodeID)
-    /// The job that the free capacity is kept for, if that is known.
+    /// The free capacity is kept for a job that is ahead in the queue.
+    ///
+    /// `keptFor` names that job, if it is known.
     case priority(keptFor: (job: JobID, name: String, node: NodeID)?)
     case machineForDeadline
     case machine(classes: [String], status: [ClassStatus])
-    /// A lack of capacity, and why no machine is started to end it.
+    /// Capacity is lacking, and `status` explains why autoscaling starts no machine.
     case scalingBlocked(WaitReason, status: [ClassStatus])
-    /// A lack of capacity that the end of other jobs does not remove.
+    /// Services hold the capacity, so waiting for other jobs to end will not help.
     case services(WaitReason, BlockingServices)
-    /// The problem names the disk and the remedy.
+    /// The node's disk is full.
+    ///
+    /// `problem` names the disk and the remedy.
     case fullDisk(NodeID, problem: String)
     case obstacles(NodeObstacles)
     case incompatibleNodes(IncompatibleNodes)
 
-    /// The reason in words, with the numbers that decide.
+    /// The reason as a sentence, including the relevant amounts.
     package var message: String { "Waits for \(subject)\(explanation)" }
 
     /// The message for a job that has not been submitted yet.
@@ -49,7 +53,7 @@ package indirect enum WaitReason: Sendable {
         }
     }
 
-    /// Whether it waits for a machine that autoscaling will start without an administrator's help.
+    /// Whether the job waits for a machine that autoscaling will start without an administrator's help.
     var expectsMachine: Bool {
         guard case .machine(let classes, let status) = self else { return false }
         return status.count < classes.count || status.contains(where: \.isTransient)
@@ -115,7 +119,7 @@ package indirect enum WaitReason: Sendable {
         }
     }
 
-    /// The code and its details.
+    /// The machine-readable reason code and its details.
     package var reason: Reason {
         switch self {
         case .reservationPending(let name, let start):
@@ -164,7 +168,7 @@ package indirect enum WaitReason: Sendable {
 }
 
 extension [ClassStatus] {
-    /// Each message, after a space.
+    /// The messages joined together, each with a leading space.
     fileprivate var sentences: String { map { " \($0.message)" }.joined() }
 
     fileprivate var details: [String: [String]] { ["status": map(\.kind.rawValue), "errors": compactMap(\.error)] }

@@ -1,16 +1,18 @@
-/// Which deadlines to keep when not all can be kept.
+/// Chooses the deadlines to keep when a node cannot meet them all.
 enum DeadlineSelection {
-    /// Up to this many demands the best set is searched for exactly; beyond, greedily.
+    /// The largest number of demands for the exact search.
+    ///
+    /// Larger sets use a greedy heuristic.
     static let exactLimit = 10
 
-    /// The set with the largest sum of weights that fits.
+    /// Selects the feasible set of demands with the largest total weight.
     ///
     /// `demands` are sorted by deadline. Demands that do not fit alone are never kept.
     ///
-    /// The problem is NP-hard in general (it contains knapsack). Small sets are searched exactly. Larger ones go by
-    /// Moore and Hodgson's rule (Management Science 15 (1968)), which is optimal for equal weights on one processor:
-    /// take demands in the order of their deadlines and, whenever they do not fit, give up the one with the least
-    /// weight per CPU second; then try the given up ones again.
+    /// The problem is NP-hard, since knapsack is a special case. Small sets are searched exactly. Larger sets use the
+    /// Moore-Hodgson rule (Management Science 15, 1968), which is optimal for equal weights on one processor. It adds
+    /// demands in deadline order, and drops the one with the least weight per CPU second whenever they do not fit. The
+    /// dropped demands are tried again at the end.
     static func keep(_ demands: [FluidDemand], weights: [Double], capacity: Double) -> [Bool] {
         func fits(_ chosen: [Bool]) -> Bool {
             FluidSchedule.latest(demands.indices.filter { chosen[$0] }.map { demands[$0] }, capacity: capacity)

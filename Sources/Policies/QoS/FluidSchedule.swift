@@ -19,7 +19,7 @@ package struct FluidDemand: Sendable, Equatable {
 package enum FluidSchedule {
     /// The schedule that does all work as late as possible.
     package struct Latest: Sendable, Equatable {
-        /// The vCPUs that each demand needs until the first deadline, below which some deadline is missed.
+        /// The minimum vCPUs that each demand needs until the first deadline, if all deadlines are to be met.
         package var rates: [Double]
         /// The CPU seconds that cannot be done in time, or 0 if the schedule is feasible.
         package var excess: Double
@@ -158,8 +158,8 @@ package enum FluidSchedule {
 
     /// Predicts when each demand ends, in seconds from now, by simulating the policy without new arrivals.
     ///
-    /// `demands` are sorted by deadline; those in `last` run only on what the others leave. A demand that never ends
-    /// within a year is `infinity`.
+    /// `demands` are sorted by deadline. Those marked in `last` get only the CPU that the others leave. The result is
+    /// `infinity` for a demand that does not end within a year.
     static func ends(_ demands: [FluidDemand], last: [Bool], capacity: Double) -> [Double] {
         var ends = [Double](repeating: .infinity, count: demands.count)
         var remaining = demands.map(\.work)

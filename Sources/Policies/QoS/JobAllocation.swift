@@ -1,6 +1,6 @@
 package import JobModel
 
-/// What the policy decided for one job, and what it expects of it.
+/// The QoS policy's CPU allocation and predictions for one job.
 package struct JobAllocation: Sendable, Codable, Equatable {
     package var job: JobID
     /// The vCPUs guaranteed under contention.
@@ -9,14 +9,13 @@ package struct JobAllocation: Sendable, Codable, Equatable {
     package var allocation: VCPUCount
     /// The job's status relative to its deadline; nil for best effort.
     package var condition: JobCondition?
-    /// CPU time that a job on a straight line to its deadline would have consumed by now; nil for best effort.
+    /// The CPU time that the job would have used by now at a constant rate until its deadline; nil for best effort.
     package var desired: Duration?
     /// When the job is expected to reach its objective; nil where its work is unknown.
     package var predictedEnd: Timestamp?
     /// `deadline - predictedEnd`: negative when late.
     package var slack: Duration?
-    /// Allocation that reaches the deadline when nothing else changes; nil for best effort and for a deadline that has
-    /// passed.
+    /// The allocation needed to meet the deadline if nothing else changes; nil for best effort or a past deadline.
     package var required: VCPUCount?
     /// The speed model fitted to an iterative job's measurements; nil for other jobs.
     package var speed: SpeedModel?
@@ -27,11 +26,11 @@ package struct JobAllocation: Sendable, Codable, Equatable {
 /// A job's status relative to its deadline.
 package enum JobCondition: String, Sendable, Codable, CaseIterable {
     case ontime
-    /// More than its `maxOverprogress` ahead.
+    /// The job is ahead of schedule by more than its `maxOverprogress`.
     case overprogress
     /// Behind, and expected to catch up.
     case underprogress
-    /// No allocation that the node has left is expected to reach the deadline.
+    /// The job is expected to miss its deadline even with all the CPU that the node can spare.
     case atRisk = "atrisk"
     case missed
     /// The job ended in time; set when its end is recorded.
@@ -43,7 +42,7 @@ package struct Admission: Sendable, Codable, Equatable {
     /// The outcome of the check.
     package enum Verdict: String, Sendable, Codable, CaseIterable {
         case feasible
-        /// Not on the present nodes, but on a node that can be powered on in time.
+        /// The existing nodes cannot meet the deadline, but a node that can be started in time will.
         case feasibleAfterScaling
         case infeasible
         case bestEffort
@@ -55,8 +54,10 @@ package struct Admission: Sendable, Codable, Equatable {
     /// When the job would end if it were started now; nil where its work is unknown.
     package var predictedEnd: Timestamp?
     package var deadline: Timestamp?
-    /// Mean vCPUs from now to the deadline that the declared work needs; zero for best effort.
+    /// The mean vCPUs that the declared work needs between now and the deadline; zero for best effort.
     package var required: VCPUCount
-    /// The mean vCPUs that admitted jobs leave until this deadline; for best effort, what they leave now.
+    /// The mean vCPUs that admitted jobs leave free until this deadline.
+    ///
+    /// For a best-effort job, it is the vCPUs that are free now.
     package var available: VCPUCount
 }

@@ -1,8 +1,8 @@
 import JobModel
 
-/// Why the paper policy changes a share.
+/// The reason why `PaperPolicy`, the published baseline algorithm, changes a job's CPU allocation.
 enum PaperFinding {
-    /// Consumed over desired CPU time has crossed `bound`.
+    /// The ratio of consumed to desired CPU time has crossed `bound`.
     case performance(Double, consumed: Duration, desired: Duration, isOver: Bool, bound: Double)
     /// An iterative job is expected to end outside its window.
     case predictedEnd(Timestamp, window: ClosedRange<Timestamp>, submitted: Timestamp, remainingIterations: Int)

@@ -14,40 +14,44 @@ package struct JobView: Sendable, Codable, Equatable {
     package var weight: Double
     /// The most vCPUs the job can use at once.
     package var parallelism: VCPUCount
-    /// Its cgroup quota; nil means none.
+    /// The job's cgroup CPU quota; nil means none.
     package var cpuLimit: VCPUCount?
     /// A fixed allocation, which the policy applies without deciding anything for the job.
     package var pinnedAllocation: VCPUCount?
     /// Whether the pinned allocation serves an array's admitted deadline, rather than being set by a user.
     package var isHeldForArray: Bool?
-    /// Whether it is a member of a gang or a GPU job with a run time, whose allocation is fixed.
+    /// Whether the allocation is fixed because the job is a gang member, or a GPU job with a declared run time.
     package var isMember: Bool?
     /// The vCPUs that a service instance gets, after admitted deadlines and before all other jobs; nil for other jobs.
     package var guarantee: VCPUCount?
-    /// Whether it is an instance that is not ready yet, and is therefore guaranteed all that it can use.
+    /// Whether the job is a service instance that is not ready yet.
+    ///
+    /// Until it is ready, it is guaranteed all the CPU that it can use.
     package var isStarting: Bool?
     package var submitted: Timestamp
-    /// When its first container ran; nil before that.
+    /// The start time of the job's first container; nil before that.
     package var started: Timestamp?
     /// The user and system CPU time over all incarnations.
     package var consumed: Duration
-    /// Iterations done, of an iterative job; may exceed the number of measurements, since old ones are dropped.
+    /// The number of completed iterations, which may exceed `iterations.count` because old measurements are dropped.
     package var completedIterations: Int
     /// The newest measured iterations, oldest first.
     package var iterations: [MeasuredIteration]
-    /// When the container of the present iteration ran; nil between iterations and for other kinds of job.
+    /// The start time of the current iteration's container; nil between iterations and for other kinds of job.
     package var iterationStarted: Timestamp?
     /// CPU time consumed since the present iteration began; zero between iterations and for other kinds of job.
     package var iterationConsumed: Duration
-    /// vCPUs in use since the sample before; nil before the second sample.
+    /// The mean CPU use between the last two samples; nil before the second sample.
     package var recentUsage: VCPUCount?
     /// The sustained parallelism that an earlier controller measured (``QoSController/width(of:)``), if any.
     package var width: VCPUCount?
     /// The recent fraction of time in which a task waited for CPU (PSI `some`); nil if the kernel does not report it.
     package var cpuPressure: Double?
-    /// What the job is guaranteed now; nil before the first decision.
+    /// The vCPUs currently guaranteed to the job; nil before the first decision.
     package var allocation: VCPUCount?
-    /// Whether the deadline was not admitted, so that it must not endanger any that was.
+    /// Whether the deadline was not admitted.
+    ///
+    /// Such a job must not endanger admitted deadlines.
     package var isUnadmitted: Bool?
     /// Whether its container can use CPU now: not queued, frozen, suspended or between two containers.
     package var isRunning: Bool
@@ -81,7 +85,7 @@ package struct JobView: Sendable, Codable, Equatable {
 
 /// One completed iteration, as measured.
 package struct MeasuredIteration: Sendable, Codable, Equatable {
-    /// From its container running to its end; the start overhead is not in it.
+    /// The container's run time, excluding the start overhead.
     package var duration: Duration
     /// The mean vCPUs available to the iteration, at most the job's parallelism.
     ///

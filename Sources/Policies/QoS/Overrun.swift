@@ -7,14 +7,14 @@ struct Overrun {
 
     /// Rounds two times, given in seconds.
     init(needed: Double, left: Double) {
-        // The smallest unit that `Duration.text` shows of the longer one.
+        // Round to the smallest unit that `Duration.text` shows for the longer time.
         let longer = max(needed, left)
         let step: Double = longer < 10 ? 0.1 : longer < 3600 ? 1 : longer < 86400 ? 60 : 3600
         self.needed = (needed / step).rounded() * step
         self.left = (left / step).rounded() * step
     }
 
-    /// For example ` by about 5.0 s`; empty when the rounded times are equal.
+    /// The delay as a phrase such as ` by about 5.0 s`; empty if the rounded times show no delay.
     func amount(_ qualifier: String) -> String { needed > left ? " by \(qualifier) \(text(needed - left))" : "" }
 
     /// Both times, as a clause.

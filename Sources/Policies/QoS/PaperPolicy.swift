@@ -2,18 +2,17 @@ package import JobModel
 
 /// The QoS rules exactly as published, which serve as a baseline.
 ///
-/// López-Huguet et al., J. Parallel Distrib. Comput. 133 (2019), section 2. They are kept to be compared with, so
-/// nothing here is improved; `QoS.docc` lists what is wrong with them.
+/// See López-Huguet et al., J. Parallel Distrib. Comput. 133 (2019), section 2. The rules are deliberately left
+/// unimproved, and `QoS.docc` lists their flaws. "The prototype" is the authors' implementation.
 package enum PaperPolicy {
-    /// CPU time that should have been consumed by `now` (equation 2.5): a straight line from the start to the end of
-    /// the frame.
+    /// The CPU time that a job should have used by `now` (equation 2.5), which grows linearly until the deadline.
     package static func desired(now: Timestamp, start: Timestamp, amount: Duration, frame: Duration) -> Duration {
         let elapsed = now - start
         guard elapsed < frame else { return amount }
         return .seconds(saturating: max(0, elapsed.inSeconds) * amount.inSeconds / frame.inSeconds)
     }
 
-    /// Consumed over desired CPU time (equation 2.4); 1 while nothing is desired yet.
+    /// The ratio of consumed to desired CPU time (equation 2.4), or 1 while the desired time is zero.
     package static func performance(consumed: Duration, desired: Duration) -> Double {
         desired > .zero ? consumed.inSeconds / desired.inSeconds : 1
     }
@@ -45,7 +44,9 @@ package enum PaperPolicy {
         now + (expected + startOverhead) * remainingIterations
     }
 
-    /// The window of the prototype, since equation 2.2 cannot work: `[registered + desv * W, deadline - 0.05 * W]`.
+    /// The target window for the job's end: `[registered + desv * W, deadline - 0.05 * W]`, where `W` is `frame`.
+    ///
+    /// This follows the prototype, because equation 2.2 is unusable as published.
     ///
     /// The prototype's parameter `desv_deadline` is the one that the papers call maxOverprogress.
     package static func window(

@@ -6,13 +6,13 @@ package struct QoSConfiguration: Sendable, Codable, Equatable {
     package var paperInterval: Duration = .seconds(120)
     /// The vCPUs added or removed in one step.
     package var paperStep = 0.4
-    /// Performance below this is underprogress.
+    /// A job is behind (underprogress) if its ratio of consumed to desired CPU time is below this value.
     package var paperUnder = 0.9
     /// The smallest allocation in vCPUs.
     package var paperMinimum = 0.1
     /// The largest allocation in vCPUs; the published nodes had two.
     package var paperMaximum = 2.0
-    /// vCPUs of a job that was not evaluated yet.
+    /// A job's allocation in vCPUs before its first evaluation.
     package var paperStart = 1.0
     /// How far before its deadline an iterative job's target window ends, as a fraction of its total time.
     package var paperWindowEnd = 0.05
@@ -21,7 +21,7 @@ package struct QoSConfiguration: Sendable, Codable, Equatable {
 
     /// The relative error of declared work: at 0.5, a job that declares 100 CPU seconds may need 50 to 150.
     package var workUncertainty = 0.5
-    /// The fraction of its declared work that a job is assumed to have left for as long as it exceeds the error range.
+    /// The remaining work assumed for a job that has overrun the error range, as a fraction of its declared work.
     package var overrunReserve = 0.1
     /// The safety margin before a deadline, which covers one sample, one decision and one scheduling delay.
     package var deadlineGuard: Duration = .seconds(2)
@@ -37,19 +37,21 @@ package struct QoSConfiguration: Sendable, Codable, Equatable {
     package var toldInterval: Duration = .seconds(15)
     /// How often end times are predicted while the set of jobs is unchanged; allocations are computed at every call.
     package var predictionInterval: Duration = .seconds(5)
-    /// How long a deadline must appear at risk before that is reported; a recovery takes twice as long.
+    /// How long a deadline must appear at risk before that is reported.
+    ///
+    /// Reporting it as safe again takes twice as long.
     package var riskDelay: Duration = .seconds(5)
     /// How often an overloaded node chooses again which deadlines to give up.
     package var selectionInterval: Duration = .seconds(5)
-    /// Deadlines are given up only when not even this quantile of the remaining work fits.
+    /// Deadlines are given up only if the jobs do not fit even at this quantile of their estimated remaining work.
     package var surrenderQuantile = 0.0
-    /// Once some are given up, as many are kept as fit at this quantile.
+    /// The quantile of estimated remaining work that is used to choose which deadlines to keep under overload.
     package var keepQuantile = 0.1
     /// A job shares spare CPU with best-effort jobs while it is ahead by this factor.
     ///
-    /// Ahead means: it has this many times `1 + maxOverprogress` the time that it needs in the worst case. Infinity
-    /// means that deadlines always come first. Simulated mixes miss 0.1 % more deadlines at 3 than at infinity, 0.4 %
-    /// at 1.
+    /// A job is ahead if its time left exceeds its worst-case run time by a factor of `aheadFactor * (1 +
+    /// maxOverprogress)`. With infinity, deadlines always come first. Compared with that, simulated workloads miss 0.1
+    /// % more deadlines with a factor of 3, and 0.4 % more with 1.
     package var aheadFactor = 3.0
 
     package init() {}

@@ -95,7 +95,7 @@ extension QoSController {
     }
 }
 
-/// The CPU of a node that remains beside its existing deadlines.
+/// The CPU capacity that a node has left after providing for its existing deadlines.
 private struct Headroom {
     let admitted: [FluidDemand]
     let capacity: Double

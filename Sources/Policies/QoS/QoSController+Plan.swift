@@ -3,7 +3,7 @@ import JobModel
 extension QoSController {
     /// A job whose deadline has not passed.
     private struct Candidate {
-        /// An index into `Situation.jobs`.
+        /// An index into `Context.jobs`.
         let index: Int
         let work: RemainingWork
         var isKept: Bool
@@ -92,8 +92,8 @@ extension QoSController {
         }
         share(left, among: services, limits: guarantees, jobs, &given, &left)
 
-        // The kept deadlines have their reserve, so spare CPU helps most where it may still avert a miss. That does not
-        // apply to a deadline that was never admitted.
+        // The kept deadlines already have their reserve, so spare CPU goes first to admitted deadlines that were given
+        // up. It may still save them.
         func isUnadmitted(_ index: Int) -> Bool { jobs[index].isUnadmitted ?? false }
         for index in surrendered.map(\.index) where jobs[index].isRunning && !isUnadmitted(index) {
             give(usable(index) - given[index], to: index)

@@ -27,7 +27,7 @@ extension QoSController {
         }
     }
 
-    /// Whether a job that has ended met its deadline, with the time between them; nil for a job that had none.
+    /// Whether a finished job met its deadline, and the history entry that says so; nil if it had no deadline.
     package static func verdict(
         on job: JobView,
         endedAt end: Timestamp
@@ -139,7 +139,9 @@ extension QoSController {
         }
     }
 
-    /// Classifies progress by the ratio of remaining times; the ratio of two timestamps would always be about 1.
+    /// Classifies progress by the time left until the deadline divided by the predicted remaining run time.
+    ///
+    /// Dividing absolute timestamps would always give about 1.
     private func pace(_ job: JobView, _ work: RemainingWork, _ memory: Memory, _ now: Timestamp) -> JobCondition {
         guard let end = memory.predictedEnd else { return .ontime }
         let ratio = work.left / max((end - now).inSeconds, 1e-3)

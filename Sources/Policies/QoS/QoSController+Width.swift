@@ -3,7 +3,7 @@ package import JobModel
 extension QoSController {
     /// A job's measured sustained parallelism, or nil unless that is clearly below its limit on this node.
     ///
-    /// A job that reaches its limit might use more on a larger node, so the limit is not passed on.
+    /// A job that reaches its limit might use more CPU on a larger node, so its parallelism is unknown.
     package func width(of job: JobID) -> VCPUCount? {
         guard let memory = memories[job], let limit = memory.limit, memory.width < 0.85 * limit else { return nil }
         return VCPUCount(memory.width)

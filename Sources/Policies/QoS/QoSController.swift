@@ -12,7 +12,7 @@ package struct QoSController: Sendable, Codable, Equatable {
     var signature: [Signature] = []
     var predicted: Timestamp?
     var selected: Timestamp?
-    /// When the last call was.
+    /// The time of the last call to `decide`.
     var decided: Timestamp?
 
     package init(configuration: QoSConfiguration = QoSConfiguration()) { self.configuration = configuration }
@@ -22,7 +22,9 @@ package struct QoSController: Sendable, Codable, Equatable {
         var paperEvaluated: Timestamp?
         var paperCompleted = 0
         var paperCondition: JobCondition?
-        /// The vCPUs that the job's usage shows it can use now; `width` is the long-term value.
+        /// The vCPUs that the job can use now, judging by its recent usage.
+        ///
+        /// `width` is the long-term estimate.
         var usable: Double
         var width: Double
         /// Like `width`, but adapting faster for short deadlines, so that predictions are timely; nil means equal to
@@ -32,7 +34,7 @@ package struct QoSController: Sendable, Codable, Equatable {
         var limit: Double?
         /// The factor by which the allocation is raised so that the job really gets the intended CPU.
         var boost = 1.0
-        /// Since when an iterative job is between two iterations.
+        /// The time at which an iterative job began to wait for its next iteration.
         var startingSince: Timestamp?
         var predictedEnd: Timestamp?
         var isSurrendered = false
@@ -62,7 +64,7 @@ package struct QoSController: Sendable, Codable, Equatable {
         let jobs: [JobView]
         let capacity: Double
         let now: Timestamp
-        /// Whether jobs came, went, stopped or started since the call before.
+        /// Whether any job was added, removed, stopped or started since the previous call.
         let isChanged: Bool
         /// The vCPUs used by programs outside Godwit.
         let outside: Double
@@ -77,8 +79,8 @@ package struct QoSController: Sendable, Codable, Equatable {
     /// other programs use, and `now` must not go backwards.
     ///
     /// The allocations of running jobs add up to the capacity if the jobs can use it all. Pinned allocations are
-    /// granted regardless of the sum. So are those of the `paper` policy, unless a job with another policy has an
-    /// admitted deadline.
+    /// granted even if they exceed the capacity. The same holds for allocations under the `paper` policy, unless a job
+    /// with another policy has an admitted deadline.
     package mutating func decide(
         jobs: [JobView],
         capacity: VCPUCount,
@@ -124,7 +126,7 @@ package struct QoSController: Sendable, Codable, Equatable {
         var decisions: [Decision] = []
     }
 
-    /// Why a job has the allocation that it has.
+    /// The reason for a job's allocation.
     enum Cause {
         /// The published policy, which reports its own changes.
         case paper
@@ -240,7 +242,7 @@ package struct QoSController: Sendable, Codable, Equatable {
         memory.width = decayed(memory.width, halfLife: halfLife)
     }
 
-    /// Caps the published policy's allocations, which ignore other jobs, at what admitted deadlines leave.
+    /// Caps the `paper` policy's allocations, which ignore other jobs, at the CPU that admitted deadlines leave free.
     private func confinePaperShares(_ context: Context, _ outcomes: inout [Outcome], isOutsidePlan: [Bool]) {
         let jobs = context.jobs
         let running = jobs.indices.filter { jobs[$0].isRunning }
@@ -268,7 +270,7 @@ package struct QoSController: Sendable, Codable, Equatable {
         }
     }
 
-    /// The multiple of its mean rate that an admitted deadline keeps beside jobs under the published policy.
+    /// The safety factor on an admitted deadline's mean CPU rate when it competes with jobs under the `paper` policy.
     private static let paperReserve = 1.1
 
     private mutating func paper(_ job: JobView, _ context: Context, _ outcome: inout Outcome) {

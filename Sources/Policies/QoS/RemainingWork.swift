@@ -23,9 +23,9 @@ struct RemainingWork {
     private let iterations: Iterations?
 
     private struct Iterations {
-        /// Iterations to do; the present one counts for the part that remains.
+        /// The remaining iterations, including the unfinished fraction of the current one.
         var count: Double
-        /// Starts that are still to come; one that is under way counts for the part that remains.
+        /// The remaining container starts, including the unfinished fraction of one in progress.
         var starts: Double
         var overhead: Double
         /// The relative uncertainty of the serial part.
@@ -117,8 +117,8 @@ struct RemainingWork {
 
     /// The allocation that a job needs to reach a mean rate of CPU use.
     ///
-    /// For a batch job the two are the same. An iterative job uses little while it starts, so while it computes it
-    /// needs more than its mean.
+    /// For a batch job, the allocation equals the rate. An iterative job uses little CPU while each container starts,
+    /// so it needs more than the mean rate while it computes.
     func allocation(forRate rate: Double) -> Double {
         guard let iterations, let speed, rate > 0 else { return rate }
         guard iterations.count > 0, rate < limit(0.5) else { return width }
@@ -129,7 +129,6 @@ struct RemainingWork {
         return min(width, needed)
     }
 
-    /// Mean allocation from now to the deadline with which the expected work is just done; nil once the deadline has
-    /// passed.
+    /// The mean allocation that finishes the expected work just in time; nil once the deadline has passed.
     var required: Double? { left > 0 ? allocation(forRate: min(limit(0.5), work(0.5) / due)) : nil }
 }

@@ -11,7 +11,9 @@ package struct SpeedModel: Sendable, Codable, Equatable {
     package var divisible: Double
     /// CPU seconds of one iteration.
     package var cpu: Double
-    /// Iterations that the model has learned from; 0 means that it is the user's guess.
+    /// The number of iterations that the model was fitted to.
+    ///
+    /// With 0, the model is the user's estimate.
     package var observations: Int
     /// The relative error of the model.
     package var uncertainty: Double
@@ -21,10 +23,11 @@ package struct SpeedModel: Sendable, Codable, Equatable {
 
     /// The serial fraction assumed before there are measurements.
     ///
-    /// The six published LINPACK applications have 0.39 to 0.51; programs that users call parallel tend to have less.
+    /// The six published LINPACK applications have serial fractions of 0.39 to 0.51. Programs that users consider
+    /// parallel tend to have smaller ones.
     static let assumedFixedFraction = 0.3
 
-    /// The user's guess: `expected` on one vCPU.
+    /// Creates a model from the user's estimate that an iteration takes `expected` on one vCPU.
     package init(declared expected: Duration, uncertainty: Double) {
         let seconds = max(expected.inSeconds, 1e-3)
         fixed = seconds * Self.assumedFixedFraction
@@ -36,10 +39,11 @@ package struct SpeedModel: Sendable, Codable, Equatable {
 
     /// Learns from measured iterations, starting from the user's guess.
     ///
-    /// Weighted least squares of `t` over `1 / c`; the newest iteration weighs 1, each older one 0.9 of the next. The
-    /// guess, scaled to the measured level, takes part with a small weight: with one measurement, or many at the same
-    /// `c`, it decides how the time divides; with measurements at two levels it hardly counts. Outliers lose weight
-    /// (Huber's rule, eight rounds).
+    /// The fit is a weighted least squares regression of `t` on `1 / c`. The newest iteration has weight 1, and each
+    /// older one has 0.9 times the weight of the next. Outliers are down-weighted with Huber's rule, in eight rounds.
+    ///
+    /// The user's estimate, scaled to the measurements, acts as a weak prior. It determines the serial fraction while
+    /// all measurements have the same `c`, and hardly matters once they differ.
     package init(declared expected: Duration, uncertainty: Double, measured: [MeasuredIteration]) {
         self.init(declared: expected, uncertainty: uncertainty)
         let points = measured.suffix(32).enumerated().compactMap { offset, one -> Point? in
@@ -82,7 +86,7 @@ package struct SpeedModel: Sendable, Codable, Equatable {
                 points[index].weight = recency[index] * min(1, tolerance / max(residuals[index], 1e-9))
             }
         }
-        // A single measurement may be 15 % off; more of them are trusted as far as they agree.
+        // A single measurement may be 15 % off. With more measurements, the uncertainty depends on their spread.
         uncertainty = min(
             uncertainty,
             max(0.03 + 0.12 / Double(measured.count), 2 * spread / max(seconds(on: 1), 1e-6))

@@ -191,7 +191,8 @@ extension SchedulingQueue {
                 equal[sum.key.account] += sum.work
             }
         }
-        // At equal priority, other accounts go first until they reach the share that this account has at the start.
+        // At equal priority, other accounts go first until their fair-share usage reaches the level that this account
+        // will have when the job starts.
         let targetShare =
             (higher[key.account] + equal[key.account]).dominantSeconds(of: capacity) / accounts[key.account].weight
         var ahead = Usage()

@@ -19,7 +19,9 @@ package struct QueueEntry: Sendable {
         }
     }
 
-    /// The duration assumed without a time limit: a year, so that the job ends after those that started before it.
+    /// The duration assumed for a job without a time limit.
+    ///
+    /// It is a year rather than infinity, so that such jobs are expected to end in the order in which they started.
     package static var unknownDuration: Double { 365 * 86400 }
 
     package var id: JobID
@@ -48,11 +50,15 @@ package struct QueueEntry: Sendable {
     package var isPreemptible = false
     /// Whether the job needs nodes to itself.
     package var isExclusive = false
-    /// Whether the job is a service instance, whose resources waiting will not free.
+    /// Whether the job is a service instance, which holds its resources until it is stopped.
     package var neverEnds = false
-    /// The CPU that a gang must leave to this instance, even while ordinary jobs may share it.
+    /// The CPU guaranteed to a service instance.
+    ///
+    /// Gangs may not take it, although ordinary jobs may share it.
     package var guaranteedMilliCPUs: Int64 = 0
-    /// False for all running members of a gang but the first, since a quota counts them as one job.
+    /// Whether the entry counts against the quota of jobs.
+    ///
+    /// In a running gang, only the first member does.
     package var countsAsJob = true
     /// The gang, or nil for a job on one node.
     package var gang: Gang?

@@ -128,7 +128,7 @@ extension SchedulingQueue {
             from: from,
             until: from + query.duration
         )
-        // A share is a larger fraction of a smaller device, which the quota may not allow.
+        // The same amount of memory is a larger fraction of a smaller GPU, and may exceed the quota there.
         let mostUnits = max(query.units, accounts[query.account].quota.free.gpus)
         return timeline.choose(request.count * members, for: request, hold, mostUnits: mostUnits, now: now)
     }

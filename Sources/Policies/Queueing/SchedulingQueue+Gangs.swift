@@ -1,6 +1,7 @@
-// Gang scheduling. Each node offers slots, which hold one member each. A gang starts or books only when it has a slot
-// for every member at the same time, within one site unless it may span sites. The number of slots per node depends on
-// the empty pool and not on its load, so a busy cluster does not crowd members together.
+// Schedules gangs (multi-node jobs). Each node offers slots, which hold one member each. A gang starts, or books a
+// later start, only when it has a slot for every member at the same time. The slots must be in one site unless the gang
+// may span sites. The number of slots per node ignores the current load, so a busy cluster does not crowd members
+// together.
 extension SchedulingQueue {
     /// Capacity for one member; `level` is 1 for the first member on the node, 2 for the second, and so on.
     private struct Slot {

@@ -4,8 +4,9 @@ import Queueing
 
 /// The scheduler's cache of nodes, which maps cluster nodes to queue nodes and jobs to pools.
 ///
-/// Jobs with equal constraints share a pool, so the node filters run once per pool instead of once per job. `PoolKey`
-/// must therefore contain every property of a job that affects which nodes are eligible.
+/// A pool is the set of nodes on which a job may run. Jobs with equal constraints share a pool, so the node filters run
+/// once per pool instead of once per job. `PoolKey` must therefore contain every property of a job that affects which
+/// nodes are eligible.
 struct NodeCache: Sendable {
     /// A node as the queue sees it: a cluster node, or the part of one that belongs to a reservation.
     struct QueueNode: Hashable {
@@ -29,7 +30,7 @@ struct NodeCache: Sendable {
         var network: [String?]?
         /// Identifies the checkpoint to restore, which gives such a job a pool of its own.
         var checkpoint: [String]?
-        /// The users whose owned nodes accept the job.
+        /// The users whose personal nodes accept the job.
         var owners: [UserID]
         var avoided: [NodeID]
         /// The job's mounts that are unavailable on some node.
@@ -38,7 +39,7 @@ struct NodeCache: Sendable {
         var pilot: PilotKey?
     }
 
-    /// The additional properties that determine whether a job may run on a pilot.
+    /// The additional properties that determine whether a job may run on a pilot (a node that runs as a batch job).
     private struct PilotKey: Hashable {
         var isRestored: Bool
         var runTimeLeft: Duration?
@@ -68,7 +69,7 @@ struct NodeCache: Sendable {
     private var queueNodeNumbers: [QueueNode: Int] = [:]
     private var pools: [PoolKey: (number: Int, job: PlacementCandidate)] = [:]
     private var shares = ShareTable()
-    /// The owners of owned nodes, sorted by name.
+    /// The users who own nodes, sorted by name.
     private(set) var owners: [NodeOwner] = []
     /// The mounts that are unavailable on some node.
     private(set) var faultyMounts: Set<MountKey> = []
@@ -110,7 +111,7 @@ struct NodeCache: Sendable {
             present.append(number)
             var all = ResourceVector(record.amounts)
             all.jobs = Int64(record.containerLimit)
-            // Owned nodes are not shared, so they do not count for fair share.
+            // Nodes that belong to one user are not shared, so they do not count for fair share.
             if record.state.isLive, record.owner == nil { queue.capacity += all }
             setQueueNodes(of: number, all, queue: &queue, now: now)
         }

@@ -2,11 +2,12 @@ package import JobModel
 package import ClusterState
 package import Queueing
 
-/// What the scheduler would do with a job if it were submitted now.
+/// The scheduler's predicted handling of a job, if it were submitted now.
 package struct DryRun: Sendable {
     /// The placement, if the job would start at once.
     package var start: Scheduler.Start?
-    /// Whether only the leader's pass may place the job, because concurrent submissions would see the same capacity.
+    /// Whether the job must wait for the leader's scheduling pass, because concurrent submissions could claim the same
+    /// capacity.
     package var needsPass: Bool
     /// Why the job would wait, or nil if it would start at once.
     package var reason: WaitReason?
@@ -23,9 +24,10 @@ package struct DryRun: Sendable {
     /// The waiting jobs with deadlines that will need CPU on the same node.
     package var competitors: [JobRecord] = []
 
-    /// Makes the job wait, for an unknown time, for an obstacle that only its node knows.
+    /// Marks the job as waiting for an unknown time, because its node reported an obstacle that the scheduler cannot
+    /// see.
     ///
-    /// A job that no node will ever take keeps its reason.
+    /// If no node could ever take the job, its existing wait reason is kept.
     package mutating func hold(because obstacle: WaitReason) {
         guard let node = start?.node ?? laterNode else { return }
         start = nil
@@ -68,7 +70,7 @@ extension Scheduler {
             }
             let throttled = state.count(of: .throttled(by: array.id))
             let live = state.count(of: .children(of: array.id)) - throttled
-            // While a function has a backlog, it also has throttled calls; without those its number is out of date.
+            // A function with a backlog always has throttled calls. If it has none, the stored backlog count is stale.
             let backlog = throttled > 0 ? array.function?.backlog ?? 0 : 0
             let count = (array.tasks?.implicitCount ?? backlog) + throttled
             let atOnce = array.specification.array?.atOnce ?? array.specification.function?.atOnce ?? 1 << 30

@@ -4,8 +4,8 @@ import QoS
 import Queueing
 
 // Protects admitted deadlines from changes to other jobs. A change is applied to a copy of the state, and the running
-// jobs, waiting jobs and arrays with guarantees are compared before and after. Only a deadline that the change makes
-// worse counts against it.
+// jobs, waiting jobs and arrays with guarantees are compared before and after. A deadline that was already at risk
+// matters only if the change makes it worse.
 extension ClusterState {
     /// Withdraws the guarantees of jobs that resume after being halted, or that repeat work.
     ///

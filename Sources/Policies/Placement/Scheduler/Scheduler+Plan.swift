@@ -21,11 +21,11 @@ extension Scheduler {
     package struct Start: Sendable {
         package var job: JobID
         package var node: NodeID
-        /// One sentence: why this node.
+        /// A sentence that explains the choice of node.
         package var reason: String
         /// For a gang, the node of each member.
         var memberNodes: [NodeID]?
-        /// The IDs of its GPUs on each node; nil if it needs none, or the nodes choose them.
+        /// The IDs of the job's GPUs on each node; nil if it needs none, or if the nodes choose the GPUs themselves.
         var gpus: [[String]]?
 
         func command(at time: Timestamp) -> Command {
@@ -39,8 +39,9 @@ extension Scheduler {
 
     /// Runs a scheduling pass on the synced state, and returns the commands for the leader to propose.
     ///
-    /// The order is an array's late admission, the assignments, and then either the late admissions of jobs or changed
-    /// wait reasons. Commands beyond `limit` follow after the next sync. The plan is empty if nothing has changed.
+    /// The commands are, in order: an array's late admission, the assignments, and then either the late admissions of
+    /// jobs or changed wait reasons. A late admission checks a deadline when the job becomes ready rather than at
+    /// submission. Commands beyond `limit` follow after the next sync. The plan is empty if nothing has changed.
     package mutating func plan(limit: Int = 512) -> [Command] {
         guard !nodeCache.present.isEmpty else { return [] }
         let array = admissionOfArray()
@@ -93,7 +94,7 @@ extension Scheduler {
             starts.append(start)
             // Enqueue the array's next task although it has no record yet, so that no other job overtakes it.
             var entry = offer.entry
-            // A task that was updated individually is no template for the next one.
+            // A task that was updated individually cannot serve as a template for the next one.
             guard let array = entry.array, let whole = state.job(array),
                 whole.specification.scheduling == record.specification.scheduling, whole.demand == record.demand
             else { continue }
@@ -180,7 +181,7 @@ extension Scheduler {
         guard !unreportedJobs.isEmpty else { return [] }
         let records = unreportedJobs.intersection(explainedJobs).filter { !queue.isRunning($0) }.compactMap(state.job)
         unreportedJobs = []
-        // A retry backoff is reported by the rule that set it.
+        // Skip jobs in retry backoff, whose wait reason was recorded when the backoff began.
         return records.filter { $0.notBefore ?? now <= now }.sorted { $0.sortKey < $1.sortKey }.map {
             ($0, reason(for: $0, booked))
         }

@@ -33,12 +33,15 @@ package struct Scheduler: Sendable {
     private(set) var arrays: [JobID: Double?] = [:]
     /// The arrays whose deadlines were admitted.
     private(set) var admittedArrays: Set<JobID> = []
-    /// The arrays that have become ready and await late admission.
+    /// The arrays that have become ready, and whose deadlines still need an admission check (late admission).
     var arraysAwaitingAdmission: Set<JobID> = []
-    /// The gangs and GPU jobs with run times that lack only capacity, and whether their deadlines were admitted.
+    /// The gangs, and GPU jobs with a declared run time, that wait only for capacity.
+    ///
+    /// The value says whether the job's deadline was admitted.
     private(set) var waitingGangs: [JobID: Bool] = [:]
-    /// Whether the queue allocates the guaranteed vCPUs of deadlines and services, as arrays and gangs plan with the
-    /// rest.
+    /// Whether the queue counts the guaranteed vCPUs of deadline jobs and services as allocated.
+    ///
+    /// Admitted arrays and waiting gangs need this, because they can use only the remaining vCPUs.
     private var guaranteesHoldCPUs = false
     /// The waiting jobs whose reasons are written to the log.
     private(set) var explainedJobs: Set<JobID> = []
@@ -277,7 +280,7 @@ package struct Scheduler: Sendable {
         }
         var held = entry
         let milliCPUs = ResourceVector(Amounts(vcpus: PlacementCandidate(record, in: state, now: now).rate)).milliCPUs
-        // A quota is charged the whole request.
+        // Charge the whole request if the account has a quota.
         held.guaranteedMilliCPUs = takesCPUOrQuota(record) ? max(entry.size.milliCPUs, milliCPUs) : milliCPUs
         guard guaranteesHoldCPUs else { return held }
         held.size.milliCPUs = held.guaranteedMilliCPUs
@@ -309,7 +312,7 @@ package struct Scheduler: Sendable {
         else {
             return
         }
-        // Making and removing its container takes about a tenth of a second.
+        // Add about a tenth of a second for creating and removing the container.
         let seconds = max(0, (ended - started).inSeconds) + 0.1
         queue.recordRunTime(seconds, of: number(of: record.shareAccount))
         guard let array = record.parent, let average = arrays[array] else { return }
@@ -322,8 +325,8 @@ extension JobRecord {
 
     /// Whether the job waits for dedicated vCPUs instead of sharing a node's.
     ///
-    /// Tasks, calls, gangs and exclusive jobs do. So do jobs without a deadline that set a scheduling option or require
-    /// their CPUs. A service instance does only if it requires its CPUs.
+    /// This applies to array tasks, function calls, gangs and exclusive jobs. It also applies to a job without a
+    /// deadline that sets a scheduling option or `requiredCPUs`, and to a service instance that sets `requiredCPUs`.
     var holdsCPU: Bool {
         guard specification.hasContainer else { return false }
         guard !role.hasCPUGuarantee else { return specification.requiredCPUs != nil }

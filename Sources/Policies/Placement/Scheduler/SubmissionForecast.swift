@@ -43,7 +43,8 @@ package struct SubmissionForecast: Sendable {
         now: Timestamp
     ) {
         if let reason = dryRun.reason {
-            // Whether a machine comes in time for a deadline is decided next.
+            // A job with a deadline cannot count on a new machine yet: the code below checks whether one would be in
+            // time.
             wait(because: reason, isTransient: dryRun.laterNode != nil || job.objective == nil && reason.expectsMachine)
         }
         guard job.objective != nil else {
@@ -92,7 +93,7 @@ package struct SubmissionForecast: Sendable {
         if let obstacle { admission.reason = obstacle.message + addendum }
     }
 
-    /// Admits a GPU job's deadline if preempting best-effort jobs frees enough, and returns whether it did.
+    /// Admits a GPU job's deadline if preempting best-effort jobs frees enough capacity, and returns whether it did.
     private mutating func preemptForGPUs(_ submission: Submission, _ queue: GangAdmission) -> Bool {
         // Two deadlines must not count on the same preemption.
         guard dryRun.lacksOnlyNodes, queue.waitingAdmittedJobs.isEmpty else { return false }
@@ -106,7 +107,7 @@ package struct SubmissionForecast: Sendable {
         return true
     }
 
-    /// Admits a deadline if preempting gangs without deadlines frees enough.
+    /// Admits a deadline if preempting gangs without deadlines frees enough capacity.
     private mutating func preemptGangs(for submission: Submission, in state: ClusterState, suspects: Set<NodeID>) {
         guard state.count(of: .placedGangs) > 0, dryRun.competitors.isEmpty,
             dryRun.start != nil || dryRun.lacksOnlyNodes
@@ -174,14 +175,15 @@ package struct SubmissionForecast: Sendable {
             admission.verdict = .infeasible
             addendum = " It is not known when a node will be free for it."
         }
-        // The node's verdict shares the CPU from now on, but an exclusive job leaves none until its end.
+        // The node's verdict assumes that the waiting deadline jobs get CPU from now on, but they get none until the
+        // exclusive job ends.
         if admission.verdict.isAdmitted, reason.reason.code == .nodeExclusive, !dryRun.competitors.isEmpty {
             admission.verdict = .infeasible
             addendum = " Another admitted deadline waits for that node; try again when that job runs."
             return
         }
         guard !isLate, let deadline = admission.deadline, let end = dryRun.end else { return }
-        // If preemption could shorten the wait, a late estimate is not a prediction.
+        // Do not predict a late end if preemption could still shorten the wait.
         if end <= deadline || dryRun.isHardBlocked { admission.predictedEnd = end }
         guard end > deadline, dryRun.isHardBlocked else { return }
         admission.verdict = .infeasible
