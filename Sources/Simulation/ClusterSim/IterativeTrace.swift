@@ -11,24 +11,25 @@ package struct IterativeTrace: Sendable, Equatable {
         package var iterations: Int
         /// Measured seconds of one iteration on one vCPU, without the start overhead.
         package var secondsAtOne: Double
-        /// The same on two vCPUs: at most `secondsAtOne`, at least half of it.
+        /// The measured seconds of one iteration on two vCPUs, between half of `secondsAtOne` and all of it.
         package var secondsAtTwo: Double
         /// The declared seconds per iteration.
         package var declared: Double
-        /// Seconds after submission.
+        /// The deadline, in seconds after submission.
         package var deadline: Double
         /// End minus deadline as published; nil where nothing was published.
         package var published: Double?
 
-        /// `t(c) = fixed + divisible / c` through the two measurements.
+        /// The parallel part of an iteration in the model `t(c) = fixed + divisible / c`, fitted to the two
+        /// measurements.
         package var divisible: Double { 2 * (secondsAtOne - secondsAtTwo) }
-        /// See `divisible`.
+        /// The serial part of an iteration; see `divisible`.
         package var fixed: Double { secondsAtOne - divisible }
     }
 
     package var applications: [Application]
 
-    /// What is wrong with a trace, and where.
+    /// A parse error in a trace, with its location.
     package struct Problem: Error, Equatable, CustomStringConvertible {
         /// The line number, from 1.
         package var line: Int
@@ -44,8 +45,8 @@ package struct IterativeTrace: Sendable, Equatable {
     /// Reads a comma-separated trace: a header with the columns of `godwit-sim trace --help`, then one application a
     /// line.
     ///
-    /// Columns may stand in any order and others are ignored, except `paper_end_minus_deadline_s`, which is kept for
-    /// comparison.
+    /// Columns may appear in any order. Extra columns are ignored, except `paper_end_minus_deadline_s`, which is kept
+    /// for comparison.
     package init(text: String) throws(Problem) {
         let lines = text.split(omittingEmptySubsequences: false) { $0.isNewline }.map { line in
             line.split(separator: ",", omittingEmptySubsequences: false).map(Self.trimmed)

@@ -3,21 +3,21 @@ package import QoS
 
 /// The result for one application of a trace.
 package struct TraceResult: Sendable, Codable, Equatable {
-    /// Its name in the trace.
+    /// The application's name in the trace.
     package var application: String
     /// Node of each iteration, from 0.
     package var nodes: [Int]
-    /// Seconds after submission.
+    /// The deadline, in seconds after submission.
     package var deadline: Double
-    /// Seconds after submission; infinite when the replay ran out of time first.
+    /// The end time in seconds after submission; infinite if the replay timed out first.
     package var ended: Double
-    /// Seconds; positive when late.
+    /// The seconds by which the deadline was missed; negative if the application ended early.
     package var late: Double { ended - deadline }
-    /// Whether it ended in time; the very moment of the deadline counts.
+    /// Whether the application ended at or before its deadline.
     package var isMet: Bool { ended <= deadline }
-    /// Mean seconds of an iteration, without its start.
+    /// The mean seconds per iteration, excluding the start overhead.
     package var meanIteration: Double
-    /// What `late` was in the publication, in seconds; nil where the trace does not say.
+    /// The published value of `late`; nil if the trace has none.
     package var published: Double?
 }
 
@@ -25,7 +25,7 @@ package struct TraceResult: Sendable, Codable, Equatable {
 package struct IterativeTraceRun: Sendable {
     package var trace: IterativeTrace
     package var policy: JobSpecification.Policy
-    /// Equal nodes; at least 1.
+    /// The number of identical nodes, at least 1.
     package var nodes = 5
     /// vCPUs of each node.
     package var capacity = 2.0
@@ -46,7 +46,7 @@ package struct IterativeTraceRun: Sendable {
         self.policy = policy
     }
 
-    /// One node of the replay: its policy, its jobs, and what each of them needs of it.
+    /// One node of the replay, with its controller, its jobs and their committed vCPUs.
     fileprivate struct Site {
         var controller: QoSController
         var node: NodeSimulator

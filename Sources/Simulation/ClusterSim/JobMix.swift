@@ -17,7 +17,7 @@ package struct JobMix: Sendable {
         package var capacity = 2.0
         /// Jobs with a deadline; every mix has exactly as many.
         package var deadlineJobs = 10
-        /// Best-effort jobs that would use the whole node, 0 to this many.
+        /// The maximum number of best-effort jobs, each of which would use the whole node.
         package var greedyNeighbours = 2
         /// Actual work is the declared work times `1 - error ... 1 + error`.
         package var error = 0.5
@@ -158,7 +158,8 @@ package struct JobMix: Sendable {
         while arrived.count < jobs.count || node.residents.contains(where: { $0.ended == nil }) {
             while arrived.count < jobs.count, jobs[order[arrived.count]].declared.submitted.seconds <= node.time {
                 let index = order[arrived.count]
-                // Weights a factor 20 apart are as good as priorities for the purpose: any schedule may be the witness.
+                // Weights that differ by a factor of 20 only approximate priorities, which suffices: any schedule
+                // proves feasibility.
                 var share = capacity
                 for _ in 0..<min(3, ranks[index]) { share /= 20 }
                 node.add(jobs[index], allocation: share)
@@ -178,7 +179,7 @@ extension SeededGenerator {
 }
 
 extension JobSpecification.Objective {
-    /// The same objective with another time to reach it.
+    /// The same objective with a different deadline.
     func within(_ time: Duration) -> Self {
         switch self {
         case .cpuTime(let amount, _): .cpuTime(amount: amount, frame: time)

@@ -16,7 +16,7 @@ package struct JobResult: Sendable, Equatable, Codable {
     package var actualCPUSeconds: Double
 }
 
-/// What one run measured.
+/// The measurements of one run.
 package struct MixResult: Sendable, Equatable, Codable {
     /// The seed of the mix.
     package var seed: UInt64

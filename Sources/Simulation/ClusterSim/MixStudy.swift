@@ -4,11 +4,11 @@ package import QoS
 /// The totals of many mixes under one policy.
 package struct MixStudy: Sendable, Codable, Equatable {
     package var policy: JobSpecification.Policy
-    /// Runs added.
+    /// The number of runs.
     package var mixes = 0
     /// Jobs with a deadline, over all runs.
     package var deadlines = 0
-    /// Those of them that missed it.
+    /// Jobs that missed their deadline.
     package var misses = 0
     /// See ``MixResult/reserved``; vCPU seconds.
     package var reserved = 0.0
@@ -18,20 +18,20 @@ package struct MixStudy: Sendable, Codable, Equatable {
     package var wasted = 0.0
     /// See ``MixResult/unassigned``; vCPU seconds.
     package var unassigned = 0.0
-    /// See ``MixResult/offered``; vCPU seconds, and what fractions of the node are taken of.
+    /// The sum of ``MixResult/offered`` in vCPU seconds, which is the denominator of the fractions below.
     package var offered = 0.0
     /// See ``MixResult/bestEffort``; CPU seconds.
     package var bestEffort = 0.0
     /// See ``MixResult/decisions``.
     package var decisions = 0
-    /// Seeds of mixes with a missed deadline, rising.
+    /// The seeds of mixes with a missed deadline, in ascending order.
     package var failedSeeds: [UInt64] = []
 
     package init(policy: JobSpecification.Policy) { self.policy = policy }
 
     /// Fraction of deadlines missed.
     package var missRate: Double { deadlines > 0 ? Double(misses) / Double(deadlines) : 0 }
-    /// Guaranteed over used: 1 for an oracle.
+    /// The ratio of guaranteed to used CPU time, which is 1 for a perfect oracle.
     package var reservedRatio: Double { used > 0 ? reserved / used : 1 }
     /// Fraction of the node left idle although a job with a deadline could have used it.
     package var wastedFraction: Double { offered > 0 ? wasted / offered : 0 }

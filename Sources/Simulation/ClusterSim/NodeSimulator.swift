@@ -14,7 +14,7 @@ package struct NodeSimulator: Sendable {
         /// Virtual time at which its last segment was over; nil while it runs.
         package fileprivate(set) var ended: Double?
         package fileprivate(set) var iterations: [MeasuredIteration] = []
-        /// Virtual time at which the present iteration began, after its start; nil outside of iterations.
+        /// The time at which the current iteration began, after its start overhead; nil between iterations.
         package fileprivate(set) var iterationBegan: Double?
         /// CPU seconds that it used in the last step.
         package fileprivate(set) var stepUsage = 0.0
@@ -39,17 +39,17 @@ package struct NodeSimulator: Sendable {
         }
     }
 
-    /// vCPUs.
+    /// The node's vCPUs.
     package let capacity: Double
     package private(set) var residents: [Resident] = []
-    /// Virtual seconds, from whatever moment it was made with.
+    /// The current virtual time, in seconds.
     package private(set) var time: Double
     /// vCPU seconds of the last step that nobody used.
     package private(set) var stepIdle = 0.0
-    /// Those of `stepIdle` that a job with a deadline could have used.
+    /// The part of `stepIdle` that a job with a deadline could have used.
     package private(set) var stepWasted = 0.0
 
-    /// An empty node at a moment.
+    /// Creates an empty node whose clock starts at `time`.
     package init(capacity: Double, time: Double = 0) {
         self.capacity = capacity
         self.time = time
@@ -101,7 +101,7 @@ package struct NodeSimulator: Sendable {
         }
     }
 
-    /// Seconds until a job's present segment is over, while the weights stay; infinity on an empty node.
+    /// The seconds until some job's current segment ends at the current weights; infinite on an empty node.
     package var nextChange: Double {
         let widths = residents.map(\.width)
         let rates = FluidSchedule.share(capacity, weights: residents.map(\.weight), limits: widths)

@@ -15,7 +15,7 @@ package struct SimulatedJob: Sendable, Equatable {
         case iterationEnds
     }
 
-    /// What the policy is told at submission; `submitted` is the moment of arrival.
+    /// The job as declared to the policy, whose `submitted` is its arrival time.
     package var declared: JobView
     package var segments: [Segment]
 

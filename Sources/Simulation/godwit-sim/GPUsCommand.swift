@@ -50,7 +50,9 @@ struct GPUsCommand: ParsableCommand {
         print("Simulated seconds, with an assumed overhead of \(overhead.documentText); not measured on a GPU.")
     }
 
-    /// Without `busy` every job takes a whole device.
+    /// Runs one simulation and formats its table row.
+    ///
+    /// If `busy` is nil, every job takes a whole device.
     private func row(_ trace: JobTrace?, busy: Double?) throws -> [String] {
         let size = ByteCount.gibibytes(memory)
         let fraction = busy ?? 1

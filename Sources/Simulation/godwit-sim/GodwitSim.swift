@@ -22,7 +22,8 @@ struct GodwitSim: ParsableCommand {
 
     static func main() {
         let words = Array(CommandLine.arguments.dropFirst())
-        // A default subcommand would turn every mistyped one into a trace that is not found.
+        // `replay` is not the default subcommand, because a mistyped subcommand would then be reported as a missing
+        // trace.
         main(words.first?.hasPrefix("-") == true && words.contains("--from-cluster") ? ["replay"] + words : words)
     }
 }

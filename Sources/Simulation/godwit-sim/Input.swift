@@ -1,7 +1,7 @@
 import JobModel
 import FoundationEssentials
 
-/// A failure that is no mistake in the arguments, so that no usage is printed with it.
+/// An error that is not a usage error, so it is printed without the usage text.
 struct InputError: Error, CustomStringConvertible {
     var description: String
 }

@@ -6,9 +6,9 @@ import LinuxSystem
 
 /// Queries a cluster by running `godwit`, so that the simulator needs no TLS.
 struct LiveCluster: ParsableArguments, ClusterSource {
-    /// The most output to read, about four times that of a full archive and queue.
+    /// The output limit in bytes, about four times the listing of a full archive and queue.
     private static let outputLimit = 1 << 30
-    /// The exit status of `godwit` for what is not found.
+    /// The exit status of `godwit` when an object is not found.
     private static let notFound: Int32 = 3
 
     @Flag(help: "Replay a real cluster's job history on its nodes and machine classes.")

@@ -129,7 +129,7 @@ private struct ReplayTrace: ParsableCommand {
         )
     }
 
-    /// The first run, or one that differs from it.
+    /// The settings of one `--compare` run, or of the baseline if `text` is nil.
     private func variant(
         _ text: String?,
         of real: ClassTable?

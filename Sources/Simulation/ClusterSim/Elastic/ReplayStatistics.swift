@@ -2,7 +2,7 @@ import Elasticity
 
 /// Collects the statistics of a replay for its report.
 struct ReplayStatistics {
-    /// The seconds without a job ending after which the rest count as stuck; longer than any budget period.
+    /// The remaining jobs count as stuck if none ends for this many seconds, which exceeds every budget period.
     static var stuckAfter: Double { 62 * 86400 }
 
     var report = ReplayReport()
@@ -45,7 +45,7 @@ struct ReplayStatistics {
         if meetsDeadline { report.deadlinesMet += 1 }
     }
 
-    /// A machine has stopped after the last job ended.
+    /// Records the paid time of a machine that stopped after the last job ended.
     mutating func stopLate(kind: Int, paidSince: Double?, now: Double) {
         report.classes[kind].lateSeconds += now - max(report.end, paidSince ?? now)
     }
@@ -55,7 +55,7 @@ struct ReplayStatistics {
         report.classes[kind].peak = max(report.classes[kind].peak, provider.counts[kind])
     }
 
-    /// `on` are the machines that have joined and were not told to stop.
+    /// Records a sample, where `on` counts the machines that have joined and were not told to stop.
     mutating func sample(waiting: Int, running: Int, on: Int, _ provider: SimulatedProvider, now: Double) {
         report.longestQueue = max(report.longestQueue, waiting)
         log.add(
@@ -70,7 +70,7 @@ struct ReplayStatistics {
         )
     }
 
-    /// Node hours and cost are what the provider has charged.
+    /// Completes the report, taking node hours and cost from the provider's billing.
     mutating func close(_ provider: SimulatedProvider) -> ReplayReport {
         report.take(waits: waits)
         report.stuck = jobCount - waits.count

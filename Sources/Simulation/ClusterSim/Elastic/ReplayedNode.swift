@@ -7,14 +7,14 @@ struct ReplayedNode {
     private var controller = QoSController()
     /// Seconds of the last step.
     private var step = 0.0
-    /// The number of jobs, from the first, that were present during the last step.
+    /// The number of jobs at the start of `residents` that were present during the last step.
     private var measuredCount = 0
 
     init(vcpus: Double) { cpus = NodeSimulator(capacity: vcpus) }
 
     var residents: [NodeSimulator.Resident] { cpus.residents }
     var hasDeadlines: Bool { cpus.residents.contains { $0.job.declared.objective != nil } }
-    /// Seconds until a job ends, while the allocations stay.
+    /// The seconds until the next job ends at the current allocations.
     var nextEnd: Double { cpus.nextChange }
 
     /// The jobs as the QoS controller sees them.
@@ -32,7 +32,7 @@ struct ReplayedNode {
         return cpus.remove(index)
     }
 
-    /// Sets the allocations; jobs without deadlines have all that they asked for as long as they are alone.
+    /// Recomputes the allocations, which is needed only while a job on the node has a deadline.
     mutating func decide(now: Timestamp) {
         guard hasDeadlines else { return }
         let allocations = controller.decide(jobs: views, capacity: VCPUCount(cpus.capacity), now: now)

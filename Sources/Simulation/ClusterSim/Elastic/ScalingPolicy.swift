@@ -23,7 +23,9 @@ package enum ScalingPolicy: String, Sendable, CaseIterable {
     }
 }
 
-/// The policy of the published systems, with their default times; it knows no spare machines and no budgets.
+/// The policy of the systems in ``PublishedRun``, with their default timeouts.
+///
+/// It supports neither spare machines nor budgets.
 struct ReactivePolicy {
     /// Seconds that a job waits before a machine is started.
     static var threshold: Double { 5 }

@@ -57,7 +57,7 @@ struct SimulatedProvider {
         }
     }
 
-    /// When a machine that has just joined will vanish: at any time up to twice its class's lifetime.
+    /// Picks a random failure time for a machine that has just joined, up to twice its class's mean lifetime.
     mutating func loss(of machine: Int, kind: Int, now: Double) -> (answer: Answer, time: Double)? {
         guard let lifetime = classes[kind].lifetime else { return nil }
         return (Answer(machine: machine, life: lives[machine], event: .lost), now + 2 * lifetime * random.unit())

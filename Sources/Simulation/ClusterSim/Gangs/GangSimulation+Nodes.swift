@@ -8,13 +8,13 @@ struct GangNode {
     var containers: [JobID: Incarnation?] = [:]
     /// The CPU model, which holds the busy-waiting members and the jobs with deadlines.
     var cpus = ReplayedNode(vcpus: GangSimulation.vcpus)
-    /// Its agent does nothing before this moment.
+    /// The node's agent does nothing until this time.
     var hangsUntil = Timestamp.epoch
 }
 
 // Models the agents, and checks the invariants whenever a container starts.
 extension GangSimulation {
-    /// Three nodes are in one site, and two in another.
+    /// Registers a node: the first three in one site, and the other two in another.
     mutating func join(_ number: Int) {
         let name = NodeID(rawValue: "n\(number)")
         guard let subnet = IPv4Prefix("10.0.0.0/16"), let range = IPv4Range("10.0.\(number).1-10.0.\(number).99") else {
@@ -34,7 +34,9 @@ extension GangSimulation {
         nodes[name] = GangNode()
     }
 
-    /// Lets the agents act until nothing is left to do; with faults each takes one step, or none.
+    /// Runs the agents until they have nothing left to do.
+    ///
+    /// With faults, each job advances by at most one step.
     mutating func reconcileNodes() {
         var hasActed = true
         while hasActed, report.violations.isEmpty {
@@ -117,7 +119,7 @@ extension GangSimulation {
         apply(.job(.exited(job: job.id, incarnation: job.incarnation, exit: exit, consumed: nil, time: now)))
     }
 
-    /// Lets the second before ``now`` pass, and ends the programs that are done.
+    /// Simulates the second before ``now``, and ends the programs that are done.
     mutating func runNodes() {
         let now = now
         for name in nodes.keys.sorted() {

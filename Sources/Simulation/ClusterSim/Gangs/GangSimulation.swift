@@ -3,7 +3,9 @@ import ClusterState
 import Placement
 import QoS
 
-/// Gangs among a flood of small jobs, through the real state, admission, scheduler and preemption, second by second.
+/// Simulates gangs (multi-node jobs) among a flood of small jobs, in steps of one second.
+///
+/// The state, admission, scheduler and preemption are real.
 ///
 /// The flood lasts until every gang has ended, so a gang that small jobs can overtake never ends.
 package struct GangSimulation {
@@ -37,7 +39,7 @@ package struct GangSimulation {
     static let vcpus = 4.0
     /// The seconds during which gangs, deadlines and faults arrive.
     private let arrivalTime: Int
-    /// The time after which a run fails, far above that of all gangs in sequence.
+    /// The seconds after which a run fails, far more than all gangs would need in sequence.
     private var timeLimit: Int { 250 + 9 * arrivalTime }
 
     let profile: Profile
@@ -45,7 +47,7 @@ package struct GangSimulation {
     var state = ClusterState()
     var report = Report()
     var nodes: [NodeID: GangNode] = [:]
-    /// By job: its running time, or the CPU time for a single job with a deadline.
+    /// Each job's run time, or its CPU time if it is a single job with a deadline.
     private(set) var lengths: [JobID: Double] = [:]
     private var random: SeededGenerator
     private var scheduler = Scheduler()
@@ -102,7 +104,7 @@ package struct GangSimulation {
         }
         guard job.hasAdmittedDeadline, let ended = job.ended, let deadline = job.deadline else { return }
         report.deadlines += 1
-        // An end is seen at the next full second.
+        // Allow one second, because a job's end is noticed only at the next step.
         check(
             ended <= deadline + .seconds(1),
             "late: \(job.id) by \((ended - deadline).text). \(job.admission?.reason ?? "")"
@@ -147,7 +149,7 @@ package struct GangSimulation {
 
     private mutating func arrive() {
         if second == 0 {
-            // It fills the cluster, so that the first deadline needs a preemption.
+            // This gang fills the cluster, so that the first deadline needs a preemption.
             var job = newJob("gang", cpus: 4...4)
             job.gang = GangSettings(count: nodes.count)
             job.network = JobSpecification.Network()

@@ -25,9 +25,9 @@ package struct GossipStudy: Sendable, Encodable {
     package private(set) var runs = 0
     /// For each run, the seconds until the first member declared the crashed one dead.
     package private(set) var firstSeconds: [Double] = []
-    /// For each run, the seconds until all members did.
+    /// For each run, the seconds until all members had declared the crashed one dead.
     package private(set) var allSeconds: [Double] = []
-    /// Runs in which not all did within a minute.
+    /// The number of runs in which some member had not detected the crash after a minute.
     package private(set) var unfinished = 0
     /// How often a healthy member declared a healthy member dead.
     package private(set) var falseVerdicts = 0

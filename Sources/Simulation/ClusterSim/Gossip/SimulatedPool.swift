@@ -10,17 +10,17 @@ package struct SimulatedPool {
         package var delay: Duration = .milliseconds(1)
         /// The mean additional delay.
         package var jitter: Duration = .milliseconds(1)
-        /// The part of all datagrams that is lost, 0...1.
+        /// The fraction of datagrams that are lost.
         package var loss = 0.0
-        /// The part of all datagrams that come twice, 0...1.
+        /// The fraction of datagrams that are duplicated.
         package var duplication = 0.0
-        /// Loss on the way to single nodes.
+        /// Additional loss rates, by receiving node.
         package var lossTo: [Int: Double] = [:]
-        /// Loss on the way from single nodes.
+        /// Additional loss rates, by sending node.
         package var lossFrom: [Int: Double] = [:]
-        /// Whether nothing gets from one node to another.
+        /// Whether the link from one node to another is cut.
         package var isCut: @Sendable (Int, Int) -> Bool = { _, _ in false }
-        /// Whether there are streams beside datagrams.
+        /// Whether stream (TCP) probes work in addition to datagrams.
         package var hasStreams = true
 
         func loss(from: Int, to: Int) -> Double {
@@ -39,10 +39,10 @@ package struct SimulatedPool {
         case starved(period: Int64, share: Int64)
     }
 
-    /// A member and what it runs on.
+    /// A SWIM member and the state of its process.
     package struct Node {
         package internal(set) var membership: Membership
-        /// Where it is reached.
+        /// The member's address.
         package let endpoint: MemberEndpoint
         var running = Running.always
         var tickAt: Int64 = .max
@@ -73,13 +73,13 @@ package struct SimulatedPool {
     private let origin: ContinuousClock.Instant
     /// The network conditions, which may change during a run.
     package var network = Network()
-    /// In the order in which they were added.
+    /// The nodes, in the order in which they were added.
     package private(set) var nodes: [Node] = []
     /// Nanoseconds of virtual time since the start.
     package private(set) var now: Int64 = 0
-    /// Kept while `keepsRecords`.
+    /// The membership events reported while `keepsRecords` was set.
     package private(set) var records: [Record] = []
-    /// Whether reports are kept.
+    /// Whether membership events are added to `records`.
     package var keepsRecords = true
     /// Datagrams sent.
     package private(set) var packets: UInt64 = 0
@@ -119,7 +119,7 @@ package struct SimulatedPool {
 
     /// A node's name.
     package static func name(_ index: Int) -> NodeID { NodeID(rawValue: "node-\(index)") }
-    /// Where a node is reached.
+    /// A node's address.
     package static func endpoint(_ index: Int) -> MemberEndpoint {
         MemberEndpoint(ipv4: 0x0A00_0000 + UInt32(index), port: 7421)
     }
@@ -176,7 +176,7 @@ package struct SimulatedPool {
     /// Kills a node without notifying its peers.
     package mutating func crash(_ index: Int) { nodes[index].running = .not }
 
-    /// Stops a node's process for a while; what comes meanwhile waits.
+    /// Pauses a node's process, and queues its incoming messages meanwhile.
     package mutating func stop(_ index: Int, for duration: Duration) {
         nodes[index].running = .stopped(until: now + nanoseconds(duration))
     }
@@ -208,7 +208,7 @@ package struct SimulatedPool {
     /// Lets virtual time pass.
     package mutating func run(for duration: Duration) { run(until: now + nanoseconds(duration)) { _ in false } }
 
-    /// Runs until the condition holds, looked at every `step`.
+    /// Runs until the condition holds, checking it every `step`.
     ///
     /// - Returns: how long it took; nil if it did not hold within `limit`.
     package mutating func run(
@@ -329,7 +329,7 @@ package struct SimulatedPool {
         schedule(index)
     }
 
-    /// A stream gets through where less than half is lost.
+    /// Whether a stream works, which requires less than 50 % loss in each direction.
     private func isReachable(_ from: Int, _ to: Int) -> Bool {
         !network.isCut(from, to) && !network.isCut(to, from) && network.loss(from: from, to: to) < 0.5
             && network.loss(from: to, to: from) < 0.5

@@ -11,9 +11,9 @@ package struct SimulatedSites {
         package let endpoint: MemberEndpoint
         /// Index of its site.
         package let site: Int
-        /// By the name of the pool.
+        /// The node's membership in each of its pools.
         package internal(set) var pools: [PoolName: Membership] = [:]
-        /// Whether it has not crashed.
+        /// False once the node has crashed.
         package internal(set) var isUp = true
     }
 
@@ -32,9 +32,9 @@ package struct SimulatedSites {
     package var nearDelay: Duration = .milliseconds(1)
     /// One-way delay between sites.
     package var farDelay: Duration = .milliseconds(40)
-    /// Part of the datagrams between sites that is lost, 0...1.
+    /// The fraction of datagrams between sites that are lost.
     package var farLoss = 0.01
-    /// Whether nothing gets from one site to another.
+    /// Whether the link from one site to another is cut.
     package var isCut: @Sendable (Int, Int) -> Bool = { _, _ in false }
 
     package private(set) var nodes: [Node] = []
@@ -42,7 +42,7 @@ package struct SimulatedSites {
     package private(set) var now: Int64 = 0
     /// The bytes sent within sites, including 62 per datagram for encryption and the UDP and IPv4 headers.
     package private(set) var bytesInside: UInt64 = 0
-    /// Those between sites, counted in the same way.
+    /// The bytes sent between sites, with the same overhead.
     package private(set) var bytesBetween: UInt64 = 0
 
     private let seed: UInt64
@@ -52,9 +52,9 @@ package struct SimulatedSites {
     private var indices: [MemberEndpoint: Int] = [:]
     private var tickAt: [[PoolName: Int64]] = []
 
-    /// Sites of these many members, the first `gateways` of each being gateways.
+    /// Creates sites with the given member counts, in which the first `gateways` members are gateways.
     ///
-    /// Pools know their members from the start, and nothing of each other.
+    /// Initially each pool knows its own members, but not those of other pools.
     package init(
         seed: UInt64,
         sites: [Int],
@@ -81,7 +81,7 @@ package struct SimulatedSites {
         tickAt = nodes.map { _ in [:] }
         let all = nodes.map(\.plan)
         var tables: [PoolName: MemberTable] = [:]
-        // The plan lists all pools' members, so one plan for each home and kind of node is enough.
+        // Build each pool's member table once, and reuse it for all members of that pool.
         for index in nodes.indices {
             let plan = PoolPlan(own: nodes[index].plan, nodes: all)
             for pool in plan.isGateway ? [plan.home, .common] : [plan.home] {
@@ -146,12 +146,12 @@ package struct SimulatedSites {
         carryOut(index, pool)
     }
 
-    /// What a node knows over all pools.
+    /// A node's combined view of the members of all its pools.
     package func view(of index: Int) -> [SeenMember] {
         PoolSnapshot.combined(nodes[index].pools.values.map { PoolSnapshot($0) })
     }
 
-    /// What a node thinks of another.
+    /// The status of `subject` as seen by another node.
     package func status(of subject: Int, by index: Int) -> MemberStatus? {
         view(of: index).first { $0.member.node == nodes[subject].plan.node }?.member.status
     }
@@ -159,7 +159,9 @@ package struct SimulatedSites {
     /// Lets virtual time pass.
     package mutating func run(for duration: Duration) { run(until: now + nanoseconds(duration)) }
 
-    /// Runs until the condition holds, looked at every 100 ms; nil if it did not within the limit.
+    /// Runs until the condition holds, checking every 100 ms.
+    ///
+    /// Returns the elapsed time, or nil on timeout.
     package mutating func run(atMost limit: Duration, until condition: (Self) -> Bool) -> Duration? {
         let start = now
         while !condition(self) {

@@ -27,8 +27,10 @@ extension MigrationSimulation {
         for index in machines[machine].containers.indices { machines[machine].containers[index].hold = nil }
     }
 
-    /// Recovers containers: adopts running ones, thaws those never handed over, asks about the rest, and kills unknown
-    /// ones.
+    /// Recovers containers after an agent restart.
+    ///
+    /// It thaws and adopts the job's container unless that may have been handed over, in which case it asks the leader.
+    /// Unknown containers are killed.
     private mutating func adopt(_ machine: Int) {
         let node = machines[machine].node
         for container in machines[machine].containers {
@@ -125,7 +127,7 @@ extension MigrationSimulation {
         }
     }
 
-    /// Begins what the state asks of this machine.
+    /// Starts the migration task that the state assigns to this machine.
     private mutating func begin(_ machine: Int, _ record: JobRecord) {
         let node = machines[machine].node
         guard let migration = record.migration, let task = record.migrationTask(on: node) else { return }
@@ -310,7 +312,7 @@ extension MigrationSimulation {
         case .fetch, .restore, .takeFrames, .connect, .stop:
             machines[machine].agent?.steps.append(.destination(effect))
         case .cleanUp:
-            // Whatever the attempt still does is ended and waited for first.
+            // Cancel any pending restore before cleaning up.
             machines[machine].agent?.steps.removeAll { $0 == .destination(.restore) }
             machines[machine].agent?.steps.append(.destination(.cleanUp))
         case .announce:

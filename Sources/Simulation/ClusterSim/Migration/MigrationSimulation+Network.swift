@@ -39,7 +39,7 @@ extension MigrationSimulation {
         machines[machine].agent?.given = held
     }
 
-    /// Whether the source does not know yet that it has handed over.
+    /// Whether the source is reachable but has yet to learn of the hand-over and offer its buffered packets.
     func isFrameSourceComing(_ machine: Int, _ record: JobRecord?) -> Bool {
         guard let migration = record?.migration, machines[machine].isReached,
             let source = machines.first(where: { $0.node == migration.source }), source.isReached,

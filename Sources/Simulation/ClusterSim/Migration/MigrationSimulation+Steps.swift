@@ -213,7 +213,7 @@ extension MigrationSimulation {
         proposals.append(proposal)
     }
 
-    /// The proposer has applied the log up to its command, and knows the outcome.
+    /// Handles a proposal's outcome, once the proposer has applied the log up to that command.
     mutating func answer(_ proposal: SimulatedProposal, _ outcome: Outcome) {
         let machine = proposal.machine
         guard let record = machines[machine].agent?.state.job(Self.job) else { return }

@@ -20,7 +20,7 @@ package struct MigrationSimulation {
         case trustsItsMemory
         /// The destination restores without waiting for the hand-over.
         case restoresEarly
-        /// The destination says that it failed while something of the attempt still runs.
+        /// The destination reports failure while the container that it restored is still running.
         case forgetsToCleanUp
         /// The leader declares nodes lost that may still run containers.
         case declaresLostEarly
@@ -49,7 +49,7 @@ package struct MigrationSimulation {
 
     /// The result of a run.
     package struct Report: Sendable, Equatable {
-        /// What was violated, with the step; nil when nothing was.
+        /// The violated invariant and the step at which it failed; nil if all held.
         package var violation: String?
         /// Completed migrations.
         package var moved = 0
@@ -61,11 +61,11 @@ package struct MigrationSimulation {
         package var keptRunning = 0
         /// Starts from a checkpoint or from the beginning.
         package var restarts = 0
-        /// Kills, cuts and losses.
+        /// The number of injected faults.
         package var faults = 0
         /// Frames that were sent to the job's address since it ran for the first time.
         package var frames = 0
-        /// Frames that the last container has got, in the order in which it got them.
+        /// The frames that the last container received, in order.
         package var received: [Int] = []
         /// The last steps.
         package var trace: [String] = []
@@ -73,7 +73,7 @@ package struct MigrationSimulation {
 
     static let job = JobID(rawValue: "job1aaaaaaaa")
     static let start = Timestamp(seconds: 1_700_000_000)
-    /// Seconds for which a node may run containers after the leader answered it.
+    /// The length of a lease, in seconds.
     static let leaseTime = 10
     /// Seconds after which a leader declares a silent node lost.
     static let lossTime = 13
@@ -83,7 +83,9 @@ package struct MigrationSimulation {
     let origin: ContinuousClock.Instant
     /// Seconds since the beginning.
     var clock = 0
-    /// What the replicated log holds, and what follows from it.
+    /// The replicated log.
+    ///
+    /// `truth` is the state after applying all of it.
     var log: [Command] = []
     var truth = ClusterState()
     var machines: [SimulatedMachine]
@@ -93,7 +95,7 @@ package struct MigrationSimulation {
     var ranBriefly: Set<Incarnation> = []
     /// Abandoned proposals that may still be applied.
     var lateProposals: [Command] = []
-    /// When the leader heard each machine last.
+    /// The time of the leader's last contact with each machine.
     var contacts: [Int] = [0, 0, 0]
     /// The packets that the job had received at each migration's dump.
     var dumped: [UInt64: [Int]] = [:]
@@ -320,7 +322,7 @@ package struct MigrationSimulation {
         guard !proposals.isEmpty else { return }
         let proposal = proposals.remove(at: below(proposals.count))
         guard machines[proposal.machine].life == proposal.life else {
-            // Its agent is gone; the proposal may be on its way all the same.
+            // The proposer has died, but its proposal may still be in flight.
             if chance(50) { lateProposals.append(proposal.command) }
             return
         }

@@ -26,7 +26,7 @@ struct SimulatedMachine: Sendable {
     var member: UInt64
     var isUp = true
     var isLinked = true
-    /// Until when its shims let containers run.
+    /// The lease's expiry, at which the shims (per-container supervisors) freeze the containers.
     var lease = 0
     var containers: [Container] = []
     /// The disk marker of a container that may have been handed over, with its migration.
@@ -80,7 +80,8 @@ struct SimulatedMachine: Sendable {
     /// Freezes all containers, as the shims do when the lease expires.
     mutating func fence() { for index in containers.indices { containers[index].isFenced = true } }
 
-    /// Thaws what the lease has frozen, if the agent's state gives it to this node and no migration is under way.
+    /// Thaws a container that was frozen at lease expiry, if the state still assigns it here and no migration is in
+    /// progress.
     mutating func liftFence(of job: JobID, at clock: Int) {
         guard mayRun(at: clock), let record = agent?.state.job(job), record.node == node, record.migration == nil,
             record.state.mayHaveContainer, agent?.isIdle == true, let index = container(record.incarnation)
@@ -104,7 +105,7 @@ struct SimulatedMachine: Sendable {
 
 /// The volatile state of one agent.
 struct SimulatedMigrationAgent: Sendable {
-    /// Its copy of the state, and how much of the log is in it.
+    /// The agent's copy of the state, which reflects the first `applied` log entries.
     var state: ClusterState
     var applied: Int
     var source: MigrationSourceOperation?
@@ -125,9 +126,9 @@ struct SimulatedMigrationAgent: Sendable {
     var hasLease = false
     /// The pending asynchronous steps.
     var steps: [SimulatedStep] = []
-    /// Containers whose end it has not reported yet.
+    /// Containers whose exit the agent has not reported yet.
     var ended: [Incarnation] = []
-    /// Whether a proposal of its ordinary work is under way.
+    /// Whether a proposal from outside the migration state machines is in flight.
     var isReporting = false
 
     init(state: ClusterState, applied: Int) {
@@ -146,7 +147,7 @@ struct SimulatedMigrationAgent: Sendable {
 enum SimulatedStep: Sendable, Equatable {
     case source(MigrationSourceEffect)
     case destination(MigrationDestinationEffect)
-    /// The destination looks whether it can take the job.
+    /// The destination checks whether it can take the job.
     case prepare(UInt64)
     /// Kills a container that should not exist.
     case kill(Incarnation)

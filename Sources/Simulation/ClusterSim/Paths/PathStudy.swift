@@ -2,21 +2,23 @@ import JobModel
 
 /// Measures how gateways reroute on a random topology when paths in use fail silently, one at a time.
 package struct PathStudy: Sendable, Encodable {
-    /// Replays the run.
+    /// The seed that reproduces the run.
     package let seed: UInt64
     /// How often the routes formed a loop.
     package private(set) var loopCount = 0
     /// For each failure, the time until all connected pairs had a path again, or ``timeLimit`` if they did not.
     package private(set) var healingMilliseconds: [Int] = []
-    /// Each path's length over that of the shortest, before each failure.
+    /// Each path's length divided by that of the shortest path, sampled before each failure.
     ///
-    /// A hop counts its round trip and 3 ms.
+    /// The length of a hop is its round-trip time plus 3 ms.
     package private(set) var stretches: [Double] = []
 
-    /// Milliseconds after which healing has failed.
+    /// The milliseconds after which rerouting counts as failed.
     package static let timeLimit = 10_000
 
-    /// Watches `pairs` of a gateway and a site; `pause` is the milliseconds between healing and the next failure.
+    /// Runs the study on `pairs` random routes from a gateway to a site.
+    ///
+    /// `pause` is the milliseconds between recovery and the next failure.
     package init(gateways count: Int, pairs pairCount: Int, failures: Int, pause: Int, seed: UInt64) {
         self.seed = seed
         var world = SimulatedGateways(count: count, seed: seed)

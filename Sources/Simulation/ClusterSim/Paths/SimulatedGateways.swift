@@ -12,7 +12,7 @@ package struct SimulatedGateways {
         package var milliseconds: Int
         /// The share of the agents' messages that is lost.
         package var loss = 0.0
-        /// False lets only the agents' own messages pass.
+        /// Whether the link carries tunnel traffic in addition to the agents' control messages.
         package var carriesData = true
     }
 
@@ -21,7 +21,9 @@ package struct SimulatedGateways {
         case advert(of: Int, to: Int)
     }
 
-    /// Number N is node `gN` at the address N, and at site `sM` for M = N / 2.
+    /// The gateways.
+    ///
+    /// Gateway N is node `gN`, has address N, and is in site `sM` with M = N / 2.
     package private(set) var cores: [Gateway]
     /// The links, by sender and receiver.
     package var links: [[Link?]]

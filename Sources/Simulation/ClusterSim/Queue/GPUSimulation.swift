@@ -28,7 +28,7 @@ package struct GPUSimulation: Sendable {
         package var response = 0.0
         /// The mean response time of the jobs that need a whole device; nil if there are none.
         package var responseOfLarge: Double?
-        /// The mean of run time over run time alone.
+        /// The mean ratio of a job's run time to its run time on an unshared device.
         package var slowdown = 0.0
     }
 
@@ -40,7 +40,7 @@ package struct GPUSimulation: Sendable {
         var left: Double
     }
 
-    /// The most jobs of a run.
+    /// The maximum number of jobs in a run.
     package static let jobLimit = 10_000
 
     private let overhead: Double
@@ -97,7 +97,8 @@ package struct GPUSimulation: Sendable {
         specification.resources.gpus = 1
         if shares, let share = job.share { specification.resources.shareGPU(share) }
         specification.scheduling.account = AccountID(rawValue: job.account)
-        // Its end depends on its neighbours, so the queue's own clock must not end it.
+        // The job's run time depends on the other jobs on its GPU, so `advance` ends it instead of the queue
+        // simulation.
         try cluster.submit(specification, by: UserID(rawValue: job.account), runs: .infinity)
     }
 
@@ -114,7 +115,7 @@ package struct GPUSimulation: Sendable {
         }
     }
 
-    /// Goes to the next end, or to `limit` if that is earlier, and returns the runs that end.
+    /// Advances to the next job end, or to `limit` if that is earlier, and returns the runs that have ended.
     private mutating func advance(_ jobs: [Job], until limit: Double) throws(Refusal) -> [Run] {
         let byDevice = Dictionary(grouping: runs, by: \.device).mapValues { slowdown(of: $0.map { jobs[$0.number] }) }
         let factors: [Double] = runs.map { byDevice[$0.device] ?? 1 }
@@ -139,7 +140,7 @@ package struct GPUSimulation: Sendable {
 }
 
 extension GPUSimulation {
-    /// The jobs of a trace that use one GPU; `share` is for those that name none.
+    /// The single-GPU jobs of a trace, with `share` as their default GPU memory request.
     package static func jobs(of trace: JobTrace, share: ByteCount?, busy: Double) -> [Job] {
         trace.jobs.filter { $0.gpus == 1 || $0.gpuShare != nil }.map {
             Job(

@@ -55,7 +55,7 @@ package struct QueueSimulation: Sendable {
         try apply(.job(.submit(Submission(id: id, specification: job, submitter: user, time: time))))
     }
 
-    /// What the leader computes for one pass.
+    /// Runs one scheduler pass and returns its commands.
     package mutating func plan() -> [Command] {
         scheduler.sync(to: state, now: now)
         return scheduler.plan()
@@ -78,7 +78,7 @@ package struct QueueSimulation: Sendable {
         }
     }
 
-    /// Goes to the end of the next job, and ends it.
+    /// Advances time to the next job end, and applies that exit.
     package mutating func endNext() throws(Refusal) {
         guard let (end, job) = ends.popLast() else { return }
         seconds = end
@@ -108,7 +108,9 @@ package struct QueueSimulation: Sendable {
 // MARK: A random load
 
 extension QueueSimulation {
-    /// Busy nodes of 16 vCPUs and 64 GiB, with so many random jobs waiting; every fifth account has a quota.
+    /// Creates busy nodes of 16 vCPUs and 64 GiB, and a queue of `waiting` random jobs.
+    ///
+    /// Every fifth account has a quota.
     package init(nodes: Int, waiting: Int, accounts: Int, using random: inout SeededGenerator) throws(Refusal) {
         try self.init(classes: Array(repeating: "any", count: nodes), vcpus: 16, memory: .gibibytes(64))
         for number in 0..<accounts {
@@ -129,7 +131,9 @@ extension QueueSimulation {
         }
     }
 
-    /// 1 to 16 vCPUs with 1 to 4 GiB each, for 1 min to over 4 h, which it says; one in ten has another priority.
+    /// Generates a job of 1 to 16 vCPUs with 1 to 4 GiB each, which runs for 1 min to over 4 h.
+    ///
+    /// Its time limit equals its run time. One job in ten has a non-default priority.
     package func randomJob(
         accounts: Int,
         using random: inout SeededGenerator

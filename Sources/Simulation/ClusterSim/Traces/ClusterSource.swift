@@ -30,7 +30,9 @@ extension ClusterSource {
     }
 }
 
-/// The parts of `proto/control.proto` and `proto/machines.proto` that a replay needs; JSON leaves out what is zero.
+/// The parts of `proto/control.proto` and `proto/machines.proto` that a replay needs.
+///
+/// Most fields are optional because the JSON omits zero values.
 enum Listed {
     struct Jobs: Decodable { var jobs: [Job]? }
 

@@ -46,7 +46,9 @@ extension JobTrace {
         try Duration(text: text.count { $0 == ":" } == 1 && !text.contains("-") ? "0:" + text : text).inSeconds
     }
 
-    /// `4G` for the whole job; before Slurm 21.08 `4Gc` for each CPU and `4Gn` for each node.
+    /// Parses Slurm's ReqMem.
+    ///
+    /// `4G` is for the whole job. Before Slurm 21.08, `4Gc` was per CPU and `4Gn` per node.
     private static func slurmMebibytes(_ text: String, cpus: Double, nodes: Double) throws -> Double {
         var rest = text[...]
         let times = rest.last == "c" ? cpus : rest.last == "n" ? nodes : 1
@@ -59,7 +61,7 @@ extension JobTrace {
 
     // MARK: The Parallel Workloads Archive
 
-    /// Whether its first line that is no comment has numbers between spaces.
+    /// Whether the first non-comment line consists of space-separated numbers.
     static func isStandardWorkload(_ text: String) -> Bool {
         var line = WorkloadLine(text)
         return line.advance() && line.fieldCount >= 12 && (1...5).allSatisfy { line.value($0) != nil }

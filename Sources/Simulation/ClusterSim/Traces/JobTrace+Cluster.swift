@@ -2,7 +2,7 @@ import JobModel
 
 // Imports the job history of a real cluster.
 extension JobTrace {
-    /// The most arrays whose tasks are listed, and the most jobs whose resources are asked for: each takes a process.
+    /// The maximum number of arrays to list and of jobs to look up, because each query spawns a `godwit` process.
     package static let questionLimit = 1000
 
     /// Takes the jobs that were submitted in the last `seconds` before `now`, and have ended.
@@ -94,7 +94,7 @@ extension JobTrace {
                 all.append(task)
             }
         }
-        // A parent counts the children that are left, listed or not.
+        // A parent's `left` count includes its listed children, which must not be counted twice.
         var left = Dictionary(parents.map { ($0.id, Int($0.counts?.left ?? 0)) }) { first, _ in first }
         for job in all where job.endedUnixSeconds == nil { if let parent = job.parentId { left[parent]? -= 1 } }
         all.removeAll { $0.counts != nil }
@@ -137,7 +137,9 @@ private struct Needs {
 }
 
 extension Listed.Job {
-    /// The ID of the submission; tasks and scheduled runs have it before a `-`, and share its resources.
+    /// The ID of the original submission.
+    ///
+    /// Tasks and scheduled runs share its resources, and their IDs start with it.
     fileprivate var origin: Substring { id.prefix { $0 != "-" } }
 
     fileprivate var family: [Substring] { [(user ?? "")[...], name.prefix { $0 != "[" }] }

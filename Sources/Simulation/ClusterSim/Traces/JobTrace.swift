@@ -1,6 +1,8 @@
 import JobModel
 
 /// A recorded workload, from a table of jobs or blocks, from `sacct`, or in the Standard Workload Format.
+///
+/// A block is a group of jobs that are submitted together once all earlier jobs have ended.
 package struct JobTrace: Sendable {
     /// One job of the trace, with times in seconds.
     package struct Job: Sendable, Equatable {
@@ -14,11 +16,11 @@ package struct JobTrace: Sendable {
         package var nodeClass = "any"
         /// The requested vCPUs, or nil for a whole node.
         package var cpus: Double?
-        /// Over how many nodes its vCPUs, memory and GPUs are divided.
+        /// The number of nodes across which the job's vCPUs, memory and GPUs are divided.
         package var nodes = 1
         /// MiB of memory; 0 when the trace does not say.
         package var megabytes = 0.0
-        /// Whole devices.
+        /// The number of whole GPUs.
         package var gpus = 0
         /// MiB of one shared GPU, in place of whole ones; 0 without a share.
         package var gpuMegabytes = 0.0
@@ -41,21 +43,24 @@ package struct JobTrace: Sendable {
         }
     }
 
-    /// The most jobs of a trace.
+    /// The maximum number of jobs in a trace.
     package static let jobLimit = 5_000_000
 
-    /// In the order of their submission.
+    /// The jobs, in submission order.
     package var jobs: [Job]
-    /// Seconds that the first job on each node takes longer.
+    /// The extra seconds that the first job on each node needs.
     package var setup = 0.0
-    /// Whether it comes from a system whose jobs span nodes, and whose partitions need not be classes here.
+    /// Whether the trace is from another batch system, whose jobs may span nodes and whose partitions need not match
+    /// classes.
     package var isOfBatchSystem = false
-    /// Sentences on what was left out.
+    /// Notes on omitted or changed input.
     package var notes: [String] = []
 
     package init(jobs: [Job]) { self.jobs = jobs }
 
-    /// Parses a trace and detects its format; `seed` draws the run times of jobs in blocks.
+    /// Parses a trace and detects its format.
+    ///
+    /// `seed` determines the random run times of jobs in blocks.
     package init(text: String, seed: UInt64) throws(TableProblem) {
         jobs = []
         if let table = TextTable(text, isHeader: { $0.contains("submit_s") }) {

@@ -65,14 +65,14 @@ struct TextTable {
             return value
         }
 
-        /// A whole number from 0 on; nil for an empty cell.
+        /// A cell as a non-negative integer; nil if it is empty.
         func count(_ name: String, limit: Int) throws(TableProblem) -> Int? {
             guard let value = try number(name, in: 0...Double(limit)) else { return nil }
             guard value == value.rounded() else { throw problem(name, "it is \(value); write a whole number") }
             return Int(value)
         }
 
-        /// Seconds, or a length with units, by default of ten years at most; nil for an empty cell.
+        /// A cell as seconds or as a duration with units, by default at most ten years; nil if it is empty.
         func seconds(_ name: String, least: Double = 0, most: Double = 3.2e8) throws(TableProblem) -> Double? {
             try number(name, in: least...most) { try Duration(text: $0).inSeconds }
         }
