@@ -1,7 +1,7 @@
 import ClusterState
 import JobModel
 
-// What became of the notification about a job's end.
+// The events in a job's history that record whether a notification was delivered.
 extension JobEvent {
     static func notified(_ notification: JobNotification) -> Self {
         Self(.notified, "\(notification.subject) was sent.")

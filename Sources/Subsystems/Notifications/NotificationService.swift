@@ -25,7 +25,7 @@ package actor NotificationService: Service {
     ///
     /// The limit per user keeps one user's unresponsive server from delaying the others.
     private static let limits = (sending: 32, ofUser: 8, jobs: 10_000)
-    /// An older notification is dropped, so that its job can be archived.
+    /// The age at which an undelivered notification is dropped, so that its job can be archived.
     private static let ageLimit = Duration.seconds(6 * 3600)
 
     private let replica: Replica
@@ -37,7 +37,7 @@ package actor NotificationService: Service {
     /// The owner of each notification in flight.
     private var senders: [JobNotification: UserID] = [:]
 
-    /// `pauses` are the delays between the attempts at one notification; it is dropped after the last.
+    /// `pauses` are the delays between retries of a notification, which is dropped when the last retry fails.
     package init(
         replica: Replica,
         notifier: Notifier,
@@ -71,8 +71,8 @@ package actor NotificationService: Service {
     /// Returns the notifications that are due, and marks them as in flight.
     private func due() async -> [(job: JobRecord, notification: JobNotification, attempts: Int)] {
         guard await replica.state.count(of: .withPendingNotifications) > 0 || !stages.isEmpty else { return [] }
-        // Record outcomes even after losing leadership, or the new leader would send them again.
-        // `send` has logged the first failure, and each pass tries again.
+        // Record outcomes even after losing leadership, or the new leader would send the notifications again. Errors
+        // are ignored, because `send` has logged the first one and each pass retries.
         for case .finished(let command) in stages.values { _ = try? await replica.propose(command) }
         // Outcomes that the previous leader recorded may not be applied here yet.
         let leads = await replica.isUpToDate()

@@ -5,7 +5,7 @@ enum NotificationText {
     /// A line of a mail has at most 998 bytes (RFC 5322).
     private static let byteLimit = 990
 
-    /// One line, with control characters escaped as for a terminal.
+    /// Converts text to one line of limited length, with control characters escaped.
     static func line(_ text: String) -> String {
         var result = ""
         for scalar in text.unicodeScalars {
@@ -16,10 +16,10 @@ enum NotificationText {
         return result
     }
 
-    /// Such a line that mentions nobody and hides no link behind other words.
+    /// Converts text to one line in which chat mentions and disguised links are disabled.
     ///
-    /// Slack and Google Chat write both in `<>`; Mattermost, Rocket.Chat and Discord write `@all` and `[words](url)`,
-    /// which a zero-width space breaks.
+    /// Slack and Google Chat put both in `<>`, which is escaped. Mattermost, Rocket.Chat and Discord use `@all` and
+    /// `[words](url)`, which are broken up with a zero-width space.
     static func forChat(_ text: String) -> String {
         let harmless: [Unicode.Scalar: String] = ["&": "&amp;", "<": "&lt;", ">": "&gt;", "@": "@\u{200B}"]
         var result = ""

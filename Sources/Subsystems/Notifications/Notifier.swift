@@ -39,7 +39,8 @@ package struct Notifier: Sendable {
     /// Whether administrators allow any notification.
     var isInUse: Bool { rules != NotifyRules() }
 
-    /// Tries once, for at most 20 s; `decrypted` takes the place of what the record has.
+    /// Makes one delivery attempt of at most 20 s, using `decrypted` instead of the record's `notify` settings if
+    /// given.
     package func deliver(
         _ notification: JobNotification,
         of job: JobRecord,
@@ -102,7 +103,7 @@ package struct Notifier: Sendable {
         return await mail(to: address, subject: subject, key: key, body: body)
     }
 
-    /// Tries once to send a mail that is about no job, if administrators allow its domain.
+    /// Makes one attempt to send a mail that is unrelated to a job, if the recipient's domain is allowed.
     package func mail(to address: String, subject: String, key: String, paragraphs: [String]) async -> Outcome {
         guard NotifyRules.isAddress(address), rules.refusal(of: .init(mail: address), by: .mail) == nil else {
             return .refused("`notify.mailDomains` does not allow the address")

@@ -9,8 +9,8 @@ import ServiceLifecycle
 
 /// Lets the agent listen inside the network namespaces of jobs that have a token.
 ///
-/// An isolated container cannot connect to its node. The listener is a socket of the agent, so it is in no checkpoint,
-/// and it gives nothing without the token.
+/// This is needed because an isolated container cannot connect to its node. The socket belongs to the agent, so
+/// checkpoints do not include it. Requests on it still need the token.
 package struct ContainerListeners: Service {
     private struct Key: Hashable {
         let job: JobID
@@ -48,7 +48,7 @@ package struct ContainerListeners: Service {
 
     private func follow() async {
         let subscription = hub.subscribe()
-        // Nil where listening has failed.
+        // A nil value marks a container in which listening has failed.
         var listeners: [Key: (any Channel)?] = [:]
         defer {
             subscription.end()
@@ -65,7 +65,7 @@ package struct ContainerListeners: Service {
                 guard let process = containers.processes(key.job).first else { continue }
                 listeners.updateValue(await listen(key, beside: process), forKey: key)
             }
-            // A restarted agent knows a job before it has adopted the container.
+            // Try again soon, because a restarted agent may not have adopted the container yet.
             if listeners.count < wanted.count { subscription.wake() }
             try? await Task.sleep(for: .milliseconds(50))
         }

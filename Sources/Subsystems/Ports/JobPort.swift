@@ -75,7 +75,8 @@ enum JobPort {
         var source = address
         var limit = timeval(tv_sec: 5, tv_usec: 0)
         source.port = 0
-        // With IP_FREEBIND a job can listen on the address of another machine; binding to that one fails here.
+        // With IP_FREEBIND a job can listen on another machine's address. Binding to the address first proves that it
+        // is local.
         guard unsafe setsockopt(number, SOL_SOCKET, SO_SNDTIMEO, &limit, socklen_t(MemoryLayout<timeval>.size)) == 0,
             unsafe source.withSockAddr({ unsafe bind(number, $0, socklen_t($1)) }) == 0,
             unsafe address.withSockAddr({ unsafe Glibc.connect(number, $0, socklen_t($1)) }) == 0

@@ -2,13 +2,15 @@ import Transport
 
 /// The passes that this node has issued, and its open connections.
 ///
-/// A pass authorises one user to connect to one target. Each connection uses a number of the pass, and each number is
-/// accepted once, so a replayed request opens nothing.
+/// A pass authorises one user to connect to one target. Each connection presents the pass and a connection number. A
+/// number is accepted only once, so a request cannot be replayed.
 struct PassTable: Sendable {
     static let lifetime = Duration.seconds(3600)
     /// The most connections that one pass allows.
     static let numberLimit: UInt32 = 4096
-    /// The most passes and concurrent connections of one user; a further pass replaces the oldest.
+    /// The per-user limit on passes and on concurrent connections.
+    ///
+    /// At the limit, a new pass replaces the oldest.
     static let userLimit = 64
     /// The most concurrent connections of all users.
     static let nodeLimit = 512
@@ -20,7 +22,7 @@ struct PassTable: Sendable {
         var used: Set<UInt32> = []
     }
 
-    /// By user, the oldest first.
+    /// Each user's passes, oldest first.
     private var passes: [String: [Pass]] = [:]
     private var connectionCounts: [String: Int] = [:]
 
@@ -30,7 +32,7 @@ struct PassTable: Sendable {
         passes[user] = kept + [Pass(id: id, target: target, end: now + Self.lifetime)]
     }
 
-    /// Spends a number of a pass and counts a connection, until ``endConnection(of:)``.
+    /// Marks a connection number as used, and counts the connection as open until ``endConnection(of:)``.
     mutating func beginConnection(
         _ number: UInt32,
         of id: UInt64,

@@ -84,7 +84,7 @@ final class PortService: Sendable {
         return act
     }
 
-    /// The node that runs a job of the caller.
+    /// Checks that the caller may enter a job's container, and returns the node that runs it.
     private func holder(of job: JobRecord, _ call: RPCCall) throws -> NodeID {
         try call.request.requireOwner(of: job)
         let name = job.specification.name
@@ -144,7 +144,7 @@ final class PortService: Sendable {
 
     private func issuePass(_ request: WirePortPassRequest) async throws -> WirePortOpenReply {
         let target = try PortTarget(request)
-        // This node may not yet have applied the state against which the leader has checked.
+        // Retry, because this node's replica may lag behind the state in which the leader approved the request.
         try await withRetries(.constant(.milliseconds(20)), within: .seconds(5)) {
             let state = await replica.state
             if let objection = target.objection(from: node, isForAdmin: request.isAdmin, in: state) { throw objection }

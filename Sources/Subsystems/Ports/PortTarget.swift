@@ -47,7 +47,7 @@ enum PortTarget: Sendable, Equatable {
     func objection(from node: NodeID, isForAdmin: Bool, in state: ClusterState) -> RPCFailure? {
         switch self {
         case .job(let id, _), .command(let id, _):
-            // Open connections would delay its checkpoint.
+            // Refuse a work space that is stopping or migrating, because open connections would delay its checkpoint.
             if let job = state.job(id), job.specification.isWorkspace,
                 job.instance?.retirement != nil || job.state.isFinal || job.state == .migrating
             {

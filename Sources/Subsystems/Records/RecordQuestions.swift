@@ -20,7 +20,7 @@ extension Timestamp {
 }
 
 extension Replica {
-    /// Why an answer from this agent's records may be incomplete; empty if it is not.
+    /// A warning if this agent's records may be incomplete, and otherwise an empty string.
     package nonisolated func warning(about series: RecordSeries) async throws -> String {
         let hasGaps = try await !recordGaps(in: series).isEmpty
         if let problem = await recordProblem { return "Recent records are missing. \(problem)" }

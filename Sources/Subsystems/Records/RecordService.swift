@@ -13,7 +13,7 @@ import SubsystemCore
 import SwiftProtobuf
 import Transport
 
-/// Fetches the records that this agent lacks, gives others what they lack, and deletes expired ones.
+/// Exchanges missing audit, usage and provenance records with other agents, and deletes expired ones.
 ///
 /// Only voters are asked: a worker could forge entries.
 actor RecordService: Service {
@@ -21,15 +21,17 @@ actor RecordService: Service {
     private let link: any PeerLink
     private let logger: Logger
     private let now: @Sendable () -> Timestamp
-    /// Up to this log index nothing is missing.
+    /// The log index up to which no records are missing.
     private var complete: UInt64 = 0
-    /// Passes in a row in which every voter lacked the same records; one of them may be fetching them.
+    /// The number of consecutive passes in which no voter had the missing records.
+    ///
+    /// Several passes are made before giving up, because a voter may still be fetching them.
     private var fruitlessPasses = 0
-    /// The day before which everything is deleted.
+    /// The day before which all records have been deleted.
     private var expiredDay: Int64?
 
     private static let fruitlessPassLimit = 30
-    /// With fewer voters, the loss of one node could lose the only complete copy.
+    /// With fewer voters than this, non-voters fetch records too, so that no single node has the only complete copy.
     private static let sufficientVoters = 3
 
     init(replica: Replica, link: any PeerLink, logger: Logger, now: @escaping @Sendable () -> Timestamp) {
@@ -102,7 +104,9 @@ actor RecordService: Service {
         expiredDay = nil
     }
 
-    /// Returns the numbers that no voter has; throws if one that might have them did not answer.
+    /// Fetches a gap from the voters, and returns the record numbers that none of them has.
+    ///
+    /// Throws if records are still missing and a voter did not answer.
     private func fill(
         _ gap: Range<UInt64>,
         of series: RecordSeries,

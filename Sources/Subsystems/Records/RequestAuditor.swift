@@ -33,7 +33,7 @@ package final class RequestAuditor: CallAuditing, Service {
         var unresolved: String?
         if let (data, reference) = Self.data(readBy: request) {
             let viewer = request.peer.viewer
-            // Kept output outlives its job, and its name may mean several.
+            // Do not resolve the job of kept output: the output outlives its job, and the name may match several jobs.
             if request.method != .keptFetch, let job = try? await replica.resolve(reference, for: viewer) {
                 if job.submitter != viewer.user, job.caller != viewer.user {
                     let name = job.specification.name
@@ -43,7 +43,7 @@ package final class RequestAuditor: CallAuditing, Service {
                 unresolved = "Asked for the \(data) of '\(reference.prefix(200))'."
             }
         }
-        // Another agent may have known the job.
+        // Record the read even if the job is unknown here, because another agent may have served it.
         defer { if let unresolved { add(.dataRead, unresolved, request) } }
         do {
             try await body()
@@ -54,7 +54,9 @@ package final class RequestAuditor: CallAuditing, Service {
         }
     }
 
-    /// What a request reads of a job; downloads of data sets, `job exec` and forwarded ports have their own entries.
+    /// The job and the kind of its data that a request reads.
+    ///
+    /// Data set downloads, `job exec` and port forwarding write their own audit entries.
     private static func data(readBy request: RPCRequest) -> (data: String, job: String)? {
         switch request.method {
         case .jobLogs: try? ("logs", request.decode(WireJobLogsRequest.self).job.nameOrID)
@@ -65,7 +67,10 @@ package final class RequestAuditor: CallAuditing, Service {
         }
     }
 
-    /// Privacy answers for hidden work as for missing work, and the entry must not tell the two apart either.
+    /// Whether a failure is audited as denied access.
+    ///
+    /// Some "not found" errors count, because hidden jobs get the same error as missing ones, and the audit log must
+    /// not reveal the difference.
     private static func deniesAccess(_ failure: RPCFailure, _ method: MethodFacts) -> Bool {
         guard failure.code == .notFound else { return failure.code == .forbidden }
         if failure.reason.code == .datasetDenied || method.scope == .output { return true }
@@ -88,7 +93,7 @@ package final class RequestAuditor: CallAuditing, Service {
                 } while !notes.withLock(\.isIdle)
             }
         }
-        // The agent's own log is the only place left.
+        // The agent is stopping, so write the remaining entries to its local log.
         let rest = notes.withLock { notes in
             notes.closePeriods(at: now() + RequestNotes.period)
             return notes.pending
@@ -111,10 +116,12 @@ package final class RequestAuditor: CallAuditing, Service {
         }
     }
 
-    /// A refused request must not raise the state's version, after which older agents could not join.
+    /// The commands that store a batch in the current state format.
+    ///
+    /// Auditing a request must not upgrade the format, because older agents could then no longer join.
     private func commands(for batch: [RequestNote]) async -> [Command] {
         guard await !replica.state.has(.requestAudit) else { return [.user(.recordRequests(batch, node: node))] }
-        // Until then a node without a vote writes only under its own name.
+        // In the older format, a non-voter may write audit entries only under its own name.
         let votes = await replica.votes(node)
         return batch.map { note in
             let author = votes ? note.user.rawValue : "node:\(node)"

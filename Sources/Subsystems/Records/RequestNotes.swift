@@ -1,15 +1,15 @@
 import ClusterModel
 import ClusterState
 
-/// Chooses which refusals and reads of one agent become audit entries, so that nobody can flood the log.
+/// Rate-limits an agent's audit entries for refused requests and data reads, so that nobody can flood the log.
 ///
-/// Each user has an allowance for each kind, so neither another user nor a burst of refusals can hide a read.
+/// Each user has a separate limit for each kind, so neither another user nor a burst of refusals can hide a read.
 struct RequestNotes {
-    /// Within this time a repeated request is recorded once, and the allowances apply.
+    /// The window for the rate limits, within which a repeated request is recorded only once.
     static let period = Duration.seconds(600)
     static let refusalLimit = 20
     static let readLimit = 200
-    /// The most notes that wait for a leader.
+    /// The maximum number of notes that are queued for the leader.
     static let queueLimit = 10_000
 
     private struct Key: Hashable {
@@ -24,10 +24,12 @@ struct RequestNotes {
     }
 
     private var windows: [Key: Window] = [:]
-    /// Oldest first; whoever stores them takes them out.
+    /// The notes to be stored, oldest first.
+    ///
+    /// The caller removes them once they are stored.
     var pending: [RequestNote] = []
 
-    /// Whether nothing will become due without a new request.
+    /// Whether there are no queued notes and no omitted requests left to report.
     var isIdle: Bool { pending.isEmpty && windows.values.allSatisfy { $0.omitted == 0 } }
 
     mutating func add(_ original: RequestNote) {
@@ -48,7 +50,7 @@ struct RequestNotes {
         pending.append(note)
     }
 
-    /// Ends the periods that are over, each with a count of what was left out.
+    /// Closes the expired windows, and adds a note with the count of any requests that each one omitted.
     mutating func closePeriods(at time: Timestamp) {
         for key in windows.keys { closeIfOver(key, at: time) }
     }

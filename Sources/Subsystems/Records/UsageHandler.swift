@@ -13,7 +13,7 @@ struct UsageHandler: Sendable {
     let replica: Replica
     let now: @Sendable () -> Timestamp
 
-    /// Fits a frame.
+    /// The maximum number of rows, so that the reply fits into one RPC frame.
     private static let rowLimit = 5000
 
     func report(_ request: WireUsageRequest) async throws -> WireUsageReply {

@@ -32,12 +32,12 @@ struct Inventory {
     /// Combines the report from a list with the known one, which may come from a provider call or an output fetch.
     static func merge(_ report: MachineReport?, into known: MachineReport?, of record: MachineRecord) -> MachineReport?
     {
-        // Output is fetched only once, so without this report the machine would never be stopped.
+        // Keep `emptied`: the output is fetched only once, and without that report the machine would never be stopped.
         if case .emptied = known { return known }
         return record.power == .on || record.power == .draining ? report : report ?? known
     }
 
-    /// Whether the list has no such machine.
+    /// Whether the machine is missing from the provider's list.
     func lacks(_ record: MachineRecord) -> Bool { entry(of: record) == nil }
 
     /// Whether a machine runs although it was stopped long ago; somebody may have started it on purpose.
@@ -52,7 +52,9 @@ struct Inventory {
         }
     }
 
-    /// Until when orphans are kept: a recovered state may have forgotten machines that hold users' output.
+    /// The time until which orphans are spared after a cluster recovery, or nil if they may be destroyed now.
+    ///
+    /// The recovered state may have no record of machines that still hold users' output.
     static func orphanGraceEnd(after recovery: Recovery?, now: Timestamp) -> Timestamp? {
         guard let end = recovery.map({ $0.time + .seconds(86400) }), now < end else { return nil }
         return end

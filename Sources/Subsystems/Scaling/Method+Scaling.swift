@@ -3,7 +3,7 @@ import Methods
 import TLS
 
 extension Method<WireProviderRequest, WireProviderReply> {
-    /// Has an agent call its provider.
+    /// Asks an agent to call one of its machine providers.
     static let providerCall = Self(.providerCall, place: .here, right: .node, on: .byVoters)
 }
 
@@ -20,7 +20,7 @@ extension Method<WireOutputFetchRequest, WireOutputFetchReply> {
 }
 
 extension Method<WireOutputCollectRequest, WireOutputCollectReply> {
-    /// Has a voter fetch the output of a machine at its own site.
+    /// Asks a voter to fetch the job output from a machine at the voter's own site.
     static let outputCollect = Self(
         .outputCollect,
         place: .here,

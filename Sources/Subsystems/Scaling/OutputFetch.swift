@@ -20,7 +20,9 @@ struct OutputFetch: Sendable {
 
     init(_ dependencies: ScalingDependencies) { self.dependencies = dependencies }
 
-    /// Returns the node that keeps the output: this leader, or a voter at a site that some data may not leave.
+    /// Collects a machine's job output, and returns the node that now has it.
+    ///
+    /// That is this leader, unless the machine's site has data residency restrictions and a voter of its own.
     func collectOutput(_ record: MachineRecord) async throws -> NodeID {
         let state = await dependencies.replica.state
         if let machine = state.node(record.name), machine.owner == nil, machine.site != dependencies.facts.site,
@@ -56,7 +58,7 @@ struct OutputFetch: Sendable {
 
     func fetch(from record: MachineRecord) async throws {
         guard let output = dependencies.output else { return }
-        // What this node has fetched before is not sent again; clocks may differ.
+        // Skip the logs that this node has fetched before, with a margin for clock skew.
         let last = await dependencies.replica.state.machines.lastKeeper(of: record.name)
         let since =
             last.flatMap { $0.keeper == dependencies.facts.node ? $0.until - RequestStamp.tolerance : nil } ?? .epoch
@@ -75,7 +77,10 @@ struct OutputFetch: Sendable {
         }
     }
 
-    /// The logs of isolated jobs count against their owners' limits, and are cut off beyond a share of the disk.
+    /// Fetches a machine's logs.
+    ///
+    /// Logs of isolated jobs count against their owner's limit, and are truncated if the owner uses too much of the
+    /// disk.
     private func fetchLogs(
         _ request: WireOutputFetchRequest,
         from record: MachineRecord,
@@ -109,7 +114,9 @@ struct OutputFetch: Sendable {
         let arrived = Mutex<Set<ContainerKey>>([])
     }
 
-    /// The owner of a machine could make up output of other users' jobs.
+    /// Whether a job's output is accepted from a machine.
+    ///
+    /// A user-owned machine must have been allowed to run the job, because its owner could forge other users' output.
     private func mayHaveOutput(_ machine: MachineRecord, of id: JobID, user: String? = nil) async throws -> Bool {
         let state = await dependencies.replica.state
         guard let owner = state.machines.settings(of: machine.name)?.owner.map(state.owner) else { return true }

@@ -19,9 +19,9 @@ struct ProviderCalls: Sendable {
 
     // MARK: On the leader
 
-    /// Makes a call through one of a class's agents; another `attempt` takes another one.
+    /// Calls a machine class's provider through one of its agents, moving to the next agent with each `attempt`.
     ///
-    /// `fill` says which machine it is about.
+    /// `fill` sets the request fields that identify the machine.
     func call(
         _ action: Action,
         for settings: ClassSettings,
@@ -39,7 +39,7 @@ struct ProviderCalls: Sendable {
         let agent = agents[attempt % agents.count]
         let reply: WireProviderReply
         do {
-            // The boot limit of a pilot is for its wait in the queue, which is no part of the call.
+            // For a pilot (an agent run as a batch job), the boot limit covers the queue wait and not this call.
             let boots = (action == .start || action == .wake) && settings.timeLimit == nil
             let limit = boots ? settings.effectiveBootLimit : settings.shutdownLimit
             reply =
@@ -93,7 +93,7 @@ struct ProviderCalls: Sendable {
                 var launch = Launch(settings, seeds: request.seeds)
                 launch.identity = request.identity
                 launch.isWaking = action == .wake
-                // An owner's machines reach the cluster through this agent.
+                // User-owned machines reach the cluster through this agent.
                 if launch.isOwned, settings.join.isEmpty { launch.seeds = dependencies.addresses() }
                 try await provider.start(mark, launch)
             case .suspend: try await provider.suspend(mark)

@@ -20,7 +20,9 @@ actor ProviderOperationService: Service {
     /// The delays between attempts.
     private static let backoff = Backoff(first: .milliseconds(500), maximum: .seconds(30))
 
-    /// The classes that have the same machines at a provider.
+    /// A provider and the agents that call it.
+    ///
+    /// Classes with the same source share one machine listing.
     private struct Source: Hashable {
         var provider: String
         var via: [NodeID]
@@ -48,7 +50,7 @@ actor ProviderOperationService: Service {
     /// The operations that their providers have accepted.
     private var ordered: Set<MachineStep> = []
     private var listings: [Source: Listing] = [:]
-    /// Since when lists have lacked machines that should be there.
+    /// When each expected machine first went missing from its provider's listings.
     private var missing: [MachineStep: Timestamp] = [:]
     /// When a machine was last booting or stopping; a delayed request may still create an orphan after that.
     private var lastChange = ContinuousClock.now
@@ -102,7 +104,8 @@ actor ProviderOperationService: Service {
             guard let settings = state.machines.settings(record.className) else { continue }
             let isChanging = record.power == .booting || record.power == .stopping
             if isChanging { lastChange = .now }
-            // A list announces the preemption of a pilot; the provider limits how often it asks the batch system.
+            // Poll often for pilots (agents run as batch jobs), because listings announce their preemption. The
+            // provider rate-limits its own queries to the batch system.
             if isChanging
                 || record.power.isPaid && (settings.timeLimit != nil || doubted?.contains(record.name) == true)
             {
@@ -159,7 +162,9 @@ actor ProviderOperationService: Service {
         operations[record.name] = (step, record.power == .draining, task)
     }
 
-    /// Results that exist nowhere else hold their machine until they are moved, stored or discarded.
+    /// Whether a machine has the only copy of some job output.
+    ///
+    /// Such a machine keeps running until the output is moved, stored or discarded.
     private func holdsResults(_ record: MachineRecord) async -> Bool {
         await dependencies.replica.state.node(record.name)?.labels.contains(NodeRecord.keptOutputLabel) == true
     }
@@ -242,7 +247,7 @@ actor ProviderOperationService: Service {
                 listings[source]?.failureCount = 0
             } catch {
                 listings[source]?.failureCount += 1
-                // Only an absence from an unbroken series of lists counts.
+                // Reset the absence times, because only consecutive successful listings prove that a machine is gone.
                 let machines = await dependencies.replica.state.machines
                 missing = missing.filter { machines.settings(of: $0.key.name).map(Source.init) != source }
                 setProblem(

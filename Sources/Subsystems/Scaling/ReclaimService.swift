@@ -5,9 +5,9 @@ import Logging
 import Replication
 import ServiceLifecycle
 
-/// Tells the cluster when the provider announces that it takes this agent's machine back.
+/// Tells the cluster when the provider is about to reclaim this agent's machine, as in a spot interruption.
 struct ReclaimService: Service {
-    /// As EC2's documentation advises; the notice comes two minutes before the end.
+    /// The polling interval that EC2 recommends for its two-minute interruption notice.
     private static let period = Duration.seconds(5)
 
     let dependencies: ScalingDependencies

@@ -5,12 +5,14 @@ import Replication
 import TLS
 import Transport
 
-// What users may do with the machine classes of their own nodes.
+// Permissions and limits for machine classes that start user-owned nodes.
 extension ScaleService {
     /// Keeps one user from using up the cluster's limit of classes.
     private static let classLimitPerOwner = 4
 
-    /// Allows administrators, and users who may own nodes if the class or machine has their name as its prefix.
+    /// Throws unless the caller may change a class or machine.
+    ///
+    /// Administrators may change any. A user who may own nodes may change those prefixed with that user's name.
     func authorize(_ call: RPCCall, for name: String, in state: ClusterState) throws {
         guard call.peer.right != .admin else { return }
         let user = UserID(rawValue: call.peer.commonName)
@@ -25,14 +27,16 @@ extension ScaleService {
         }
     }
 
-    /// The classes whose problems a caller sees: those of another user's nodes only if that user's jobs are visible.
+    /// Selects the classes whose problems the caller may see.
+    ///
+    /// A caller with restricted visibility does not see other users' classes.
     func classFilter(for call: RPCCall, in state: ClusterState) -> (ClassSettings) -> Bool {
         let isRestricted = state.visibility(for: .present).isRestricted
         let user = call.peer.commonName
         return { !isRestricted || $0.owner == nil || $0.owner?.rawValue == user }
     }
 
-    /// Refuses a user's class that would take more than that user's nodes may.
+    /// Refuses a user-owned class that would exceed its owner's limit on classes or nodes.
     func requireOwnerLimits(for new: ClassSettings, in state: ClusterState) throws {
         guard let owner = new.owner else { return }
         let others = state.machines.classes.filter { $0.owner == owner && $0.name != new.name }

@@ -18,7 +18,7 @@ struct ScaleService: Sendable {
         let state = await dependencies.replica.state
         var reply = await status(for: call)
         if request.plan { reply.plan = try await plan(state) }
-        // The reasons for scaling name the jobs that caused it.
+        // Scaling reasons name jobs, so callers with restricted visibility see them only for their own classes.
         let shows = classFilter(for: call, in: state)
         let isRestricted = state.visibility(for: .present).isRestricted
         let shown = isRestricted ? Set(state.machines.classes.filter { $0.owner != nil && shows($0) }.map(\.name)) : nil
@@ -49,7 +49,7 @@ struct ScaleService: Sendable {
         if old == nil, let owner = NodeID(rawValue: name).owner, state.access.ownerRule(for: owner) != nil {
             new.owner = owner
         }
-        // Usage reports add up the costs of each currency, which no user may inflate.
+        // Non-administrators price only in core hours, so that they cannot inflate the money totals in usage reports.
         if call.peer.right != .admin, new.price > 0 { new.currency = ClassSettings.coreHours }
         try requireOwnerLimits(for: new, in: state)
         if request.settings.via.isEmpty, new.provider != old?.provider, isLabel(new.provider) {
@@ -63,7 +63,7 @@ struct ScaleService: Sendable {
                 "Node \(agent.rawValue.prefix(70)) has no provider \(new.provider.prefix(70)). " + remedy(new)
             )
         }
-        // An owner's machines stand where their agent does, and no user can claim another site.
+        // User-owned machines get the site of their agent, so that a user cannot claim another site.
         if new.owner != nil, let site = new.via.first.flatMap(state.node)?.site { new.site = site }
         let draw = hexDigits(try SecureRandom.bytes(8))
         return try await change(
@@ -72,7 +72,9 @@ struct ScaleService: Sendable {
         )
     }
 
-    /// The agent that has the provider now; one that claims it later is trusted only if an administrator names it.
+    /// Finds the one agent that currently has the class's provider.
+    ///
+    /// An agent that advertises the provider later is trusted only if an administrator names it.
     private func agents(with settings: ClassSettings, _ state: ClusterState) throws -> [NodeID] {
         let agents = state.nodes.filter {
             $0.state.isLive && $0.has(provider: settings.provider) && $0.machineRank == nil
@@ -134,7 +136,7 @@ struct ScaleService: Sendable {
         return reply
     }
 
-    /// What is wrong with the machines of some classes, one line each.
+    /// The problems of the selected machine classes, one line each.
     func problems(of isShown: (ClassSettings) -> Bool) async -> [String] {
         let state = await dependencies.replica.state
         guard !state.machines.classes.isEmpty else { return [] }
@@ -146,7 +148,7 @@ struct ScaleService: Sendable {
             let name = settings.name
             let history = state.machines.histories[settings.name]
             if settings.maximum > 0, let obstacle = state.obstacle(to: settings) { lines.append(obstacle) }
-            // Once nobody has wanted a machine for a while, the last failure is only history.
+            // Stop reporting a failure 15 minutes after its backoff ended, because no machine has been needed since.
             if let history, let complaint = history.complaint, now.seconds < history.pausedUntil + 900 {
                 lines.append("Class \(name) tries again with exponential backoff. \(complaint)")
             }

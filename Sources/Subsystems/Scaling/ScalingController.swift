@@ -12,10 +12,10 @@ final class ScalingState: Sendable {
     struct TermState {
         var term: Term?
         var plan = ScalingPlan()
-        /// What the controller observed in its last pass.
+        /// The controller's observations from its last pass.
         var observation = MachineObservation()
         var reports: [MachineStep: MachineReport] = [:]
-        /// What keeps failing, by the machine or provider that it is about.
+        /// The ongoing failures, keyed by machine or provider.
         var problems: [String: (className: String, text: String)] = [:]
     }
 

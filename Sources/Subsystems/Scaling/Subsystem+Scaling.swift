@@ -22,7 +22,7 @@ package struct ScalingDependencies: Sendable {
     package var providers: [String: any Provider] = [:]
     /// Where machines may reach this agent, as `HOST:PORT`.
     package var addresses: @Sendable () -> [String] = { [] }
-    /// Nil where jobs write to no disk.
+    /// This node's job logs and output, or nil if jobs do not write to disk.
     package var output: OutputFolders?
     /// Gives a check that throws once a job's owner stores too much on this node; nil if there is no limit.
     package var spaceCheck: @Sendable (JobID) async -> (@Sendable () async throws -> Void)? = { _ in nil }
@@ -49,7 +49,7 @@ package struct ScalingDependencies: Sendable {
 extension Subsystem {
     /// Starts and stops machines.
     ///
-    /// `notice` says whether this agent's own machine is taken back.
+    /// `notice` returns whether the provider is about to reclaim this agent's own machine.
     package static func scaling(
         _ dependencies: ScalingDependencies,
         notice: (@Sendable () async throws -> Bool)?
@@ -69,7 +69,7 @@ extension Subsystem {
             controllers: [ScalingController(shared: shared)],
             services: [operations] + (notice.map { [ReclaimService(dependencies: dependencies, notice: $0)] } ?? [])
         ) {
-            // What goes wrong at a user's site says nothing about the cluster's health.
+            // Problems of user-owned classes do not affect the cluster's health.
             await control.problems { $0.owner == nil }.map { Problem(Reason(.autoscalingProblem), message: $0) }
         }
     }

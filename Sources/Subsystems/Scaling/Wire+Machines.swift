@@ -9,7 +9,7 @@ import Transport
 // MARK: Requests
 
 extension ClassSettings {
-    /// The currency of pilots that have no price of their own.
+    /// The default currency for pilots, which are agents that run as jobs of a batch system.
     static let coreHours = "core-h"
 
     /// Applies the fields that a request sets; the state machine validates their ranges.

@@ -8,7 +8,7 @@ struct OpenKey: Sendable {
     let number: UInt64
     let secret: SecretBytes
 
-    /// Binds a share to the number of its key.
+    /// The context string that binds a share (a copy of the key encrypted for one node) to the key's number.
     static func purpose(_ number: UInt64) -> String { "godwit key \(number)" }
 
     /// The secret, encrypted for each of these public keys.
@@ -19,7 +19,7 @@ struct OpenKey: Sendable {
         }
     }
 
-    /// The key of one job's checkpoints; it says nothing about another job's.
+    /// Derives the key for one job's checkpoints, which reveals nothing about the keys of other jobs.
     func checkpointSecret(of job: JobID) throws -> SecretBytes {
         SecretBytes(try KeyDerivation.expand(secret.bytes, info: Array("godwit checkpoints \(job)".utf8)))
     }
@@ -37,12 +37,12 @@ struct OpenKey: Sendable {
             .map { String(decoding: $0, as: UTF8.self) }
     }
 
-    /// UTF-8 has no such byte.
+    /// The separator between values, a byte that never occurs in UTF-8.
     private static let separator: UInt8 = 0xFF
 }
 
 extension [UInt8] {
-    /// No bytes for a text that is not base64.
+    /// Decodes Base64, giving an empty array for invalid input.
     init(base64 text: String) { self.init(Data(base64Encoded: text) ?? Data()) }
 
     var base64: String { Data(self).base64EncodedString() }

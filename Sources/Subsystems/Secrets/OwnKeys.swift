@@ -6,7 +6,8 @@ import TLS
 
 /// This node's X25519 sealing keys, which decrypt its shares of the cluster's keys.
 ///
-/// They have nothing to do with its certificate, so a renewal changes nothing here.
+/// A share is a copy of a cluster key that is encrypted for one node. The sealing keys are independent of the node's
+/// certificate, so renewing the certificate does not affect them.
 package struct OwnKeys: Sendable {
     /// The file of the node's own key in its state folder.
     package static let fileName = "sealing.key"
@@ -56,14 +57,13 @@ package struct OwnKeys: Sendable {
         return nil
     }
 
-    /// The values of a job's environment, then its private parts if they are encrypted too; nil when this node
-    /// cannot open them.
+    /// A job's environment values, followed by any encrypted private fields, or nil if this node cannot decrypt them.
     func values(of record: JobRecord, in state: ClusterState) -> [String]? {
         guard let sealed = record.sealedEnvironment else { return record.specification.environment.map(\.value) }
         return open(state.checkpointKey(sealed.key))?.values(in: sealed, of: sealed.job ?? record.id)
     }
 
-    /// Names the live jobs whose secrets this node cannot open, with the remedy; nil when there are none.
+    /// A message that names the live jobs whose secrets this node cannot decrypt, or nil if there are none.
     package func lack(in state: ClusterState) -> String? {
         lack(of: state.checkpointKeys.filter { !canOpen($0) }, in: state)
     }
@@ -81,7 +81,7 @@ package struct OwnKeys: Sendable {
         return "The environment or checkpoints of \(some) cannot be decrypted: \(Self.remedy(for: newest, in: state))."
     }
 
-    /// What to do about a key that no voter opens.
+    /// The advice to show when no voter can decrypt a key.
     static func remedy(for key: CheckpointKey, in state: ClusterState) -> String {
         let names = state.openers(of: key).map(\.rawValue).joined(separator: " or ")
         return

@@ -18,7 +18,7 @@ struct SealingController: LeaderController {
     private let plan: SealingPlan
     /// Consecutive passes in which a node had a share but no vote.
     private var surplusPasses = 0
-    /// A node gets its shares a pass before its vote, and must not lose them in between.
+    /// The number of passes for which a non-voter keeps its shares, because a new voter gets them before its promotion.
     private static let surplusPassLimit = 3
 
     init(keys: OwnKeys) { plan = SealingPlan(keys: keys) }
@@ -28,7 +28,7 @@ struct SealingController: LeaderController {
         let group = view.group.membership
         let voters = (group.voters + group.outgoingVoters).map { state.sealingKey(of: $0.rawValue) }
         let recipients = Set(voters.compactMap(\.self))
-        // A voter without a share would lose what it can read today.
+        // Start encrypting only when every voter has published its key, or a voter would lose access to the secrets.
         guard recipients.contains(plan.keys.publicKey), state.sealsSecrets || !voters.contains(nil) else { return [] }
         surplusPasses = plan.hasSurplus(state, recipients) ? surplusPasses + 1 : 0
         let withdraws = surplusPasses > Self.surplusPassLimit
@@ -87,7 +87,7 @@ struct SealingPlan: Sendable {
         }
     }
 
-    /// Encrypts the next environments and private parts that are plain, or encrypted under an older key.
+    /// Encrypts the next batch of job environments and private fields that are plaintext or use an older key.
     func environments(_ state: ClusterState) throws -> [SealingCommand] {
         guard let newest = state.checkpointKeys.last else { return [] }
         var jobs = state.jobs(notSealedUnder: newest.number)
@@ -124,7 +124,7 @@ extension OwnKeys {
     /// The commands that add shares for these public keys to every key that this node can open.
     func commands(sharingWith recipients: Set<String>, in state: ClusterState) throws -> [Command] {
         guard state.sealsSecrets else { return [] }
-        // A plain key is sealed by the controller, for all voters at once.
+        // Skip unencrypted keys, which the controller encrypts for all voters at once.
         return try SealingPlan(keys: self).shares(state, for: recipients, withdraws: false).compactMap { command in
             guard case .shareKey(let number, _) = command, state.checkpointKey(number)?.shares != nil else {
                 return nil

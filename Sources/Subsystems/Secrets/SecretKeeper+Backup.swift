@@ -13,12 +13,12 @@ import Transport
 
 // Answers `godwit cluster backup`.
 extension SecretKeeper {
-    /// Fits a frame.
+    /// The size of one chunk of the backup, which fits into an RPC frame.
     private static let backupPieceBytes = 256 << 10
 
-    /// Sends the state, with a share of each key for the caller's public key.
+    /// Streams the cluster state, with a copy of each key encrypted for the caller's public key.
     ///
-    /// An agent that forwards the call learns no secret, and the backup opens no key that is made later.
+    /// An agent that forwards the call learns no secret, and the backup cannot decrypt keys that are created later.
     func backUp(
         _ request: WireClusterBackupRequest,
         _ replies: Replies<WireClusterBackupReply>,
@@ -65,7 +65,7 @@ extension SecretKeeper {
         }
     }
 
-    /// Writes the audit entry; no key leaves the leader before that.
+    /// Writes the audit entry, which must be committed before any key leaves the leader.
     private func recordBackup(by user: String, at time: Timestamp) async throws {
         let what = "Asked for a backup of the cluster's state and keys."
         let command: Command =

@@ -9,7 +9,8 @@ import SwiftProtobuf
 import TLS
 import Transport
 
-// The leader's answers to nodes that ask for secrets. The state alone authorizes them: no request names a user.
+// Answers nodes that ask the leader for secrets. Requests carry no user identity, and are authorized only by the job
+// assignments in the state.
 extension SecretKeeper {
     func take(_ request: WireSealingKeyRequest, from caller: NodeID) async throws {
         let state = try await leadersState()
@@ -51,7 +52,8 @@ extension SecretKeeper {
                     $0.runs(on: caller) && state.cloneSource(for: $0)?.job == record.id
                 })
         else { throw Self.refusal(of: caller) }
-        // An older key opens the checkpoints of all jobs, and with any key the owner could forge one.
+        // Restrict user-owned nodes: a legacy key decrypts every job's checkpoints, and even a per-job key lets the
+        // node's owner forge a checkpoint.
         if let owned = state.node(caller), owned.owner != nil, key.isPerJob != true || !owned.admitsMemory(of: record) {
             throw Self.refusal(of: caller)
         }
@@ -105,7 +107,8 @@ extension JobRecord {
 
     /// Whether a node is given a key for this job.
     ///
-    /// A checkpoint from before version 8 has no outline, so those who keep it need its key too.
+    /// A checkpoint from before state format 8 cannot be verified without its key, so nodes that store a copy get the
+    /// key too.
     func entitles(_ caller: NodeID, to key: CheckpointKey) -> Bool {
         if key.isPerJob == true { return runs(on: caller) }
         return catalog.contains { entry in

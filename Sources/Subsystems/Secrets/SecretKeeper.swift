@@ -11,13 +11,13 @@ import TLS
 import Transport
 import Waiting
 
-/// What a checkpoint key is wanted for.
+/// The purpose for which a checkpoint key is requested.
 package enum KeyUse: Sendable {
     /// To write a checkpoint.
     case sealing
-    /// To restore or export one.
+    /// To restore or export a checkpoint.
     case reading(CheckpointGeneration)
-    /// To check, send or take in a copy, which mostly needs none.
+    /// To verify, send or receive a copy of a checkpoint, which usually needs no key.
     case checking(CheckpointGeneration)
 }
 
@@ -31,7 +31,7 @@ package struct SecretKeeper: Sendable {
     let link: any PeerLink
     private let directory: PeerDirectory
 
-    /// How long a leader is waited for: longer than an election takes.
+    /// The default time to wait for a leader, which is longer than an election takes.
     package static let defaultTimeout = Duration.seconds(15)
 
     package init(node: NodeID, keys: OwnKeys, replica: Replica, link: any PeerLink, directory: PeerDirectory) {
@@ -171,7 +171,7 @@ package struct SecretKeeper: Sendable {
         return leader
     }
 
-    /// Tries again while no leader answers; the body is told how long one try may take.
+    /// Retries `body` while no leader answers, passing it the timeout for one attempt.
     func retrying<Value>(for timeout: Duration, _ body: (Duration) async throws -> Value) async throws -> Value {
         func isTransient(_ error: any Error) -> Bool {
             guard let failure = error as? RPCFailure else { return false }

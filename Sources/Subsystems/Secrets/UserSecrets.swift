@@ -11,7 +11,9 @@ import Transport
 
 // Users' secrets. The leader stores them, and gives them only to the node of a job that names them.
 extension SecretKeeper {
-    /// The values of some secrets that a job names; others of them may be gone.
+    /// Returns the values of a job's secrets, and throws if one of `names` is missing.
+    ///
+    /// The job's other secrets may have been deleted.
     package func secrets(_ names: [String], of record: JobRecord) async throws -> [String: [UInt8]] {
         let values = try await retrying(for: Self.defaultTimeout) { limit in
             if let values = open(secretsOf: record, in: await replica.state), names.allSatisfy({ values[$0] != nil }) {
@@ -28,7 +30,7 @@ extension SecretKeeper {
         throw RPCFailure(.notFound, SecretTable.lack(of: lacking, owner: record.submitter))
     }
 
-    /// A user's secret, on a leader that acts for that user.
+    /// Decrypts a user's secret on the leader, for work that the leader does on that user's behalf.
     package func secret(_ name: String, of owner: UserID) async throws -> [UInt8] {
         let state = try await leadersState()
         guard let secret = state.secrets.secret(name, of: owner) else {
@@ -152,7 +154,7 @@ extension ClusterState {
 }
 
 extension JobRecord {
-    /// Whether a node has the job's container, is to make it, or prepares to take it over.
+    /// Whether a node needs the job's secrets and files, because it runs the job or is about to start or receive it.
     package func needsSupplies(on other: NodeID) -> Bool {
         state.mayHaveContainer && (node == other || migration?.destination == other) || lease?.node == other
     }
@@ -181,7 +183,7 @@ extension OwnKeys {
 }
 
 extension SealingPlan {
-    /// Puts the next few secrets under the newest key, so that a former voter's key opens none.
+    /// Re-encrypts the next batch of secrets with the newest key, so that a former voter cannot decrypt them.
     func secrets(_ state: ClusterState) throws -> [SecretCommand] {
         guard let newest = state.checkpointKeys.last else { return [] }
         let older = state.secrets.all.filter { $0.key != newest.number }

@@ -1,22 +1,26 @@
 import JobModel
 
-/// Decides when a node reports: often under load, rarely with idle instances, and never without any.
+/// Decides when a node reports service load: often when busy, rarely when idle, and never without instances.
 struct ReportSchedule {
     static let busyPeriod = Duration.milliseconds(250)
     /// How often idle instances are measured, and how often that is reported.
     static let idlePeriods = (measure: Duration.seconds(1), report: Duration.seconds(5))
 
-    /// Whether the leader may still have the gauges of a busy report.
+    /// Whether the last report showed load, so that another is needed to reset the leader's gauges.
     private var wasBusy = false
-    /// Whether the last report with traffic was busy; one without means that the proxy did not answer.
+    /// Whether the last report with proxy data showed load.
+    ///
+    /// A report without proxy data leaves this unchanged, because it only means that the proxy did not answer.
     private var awaitsProxy = false
     private var sinceDelivery = Duration.zero
 
-    /// Whether this report is to be sent; called once for each.
+    /// Whether to send this report.
+    ///
+    /// Call it exactly once per report.
     mutating func isDue(_ report: ServiceReport) -> Bool {
         sinceDelivery += report.period
         if report.proxy != nil { awaitsProxy = report.isBusy }
-        // The idle time of a work space may be shorter than the pause between two idle reports.
+        // Report a busy work space at once, because its idle timeout may be shorter than the idle report interval.
         if report.usage.values.contains(where: { $0.isBusy == true }) { return true }
         return report.isBusy || wasBusy || !report.usage.isEmpty && sinceDelivery >= Self.idlePeriods.report
     }
@@ -26,14 +30,14 @@ struct ReportSchedule {
         if isDelivered { sinceDelivery = .zero }
     }
 
-    /// The time until the next report is made; nil waits for news.
+    /// The time until the next report, or nil to wait for an event.
     func pause(after report: ServiceReport, hasInstances: Bool) -> Duration? {
         report.isBusy ? Self.busyPeriod : hasInstances || awaitsProxy ? Self.idlePeriods.measure : nil
     }
 }
 
 extension ServiceReport {
-    /// Whether it shows requests, a server that drains, or more CPU use than health checks cause.
+    /// Whether the report shows requests, a draining server, or more CPU use than health checks cause.
     fileprivate var isBusy: Bool {
         usage.values.contains { $0.used > 0.02 || $0.connections != nil }
             || (proxy ?? [:]).values.contains { traffic in

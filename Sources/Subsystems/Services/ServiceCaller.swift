@@ -3,24 +3,24 @@ package import JobModel
 package import Replication
 import Synchronization
 
-/// Sends this node's calls of warm functions to instances, and counts them as a proxy counts its requests.
+/// Sends calls of warm functions (functions that a running service answers) to that service's instances.
 ///
-/// So a call wakes a sleeping service, keeps it awake, and is part of the load that it is scaled by.
+/// Calls are counted like proxied requests, so they wake a sleeping service, keep it awake and drive its autoscaling.
 package final class ServiceCaller: Sendable {
     /// Why a call has reached no instance.
     package struct Unreachable: Error, CustomStringConvertible {
-        /// With the remedy, and without a full stop.
+        /// The reason and its remedy, without a trailing full stop.
         package let description: String
     }
 
-    /// Instances that may go away under one request.
+    /// The maximum number of instances to try, if each stops during the request.
     private static let attemptLimit = 3
 
     private let replica: Replica
     private let hub: ChangeHub
-    /// Nil while there is nothing to report.
+    /// The call counters by service, or nil while there is nothing to report.
     private let traffic = Mutex<[JobID: ProxyTraffic]?>(nil)
-    /// Yields when a report should not wait.
+    /// Yields when a load report should be sent at once.
     let news = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
 
     package init(replica: Replica, hub: ChangeHub) {
@@ -30,7 +30,7 @@ package final class ServiceCaller: Sendable {
 
     /// Runs `request` with `ADDRESS:PORT` of a ready instance of a call's service, and returns the HTTP status.
     ///
-    /// It waits for an instance, and takes another if that one stops meanwhile.
+    /// It waits for a ready instance, and retries on another if the instance stops during the request.
     package func send(
         _ call: JobID,
         _ request: @escaping @Sendable (String) async throws -> Int
@@ -44,7 +44,7 @@ package final class ServiceCaller: Sendable {
             do {
                 status = try await whileRunning(instance) { try await request(endpoint) }
             } catch {
-                // The end of an instance breaks its connections a moment before the state has it.
+                // Wait briefly, because an instance's connections break before the state shows its exit.
                 try await Task.sleep(for: .milliseconds(250))
                 let record = await replica.state.job(instance)
                 if record?.isServing == true { throw error }
@@ -54,7 +54,7 @@ package final class ServiceCaller: Sendable {
         throw Unreachable(description: "\(Self.attemptLimit) instances of its service stopped while they worked on it")
     }
 
-    /// The ready instance with the fewest requests of this node.
+    /// Waits for a ready instance, and picks the one with the fewest requests in flight from this node.
     private func readyInstance(for call: JobID) async throws -> (service: JobID, instance: JobID, endpoint: String) {
         let began = ContinuousClock.now
         var awaited: JobID?
@@ -97,7 +97,7 @@ package final class ServiceCaller: Sendable {
         }
     }
 
-    /// Nil if the instance loses its container first; nothing would answer at its address for a long time.
+    /// Runs `body`, or returns nil as soon as the instance loses its container, because the request would then hang.
     private func whileRunning(
         _ instance: JobID,
         _ body: @escaping @Sendable () async throws -> Int
@@ -140,7 +140,9 @@ package final class ServiceCaller: Sendable {
         if wasQuiet { news.continuation.yield() }
     }
 
-    /// The counters since the last call and the current gauges; empty once after the last request, and then nil.
+    /// Returns the counters since the last call, and the current gauges.
+    ///
+    /// When traffic has stopped, the result is empty once and nil afterwards.
     func takeTraffic() -> [JobID: ProxyTraffic]? {
         traffic.withLock { traffic in
             let taken = traffic
@@ -151,7 +153,7 @@ package final class ServiceCaller: Sendable {
 }
 
 extension ProxyTraffic {
-    /// Without the counts; nil if no request is in flight or waits.
+    /// A copy with only the gauges, or nil if no request is in flight or waiting.
     fileprivate var gauges: Self? {
         var gauges = Self()
         gauges.waiting = waiting

@@ -5,7 +5,7 @@ import Replication
 import ServicePlanning
 import SubsystemCore
 
-/// Scales and updates services, by `ServicePlanner`.
+/// Scales and updates services, as decided by `ServicePlanner`.
 struct ServiceController: LeaderController {
     let name = "service"
     private let loads: ServiceLoads
@@ -25,7 +25,7 @@ struct ServiceController: LeaderController {
             return load
         }
         guard let load, !services.isEmpty else { return [] }
-        // Only from version 11 is a sleeping instance woken for its stop signal.
+        // Waking a sleeping instance to deliver its stop signal needs state format 11, so upgrade the format first.
         if let raise = view.state.versionRaise(for: .wakeToStop),
             view.state.services.contains(where: { $0.instances.contains(where: \.needsWakeToStop) })
         {

@@ -7,7 +7,7 @@ package import SubsystemCore
 import Synchronization
 import Transport
 
-/// The nodes' reports about services, while this member leads.
+/// Collects the nodes' service load reports while this node is the leader.
 package final class ServiceLoads: Sendable {
     let replica: Replica
     let now: @Sendable () -> Timestamp

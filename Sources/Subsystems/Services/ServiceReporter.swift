@@ -17,14 +17,14 @@ package protocol ProxyTrafficSource: Sendable {
     /// The counters since the last call and the current gauges, by service; nil on a node without ingress.
     func takeTraffic() async -> [JobID: ProxyTraffic]?
 
-    /// Yields when a report should not wait, and not for every request.
+    /// Yields when a report should be sent at once.
     ///
-    /// That is when a request begins to wait, when a server is disabled or has drained, and for the first request
-    /// after a ``takeTraffic()`` that had none.
+    /// That is when a request begins to wait, when a server is disabled or has drained, and for the first request after
+    /// a ``takeTraffic()`` that found no requests. It does not yield for every request.
     var news: AsyncStream<Void> { get }
 }
 
-/// Tells the leader what this node's proxy has seen and what its instances use.
+/// Reports this node's proxy traffic and the resource usage of its service instances to the leader.
 package struct ServiceReporter: Service {
     /// The shortest time between two reports.
     private static let gap = Duration.milliseconds(5)
@@ -113,7 +113,9 @@ package struct ServiceReporter: Service {
         }
     }
 
-    /// Whether the proxy has an instance to send requests to; it tells of a long request only when that ends.
+    /// Whether the proxy has an instance to send requests to.
+    ///
+    /// If so, the proxy must be polled, because it signals a long request only when that request ends.
     private var hasServers: Bool {
         get async {
             await loads.replica.state.services.contains {
@@ -122,7 +124,7 @@ package struct ServiceReporter: Service {
         }
     }
 
-    /// The proxy's traffic without the idle servers that nobody waits for, which would keep this node reporting.
+    /// The proxy's traffic, omitting idle servers unless they are draining, so that an idle node can stop reporting.
     private func traffic() async -> [JobID: ProxyTraffic]? {
         guard let services = await proxy?.takeTraffic() else { return nil }
         let state = await loads.replica.state
@@ -137,7 +139,9 @@ package struct ServiceReporter: Service {
         }
     }
 
-    /// False if no leader took it; its counts are then lost, and the next report has the gauges.
+    /// Sends a report, and returns false if no leader received it.
+    ///
+    /// The report's counters are then lost, but the next report repeats the gauges.
     private func send(_ report: ServiceReport) async -> Bool {
         guard let leader = await loads.replica.leader.flatMap(directory.node(of:)) else { return false }
         do {
@@ -154,7 +158,7 @@ package struct ServiceReporter: Service {
         }
     }
 
-    /// Takes the reports of other nodes, as far as they concern the caller's own instances, proxy and calls.
+    /// Receives other nodes' reports, keeping only the data about the sender's own instances, proxy and function calls.
     var route: Route {
         Route(.serviceReport) { request, call in
             let caller = try call.request.callingNode()

@@ -1,9 +1,11 @@
 import Glibc
 import NIO
 
-/// The first bytes of a connection that carries a link or a segment instead of RPCs; see `proto/links.md`.
+/// The first bytes of a connection that carries a relay ``Link`` or ``Segment`` instead of RPCs.
+///
+/// See `proto/links.md`.
 enum Greeting {
-    /// Differs from a TLS handshake, which begins with 0x16.
+    /// The prefix that distinguishes a greeting from a TLS handshake, which begins with 0x16.
     static let magic = Array("GWL1".utf8)
     static let ticketByteCount = 16
     /// The ticket that requests a link; any other ticket identifies a segment.
@@ -17,7 +19,9 @@ final class GreetingReader: ChannelInboundHandler, RemovableChannelHandler {
     private let take: (_ ticket: [UInt8], _ descriptor: CInt) -> Void
     private var bytes: [UInt8] = []
 
-    /// `take` owns the descriptor: a channel cannot move to the event loop of the relay, but its socket can.
+    /// `take` receives a duplicate of the socket's descriptor, and must close it.
+    ///
+    /// The socket is passed because a channel cannot move to the relay's event loop.
     init(take: @escaping (_ ticket: [UInt8], _ descriptor: CInt) -> Void) { self.take = take }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {

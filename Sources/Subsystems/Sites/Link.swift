@@ -12,7 +12,9 @@ final class Link {
     /// How the dialling end reached its peer; the link's segments are dialled in the same manner.
     struct Approach {
         let address: PeerAddress
-        /// The IP address, unless a proxy resolves the name, because one name may stand for several gateways.
+        /// The IP address that was reached, kept because one name may resolve to several gateways.
+        ///
+        /// Behind a proxy this is still the name.
         let resolved: PeerAddress
         let isProxied: Bool
     }
@@ -20,7 +22,7 @@ final class Link {
     let channel: any Channel
     let peer: Station
     let certificate: CertificateSummary
-    /// Nil at the end that accepted the connection.
+    /// How this end dialled the peer, or nil if this end accepted the connection.
     let approach: Approach?
     var pulse: LinkHealth
     var isLive = false

@@ -139,8 +139,8 @@ extension Relay {
         let lost = Set(stations.map(\.site)).subtracting(reached)
         lostSince = Dictionary(uniqueKeysWithValues: lost.map { ($0, lostSince[$0] ?? now()) })
         for segment in segments.values {
-            // A bulk transfer would have to restart, and a stream without an alternative route gains nothing by
-            // closing. Both wait for the link to recover.
+            // Close streams on a broken route, except open bulk transfers, which would have to restart, and streams
+            // with no other route. Those wait for the link to recover.
             guard let route = segment.route, !map.holds(route), let last = route.stations.last else { continue }
             if !segment.isOpen || !segment.isBulk, routes[last.node] != nil {
                 end(segment, "a link on the route does not answer")

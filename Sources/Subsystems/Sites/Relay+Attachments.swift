@@ -42,7 +42,7 @@ extension Relay {
     func updateAttachment(of node: NodeID, signer: Station?) {
         var attachment: Attachment?
         if let signer, let advert = adverts[node]?.advert {
-            // A restarted agent has no attachment yet, while its kernel still forwards with the previous keys.
+            // Keep the old attachment: a restarted agent has none yet, but its kernel still uses the previous keys.
             guard !advert.attachment.isEmpty else { return }
             let seen = link(to: node).flatMap {
                 $0.approach?.isProxied == true ? nil : $0.channel.remoteAddress?.ipAddress

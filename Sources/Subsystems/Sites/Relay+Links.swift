@@ -12,7 +12,7 @@ import TLS
 // and closed after `RelaySettings.timeout`. Only live links are advertised or get new streams.
 
 extension Relay {
-    /// Both ends may dial at once, and again while the old links are silent.
+    /// The maximum number of links to one peer, since both ends may dial at once and redial while old links are silent.
     private static let linksPerPeer = 6
     /// The rate in bytes per second below which a gateway claims no share of a bandwidth limit.
     private static let idleRate = 16_000.0

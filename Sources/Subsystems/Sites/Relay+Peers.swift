@@ -14,7 +14,8 @@ extension Relay: PeerRoutes {
     /// The most routes that one connection attempt tries.
     private static let routeLimit = 3
 
-    // Not isolated: an attempt that was cancelled may outlast the event loop.
+    // Connects to a node, directly or through gateways. It is nonisolated because a cancelled attempt may outlast the
+    // event loop.
     package nonisolated func connect(
         to node: NodeID,
         isBulk: Bool,
@@ -26,7 +27,7 @@ extension Relay: PeerRoutes {
         guard let route = routes[node], let site = route.stations.last?.site, site != own.site else {
             return await trackDirect(try await attempt(.direct(within: nil)), isBulk: isBulk)
         }
-        // Linked nodes have no shorter route than their link, and its heartbeats detect a failure much sooner.
+        // Try a direct connection only for multi-hop routes. A single link is as short, and detects failures sooner.
         if route.stations.count > 2, settings.proxy == nil, await mayGoDirectly(to: node, at: site, isBulk: isBulk) {
             if let client = try? await attempt(.direct(within: route.roundTrip * 1.5 + .milliseconds(50))) {
                 return await trackDirect(client, isBulk: isBulk)

@@ -26,7 +26,7 @@ extension Relay {
             + "\(address.host), \(direction). If the rule exists, a machine or the network is down."
     }
 
-    /// What to do when site `hidden` may be behind NAT, where no firewall rule makes its private addresses reachable.
+    /// The advice for when site `hidden` may be behind NAT, so that no firewall rule could make it reachable.
     private static func natRemedy(for hidden: SiteID, joining open: SiteID) -> String {
         "If site \(hidden) is behind NAT, it must dial out: its `cluster.join` must name a gateway of site \(open) at "
             + "an address that it can reach. `godwit node invite --site \(open) --role gateway` adds a gateway."
@@ -91,7 +91,7 @@ extension Relay {
 }
 
 extension PeerAddress {
-    /// Whether the Internet does not route it: RFC 1918, carrier-grade NAT (RFC 6598) or unique local (RFC 4193).
+    /// Whether the address is private: RFC 1918, carrier-grade NAT (RFC 6598) or unique local (RFC 4193).
     var isPrivate: Bool {
         guard let address = IPv4Address(host) else {
             return host.contains(":") && ["fc", "fd"].contains(where: host.lowercased().hasPrefix)

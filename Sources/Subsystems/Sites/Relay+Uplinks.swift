@@ -8,7 +8,7 @@ import TLS
 // through those streams to reach the other nodes.
 
 extension Relay {
-    /// This node's uplink, and the owned nodes that have a link to it.
+    /// This node's uplink, and the user-owned nodes that are linked to this node.
     package nonisolated var ownedLinks: OwnedLinks { shared.withLock { $0.owned } }
 
     var allLinks: [Link] { Array(links.values) + uplinks.values }

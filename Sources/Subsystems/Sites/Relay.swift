@@ -14,7 +14,7 @@ package import Transport
 package struct RelaySettings: Sendable {
     var seeds: [PeerAddress]
     var proxy: PeerAddress?
-    /// `USER:PASSWORD`.
+    /// The proxy login, as `USER:PASSWORD`.
     var proxyCredentials: String?
     /// The timeout for a TCP connection, and for each response during its setup.
     var dialTimeout = Duration.seconds(2)
@@ -41,7 +41,9 @@ struct Roster: Sendable, Equatable {
     }
 
     var stations: [Station] = []
-    /// The agents whose release supports links; an array, because an unchanged one compares in constant time.
+    /// The agents whose release supports links.
+    ///
+    /// This is an array because comparing an unchanged array takes constant time.
     var listings: [Listing] = []
     var sites = SiteTable()
     /// Whether the agent hears no leader, in which case the other fields may be stale or empty.
@@ -57,7 +59,7 @@ package actor Relay {
     /// The executor of the event loop, so that forwarding needs no thread switch.
     package nonisolated var unownedExecutor: UnownedSerialExecutor { unsafe executor.asUnownedSerialExecutor() }
 
-    /// The most links, adverts, and connections that are not identified yet.
+    /// The maximum numbers of links, of adverts, and of unidentified connections.
     static let limits = (links: 2048, adverts: 2048, unidentified: 256)
 
     /// The state that other threads read without entering the actor.
@@ -96,7 +98,7 @@ package actor Relay {
     var lostSince: [SiteID: Timestamp] = [:]
 
     var listening: [PeerAddress] = []
-    /// The address at which each site has dialled this node; behind a forwarded port, it is not a local one.
+    /// The address at which each site has dialled this node, which is not a local address if a port is forwarded.
     var dialledAs: [SiteID: PeerAddress] = [:]
     /// Addresses at other sites that have accepted a link, the most recent last.
     var remembered: [PeerAddress] = []

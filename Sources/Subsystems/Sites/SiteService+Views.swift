@@ -12,7 +12,7 @@ import Transport
 
 extension SiteService {
     private static let cutOff = "cut off"
-    /// Shorter than the timeout of an agent that asks this one for its problems.
+    /// The ping timeout, which is shorter than the time that another agent waits for this agent's problem list.
     private static let peerTimeout = Duration.seconds(1)
 
     private func stations() async -> [Station] {

@@ -14,7 +14,7 @@ package import Replication
 /// Keeps an agent's relay in step with the replicated state, and answers requests about sites.
 package struct SiteService: Sendable {
     let own: Station
-    /// Nil on an in-memory network, where all nodes reach each other directly.
+    /// The agent's relay, or nil on an in-memory network, where all nodes reach each other directly.
     let relay: Relay?
     let replica: Replica
     let peers: any PeerLink
@@ -28,7 +28,7 @@ package struct SiteService: Sendable {
         self.fencing = fencing
     }
 
-    /// Feeds the relay until the task is cancelled.
+    /// Passes the cluster's members and sites to the relay until the task is cancelled.
     ///
     /// It must start before the join and outlast all services, since they need the links. The file at `path` stores
     /// addresses that have worked, in case the seeds are gone at the next start.
@@ -55,7 +55,7 @@ package struct SiteService: Sendable {
             roster.isLeaderless = !status.hearsLeader(at: replica.clock())
             let isBusy = await relay.follow(roster)
             if isBusy {
-                // An election must not wait for streams to be opened.
+                // Connect to the other voters in advance, so that an election does not wait for streams to open.
                 if status.membership.isVoter(status.member), await relay.plan.needsLinks {
                     for voter in status.membership.voters { peers.prepare(voter) }
                 }

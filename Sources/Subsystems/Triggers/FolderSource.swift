@@ -5,16 +5,16 @@ import JobModel
 import LinuxSystem
 import Synchronization
 
-/// The folder of one function's trigger, with what this node remembers of it.
+/// Lists and watches the folder whose new files trigger a function, keeping state between listings.
 final class FolderSource: Sendable {
     private struct Memory {
         var files: SettlingFiles
         /// When files were last closed by a writer or moved in.
         var closings: [[UInt8]: Timestamp] = [:]
-        /// The change times of listed files at their last closing, if they have a modification time of their own.
+        /// Each listed file's ctime at its last close, for files whose mtime was set explicitly.
         var written: [[UInt8]: Timestamp] = [:]
         var watch: FolderWatch?
-        /// The relative paths of the watched folders, each with its slash.
+        /// The relative path of each watched folder, with a trailing slash, by watch descriptor.
         var watched: [Int32: String] = [:]
         var walkCount = 0
     }
@@ -25,7 +25,7 @@ final class FolderSource: Sendable {
         var listing = SourceListing()
         var written: [[UInt8]: Timestamp] = [:]
         var entriesLeft = SourceListing.entryLimit
-        /// Set if mounts below the folder must be left out.
+        /// The device to stay on, if mounts below the folder must be skipped.
         var device: UInt64?
     }
 
@@ -44,7 +44,9 @@ final class FolderSource: Sendable {
         memory = Mutex(Memory(files: SettlingFiles(trigger)))
     }
 
-    /// Lists as `account`, or as the agent; it returns when cancelled, even if the file system hangs.
+    /// Lists the folder as `account`, or as the agent if that is nil.
+    ///
+    /// It returns on cancellation even if the file system hangs.
     func list(
         as account: UnixUser?,
         opening open: @escaping @Sendable () throws -> HeldFile?
@@ -73,7 +75,7 @@ final class FolderSource: Sendable {
             $0.watched = [:]
         }
         defer { memory.withLock { if $0.watch === watch { $0.watch = nil } } }
-        // A listing adds the folders to the watch.
+        // Request a listing now, because listing is what adds the folders to the watch.
         hint()
         await withTaskCancellationHandler {
             await onThread { while let events = watch.next() { if self.note(events) { hint() } } }
@@ -82,14 +84,14 @@ final class FolderSource: Sendable {
         }
     }
 
-    /// Whether the events are worth a listing.
+    /// Records inotify events, and returns whether they call for a new listing.
     private func note(_ events: [FolderWatch.Event]) -> Bool {
         let events = events.filter { $0.name == marker || !SourceListing.isTemporary($0.name) }
         let now = WallClock.now()
         memory.withLock { memory in
             for event in events {
                 if event.kind == .unwatched { memory.watched[event.folder] = nil }
-                // Beyond the limit, files wait for their settle time.
+                // Beyond the limit a close is not recorded, so the file must stay unchanged for the full settle time.
                 guard event.kind == .file, let folder = memory.watched[event.folder],
                     memory.closings.count < Self.closingLimit
                 else { continue }
@@ -167,7 +169,8 @@ final class FolderSource: Sendable {
                 file.isEmpty = entry.status.size == .zero
                 file.isShared = isShared
                 file.marked = marked
-                // Only a file whose time was set afterwards can share its version with an earlier one.
+                // Only a file with an explicitly set mtime can have the same size and mtime as the file that it
+                // replaced.
                 let created =
                     entry.changed == entry.status.modified
                     ? nil : lastWrite(of: file, &walk) ?? folder.creationTime(of: name)
@@ -189,7 +192,9 @@ final class FolderSource: Sendable {
         }
     }
 
-    /// When a file was last seen to be written or moved in; its change time alone also rises with `chmod`.
+    /// When a file was last seen being written or moved in.
+    ///
+    /// The ctime alone does not show this, because `chmod` changes it too.
     private func lastWrite(of file: SettlingFiles.File, _ walk: inout Walk) -> Timestamp? {
         let time = memory.withLock { memory in
             let isClosed = memory.closings[file.path].map { $0 >= file.changed } ?? false
@@ -218,7 +223,7 @@ final class FolderSource: Sendable {
         walk.listing.objects.append(object)
     }
 
-    /// Before the folder is read, so that no file arrives unnoticed in between.
+    /// Watches a folder, which must happen before it is read so that no new file is missed.
     private func addToWatch(_ folder: OpenFolder, at prefix: String) {
         guard let watch = memory.withLock({ $0.watched.count < Self.watchLimit ? $0.watch : nil }),
             let number = watch.add(folder)

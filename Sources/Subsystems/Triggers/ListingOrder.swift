@@ -2,11 +2,11 @@ import AccessRules
 import Functions
 import JobModel
 
-/// What a node needs to know to list the source of one function.
+/// A request to list the source (a folder, bucket or DICOM server) of one function's trigger.
 struct ListingOrder: Sendable, Codable {
     var function: JobID
     var owner: UserID
-    /// Nil for an owner who may use any path.
+    /// The Unix user to list as, or nil if the owner may use any path.
     var account: UnixUser?
     var trigger: FunctionTrigger
     /// See `JobRecord.isolatedAccount`.
@@ -21,7 +21,9 @@ struct SourceListing: Sendable {
     var objects: [SourceObject] = []
     var summary = ListingSummary()
 
-    /// Counts an unfinished object; `delay` is nil if only its writer can finish it.
+    /// Counts an object that is still being written.
+    ///
+    /// `delay` is the time until it counts as finished, or nil if waiting alone is not enough.
     mutating func addUnfinished(settlingIn delay: Duration?) {
         summary.unfinished += 1
         if let delay { summary.settlesIn = min(summary.settlesIn ?? delay, delay) }

@@ -7,7 +7,7 @@ import LinuxSystem
 import Synchronization
 import Waiting
 
-/// Lists and watches sources from this node.
+/// Lists and watches trigger sources (folders, buckets and Orthanc servers) from this node.
 final class LocalSources: Sendable {
     private enum Source {
         case folder(FolderSource)
@@ -22,9 +22,11 @@ final class LocalSources: Sendable {
     }
 
     private static let timeLimit = Duration.seconds(600)
-    /// What is remembered of a source is dropped when it was not listed for this long after its interval.
+    /// A source's cached state is dropped when its next listing is overdue by this long.
     private static let memoryTime = Duration.seconds(3600)
-    /// Each takes a thread and an inotify instance, and all of root's programs share 128 of those by default.
+    /// The maximum number of watches.
+    ///
+    /// Each needs a thread and an inotify instance, and by default all of root's programs share 128 instances.
     private static let watchLimit = 64
 
     private let watchCount = Atomic(0)
@@ -60,7 +62,9 @@ final class LocalSources: Sendable {
         }
     }
 
-    /// Returns at once for a source without events.
+    /// Calls `hint` when a folder changes, until the task is cancelled.
+    ///
+    /// It returns at once for other kinds of source, or if there are too many watches.
     func watch(_ order: ListingOrder, hint: @escaping @Sendable () -> Void) async {
         defer { watchCount.subtract(1, ordering: .relaxed) }
         guard watchCount.add(1, ordering: .relaxed).newValue <= Self.watchLimit else { return }

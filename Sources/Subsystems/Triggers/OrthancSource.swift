@@ -3,15 +3,15 @@ import Functions
 import HTTPClient
 import JobModel
 
-/// The studies of an Orthanc server; the version of a study is its number of images.
+/// Lists the studies of an Orthanc DICOM server, using each study's image count as its version.
 ///
-/// It lists studies instead of following `StableStudy`, which Orthanc omits for a study that it received just before a
-/// restart. Of Orthanc's answers it reads no tag, and so no patient's name.
+/// It does not follow `StableStudy` events, because Orthanc omits the event for a study received just before a restart.
+/// It decodes no DICOM tags, and so never reads a patient's name.
 actor OrthancSource {
     private struct Study: Decodable {
         var id: String
         var isStable: Bool
-        /// Such as `20261121T090000`, in UTC.
+        /// The time of the last change in UTC, such as `20261121T090000`.
         var lastUpdate: String
 
         enum CodingKeys: String, CodingKey { case id = "ID", isStable = "IsStable", lastUpdate = "LastUpdate" }
@@ -28,11 +28,13 @@ actor OrthancSource {
     }
 
     private static let pageSize = 200
-    /// How long a listing is reused while Orthanc reports no change; it reports no deletions.
+    /// How long a listing is reused while Orthanc reports no change.
+    ///
+    /// The time is limited because Orthanc does not report deletions.
     private static let reuseLimit = Duration.seconds(300)
 
     private let url: String
-    /// By the study's ID; counting takes a request of its own.
+    /// The image counts by study ID, cached because each needs a separate request.
     private var counts: [String: (lastUpdate: String, images: Int)] = [:]
     private var previous: (change: Int64, until: ContinuousClock.Instant, listing: SourceListing)?
 
@@ -74,7 +76,7 @@ actor OrthancSource {
             return listing.addUnfinished(settlingIn: nil)
         }
         if counts[study.id]?.lastUpdate != study.lastUpdate {
-            // Asked again afterwards, since a late image may have arrived while the images were counted.
+            // Fetch the study again after counting, because a late image may have arrived meanwhile.
             guard let statistics = try await get(Statistics.self, "studies/\(study.id)/statistics", login, http),
                 let again = try await get(Study.self, "studies/\(study.id)", login, http), again.isStable,
                 again.lastUpdate == study.lastUpdate
@@ -96,7 +98,7 @@ actor OrthancSource {
         ListingError("\(url) does not answer as Orthanc does; give the address of its REST API, not the DICOM port")
     }
 
-    /// Nil for what does not exist, such as a study that was just deleted.
+    /// Fetches and decodes a resource, or returns nil on 404, as for a study that was just deleted.
     private func get<Value: Decodable>(
         _ type: Value.Type,
         _ path: String,

@@ -6,15 +6,15 @@ import JobModel
 struct SettlingFiles: Sendable {
     /// A file as one listing saw it.
     struct File {
-        /// As bytes, since strings that look alike compare as equal.
+        /// The path as bytes, because Swift strings with different Unicode normalization compare as equal.
         var path: [UInt8]
         var version: String
         var isEmpty = false
-        /// By the clock of the file system.
+        /// The file's ctime, according to the file system's clock.
         var changed: Timestamp
-        /// Whether other machines write to its file system.
+        /// Whether other machines can write to the file system, as with NFS.
         var isShared = false
-        /// When the marker that applies to it appeared.
+        /// When the marker file that declares this file complete appeared.
         var marked: Timestamp?
     }
 
@@ -25,7 +25,7 @@ struct SettlingFiles: Sendable {
         var isFinished: Bool
     }
 
-    /// Older files count without being opened, unless they were seen unfinished.
+    /// Files older than this count as finished without a check, unless an earlier listing saw them unfinished.
     static let recent = Duration.seconds(3600)
     /// How far the clock of a file server may be behind, plus the time for which NFS caches attributes.
     static let sharedMargin = Duration.seconds(120)
@@ -33,7 +33,9 @@ struct SettlingFiles: Sendable {
     static let openPause = Duration.seconds(5)
 
     private let settleTime: Duration
-    /// A user who asks for a longer wait has programs that close a file and open it again.
+    /// Whether a file counts as finished once its writer closes it.
+    ///
+    /// A settle time above the default disables this, because it suggests writers that close and reopen files.
     private let trustsClose: Bool
     private var earlier: [[UInt8]: Sighting] = [:]
     private var present: [[UInt8]: Sighting] = [:]
@@ -64,7 +66,7 @@ struct SettlingFiles: Sendable {
         return sighting.isFinished ? nil : settleTime - unchanged
     }
 
-    /// Forgets the files that the listing did not have.
+    /// Forgets the files that were not in this listing.
     mutating func endListing() {
         earlier = present
         present = [:]

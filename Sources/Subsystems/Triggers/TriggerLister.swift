@@ -19,11 +19,11 @@ import SwiftProtobuf
 import Synchronization
 import Transport
 
-/// Lists a function's source on a node that may run its calls.
+/// Lists the source of a function's trigger, on a node that is allowed to run the function.
 package final class TriggerLister: TriggerSource {
     /// How many nodes are tried when one cannot be reached.
     private static let attemptLimit = 3
-    /// Objects in one message, which must fit a frame with names of 1 KiB.
+    /// The number of objects per message, so that a message fits into an RPC frame even with 1 KiB names.
     private static let pageSize = 500
     /// How often a watch checks that its node is still the one that lists.
     private static let watchPeriod = Duration.seconds(10)
@@ -34,7 +34,7 @@ package final class TriggerLister: TriggerSource {
     private let secrets: SecretKeeper
     private let local: LocalSources
 
-    /// `nodeFiles` is nil where containers are not real, and no path is refused.
+    /// `nodeFiles` is nil when containers are simulated, and then every path is allowed.
     package init(node: NodeID, replica: Replica, link: any PeerLink, secrets: SecretKeeper, nodeFiles: NodeFiles?) {
         self.node = node
         self.replica = replica
@@ -88,7 +88,7 @@ package final class TriggerLister: TriggerSource {
     private func listers(of function: JobRecord, in state: ClusterState) -> [NodeID] {
         guard !state.isSingleNode else { return [node] }
         let specification = function.specification
-        // The calls of a mirrored function read its folder on a login node.
+        // A mirrored function runs as jobs of a batch system, so its folder must be listed on a login node.
         let needsLoginNode = specification.execution.needsLoginNode && specification.files.trigger?.folder != nil
         let allowed = state.nodes.filter { record in
             guard record.takesMirroredJobs || !needsLoginNode else { return false }
@@ -102,7 +102,7 @@ package final class TriggerLister: TriggerSource {
                     labels: record.allLabels
                 ) == nil
         }
-        // While all its machines are off, only a listing can make autoscaling start one.
+        // If all eligible machines are off, list here: autoscaling starts one only after a listing has found work.
         if allowed.isEmpty, !needsLoginNode, !state.machines.classes.isEmpty { return [node] }
         func rank(_ record: NodeRecord) -> Int {
             (record.owner == nil ? 0 : 8) + (record.takesJobs ? 0 : 4) + (record.machineRank == nil ? 0 : 2)
@@ -196,7 +196,7 @@ private final class ReceivedListing: Sendable {
                     because: cause
                 )
             }
-            // A 0.5.0 agent only counts them.
+            // A 0.5.0 agent sends only the number of skipped files.
             if reply.skippedFiles.isEmpty, reply.skipped > 0 {
                 listing.summary.skipped.add(count: Int(UInt32(clamping: reply.skipped)), named: [], because: .special)
             }
@@ -233,7 +233,7 @@ extension WireTriggerObject {
 }
 
 extension Method<WireTriggerListRequest, WireTriggerListReply> {
-    /// Has a node list or watch the source of a trigger.
+    /// Asks a node to list or watch the source of a trigger.
     static let triggerList = Self(
         .triggerList,
         place: .here,

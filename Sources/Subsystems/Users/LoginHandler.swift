@@ -10,7 +10,7 @@ import SwiftProtobuf
 import TLS
 import Transport
 
-/// Turns an ID token into a registered key.
+/// Handles OpenID Connect logins by verifying the ID token and registering the client's key.
 struct LoginHandler: Sendable {
     let store: UserStore
     let verifier: IDTokenVerifier
@@ -40,7 +40,7 @@ struct LoginHandler: Sendable {
         login.address = call.request.address
         login.time = store.now()
         let known = await store.replica.users.user(issuer: login.issuer, subject: login.subject)
-        // A known user's loss of all groups is recorded, since it ends that user's tokens.
+        // Also record the login of a known user who has lost all groups, because that invalidates the user's tokens.
         if !login.groups.isEmpty || known?.membership?.groups.isEmpty == false {
             var trial = await store.replica.state
             if let refusal = trial.apply(.user(.logIn(login))).refusal { throw refusal }
@@ -60,7 +60,9 @@ struct LoginHandler: Sendable {
         return try await store.reply(withKey: login.keyHash)
     }
 
-    /// Checks the tokens of a request, and reads who the person is; `key` is the hash of the key that has signed it.
+    /// Verifies a request's tokens, and reads the user's identity from them.
+    ///
+    /// `key` is the hash of the key that signed the request.
     static func read(
         _ request: WireLoginRequest,
         of provider: LoginProvider,

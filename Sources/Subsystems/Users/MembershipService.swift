@@ -31,7 +31,7 @@ struct MembershipService: Service {
         }
     }
 
-    /// Throws when the next pass may succeed.
+    /// Submits a user's set-up job, and throws only for errors that the next pass should retry.
     private func runSetup(for user: UserRecord, in users: UserTable) async throws -> LoginMembership.Setup {
         guard let job = users.provider(issuer: user.membership?.issuer ?? "")?.setupJob else {
             return .refused("The provider has no set-up job any more.")

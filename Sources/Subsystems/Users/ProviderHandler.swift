@@ -33,7 +33,7 @@ struct ProviderHandler: Sendable {
         try changed.apply(request, by: user)
         var trial = await store.replica.users
         try trial.set(changed)
-        // Mappings can be changed while the provider is down.
+        // Probe only if the OpenID settings changed, so that mappings can be edited while the provider is down.
         if changed.openID != before?.openID {
             do { try await verifier.probe(changed.openID, now: store.now()) } catch {
                 throw RPCFailure(
@@ -68,7 +68,7 @@ struct ProviderHandler: Sendable {
 extension LoginProvider {
     var openID: OpenIDProvider { OpenIDProvider(issuer: issuer, clientID: clientID, authorities: authorities) }
 
-    /// Changes the fields that a request has.
+    /// Applies the fields that are set in the request.
     fileprivate mutating func apply(_ request: WireAccessLoginRequest, by user: UserID) throws {
         func duration(_ seconds: Double) -> Duration { .seconds(seconds.isFinite ? min(max(seconds, 0), 1e9) : 0) }
         if request.hasIssuer { issuer = request.issuer }
@@ -105,7 +105,7 @@ extension LoginProvider {
         }
     }
 
-    /// Only the certificates of a file: it is shown to everybody, and may hold a key by mistake.
+    /// Extracts only the certificates from a PEM file, because the result is public and the file may contain a key.
     private static func certificates(in pem: String) throws -> String? {
         guard !pem.isEmpty else { return nil }
         let certificates = try readCertificates(pem: Array(pem.utf8))

@@ -15,7 +15,7 @@ struct SetupJobs: Sendable {
     let cluster: ClusterID
     let routes: [Route]
 
-    /// Throws what is wrong with the job file.
+    /// Validates the job file, and throws an error that lists its problems.
     func check(_ job: LoginProvider.SetupJob) async throws {
         // Check the original text first, so that problems refer to the administrator's line numbers.
         do {
@@ -27,7 +27,9 @@ struct SetupJobs: Sendable {
         }
     }
 
-    /// Returns the job's ID; a second call for the same user finds the first job.
+    /// Submits the job and returns its ID.
+    ///
+    /// A repeated call for the same user returns the first job's ID.
     func submit(_ job: LoginProvider.SetupJob, for user: UserRecord, unixUser: UnixUser?) async throws -> JobID {
         let environment = [
             ("LOGIN_USER", user.name.rawValue), ("LOGIN_UID", unixUser.map { "\($0.uid)" } ?? ""),

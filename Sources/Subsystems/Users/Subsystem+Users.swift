@@ -38,7 +38,7 @@ extension Subsystem {
     }
 }
 
-/// What the handlers share: the replicated state, and the check of signatures.
+/// The handlers' shared access to the replicated state and to signature verification.
 struct UserStore: Sendable {
     let replica: Replica
     let signer: any Signer
@@ -47,11 +47,11 @@ struct UserStore: Sendable {
 
     var callers: CallerCredentials { CallerCredentials(replica: replica, signer: signer, tls: trust?.tls) }
 
-    /// Proposes a change, and returns when this agent's handshakes follow it.
+    /// Proposes a change, and returns once it is in effect for this agent's TLS handshakes.
     func commit(_ command: UserCommand) async throws {
         switch command {
         case .disableUser, .logIn, .setLoginProvider, .removeLoginProvider:
-            // These can lock work, for which a single node must raise its version.
+            // These commands can lock a user's jobs, which needs a newer state format on a single-node cluster.
             if let raise = await replica.state.versionRaise(for: .accessLocks) { _ = try await replica.propose(raise) }
         default: break
         }
@@ -71,7 +71,7 @@ struct UserStore: Sendable {
 }
 
 extension RPCCall {
-    /// The user who calls, with the role of this request; a node is refused.
+    /// Returns the calling user and the request's role, and throws if the caller is a node.
     func requireUser() throws -> (name: UserID, role: UserRole) {
         guard case .user(_, let name, let right) = peer, let role = UserRole(rawValue: right.role.rawValue) else {
             throw RPCFailure(.forbidden, "\(peer) may not do this: it requires the identity of a user")

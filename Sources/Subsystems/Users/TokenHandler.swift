@@ -8,7 +8,7 @@ import SwiftProtobuf
 import TLS
 import Transport
 
-/// Creates, lists and revokes tokens and links, and opens sessions.
+/// Creates, lists and revokes tokens and one-time login links, and opens sessions.
 struct TokenHandler: Sendable {
     let store: UserStore
 
@@ -26,7 +26,7 @@ struct TokenHandler: Sendable {
             throw RPCFailure(.forbidden, "a token has at most its owner's role, which is \(caller.role)")
         }
         let maker = try await store.callers.grant(of: call, at: now)
-        // It would outlive the job.
+        // A token that a job created would outlive the job.
         if maker.isOfJob { throw RPCFailure(.forbidden, "a job cannot create tokens; use your own login") }
         var key = UserKey(
             hash: request.keyHash,

@@ -38,7 +38,7 @@ struct UserHandler: Sendable {
         let name = try call.user(named: request.name)
         let state = await store.replica.state
         var reply = reply(for: name, state, call)
-        // The web page asks without a name at each load, and this looks at every job.
+        // Skip this scan of all jobs for requests without a name, which the web page sends at every load.
         if !request.name.isEmpty { Self.list(state.possessions(of: name), in: &reply) }
         if name.rawValue == call.peer.commonName {
             reply.user.role = try call.requireUser().role.rawValue
@@ -120,7 +120,9 @@ struct UserHandler: Sendable {
         return reply
     }
 
-    /// Waits for less than the timeout of a request; the client then repeats the removal.
+    /// Waits for a user's jobs to end.
+    ///
+    /// The wait is shorter than the request timeout, and the client repeats the removal if jobs remain.
     private func awaitEndOfWork(of user: UserID) async throws {
         try await store.replica.wait(within: Self.stopTimeout, every: .milliseconds(500)) { state in
             state.work(where: { $0.submitter == user }).isEmpty

@@ -19,7 +19,7 @@ extension UserKey {
 }
 
 extension [UserKey] {
-    /// Oldest first.
+    /// The keys as wire messages, oldest first.
     var wire: [WireToken] { sorted { ($0.created, $0.id) < ($1.created, $1.id) }.map(\.wire) }
 }
 

@@ -5,28 +5,30 @@ package protocol BatchCommands: Sendable {
     /// Submits a script once, and returns the batch system's ID of the job.
     func submit(_ request: BatchRequest) async throws(BatchError) -> String
 
-    /// All jobs of this Unix user that carry a token, including ended ones that are not forgotten yet.
+    /// Lists this Unix user's jobs that have a token, including ended jobs that the batch system still remembers.
     func query() async throws(BatchError) -> [BatchJob]
 
-    /// Cancels a job; one that is unknown or has ended is no error.
+    /// Cancels a job, and succeeds also if the job is unknown or has ended.
     func cancel(_ id: String) async throws(BatchError)
 }
 
 /// A script to submit.
 package struct BatchRequest: Sendable, Equatable {
-    /// Finds the job again when the answer is lost: up to 200 of a-z, 0-9, `-`, `.` and `:`.
+    /// A tag that identifies the job if the reply to its submission is lost.
+    ///
+    /// It has up to 200 characters from a-z, 0-9, `-`, `.` and `:`.
     package var token: String
     /// The absolute path of the script.
     package var script: String
     /// The script's arguments.
     package var arguments: [String] = []
-    /// Further words for `sbatch`, such as `--time=5`; they win over the script's own `#SBATCH` lines.
+    /// Extra `sbatch` options, such as `--time=5`, which override the script's `#SBATCH` lines.
     package var options: [String] = []
-    /// Where the script runs.
+    /// The script's working directory.
     package var folder: String
     /// The absolute path of the file that gets standard output and error; nil leaves that to the script.
     package var output: String?
-    /// `KEY=VALUE` each, in addition to the agent's environment.
+    /// Variables as `KEY=VALUE`, added to the agent's environment.
     package var environment: [String] = []
 
     package init(token: String, script: String, folder: String) {
@@ -41,7 +43,7 @@ package struct BatchJob: Sendable, Equatable {
     /// A batch job's lifecycle state.
     package enum State: String, Sendable, CaseIterable {
         case pending, running
-        /// Its script has ended or was told to, and it still holds its nodes.
+        /// The script has exited or was told to stop, but the job still holds its nodes.
         case ending
         case completed, failed, cancelled, timeout, preempted, outOfMemory, nodeFailure
 
@@ -50,24 +52,24 @@ package struct BatchJob: Sendable, Equatable {
     }
 
     package var id: String
-    /// What the submitter attached, to find the job when the answer to the submission was lost.
+    /// The ``BatchRequest/token`` that the job was submitted with.
     package var token: String
     package var state: State
-    /// Why it waits or has failed, in the batch system's words; may be empty.
+    /// The batch system's reason why the job is pending or has failed, which may be empty.
     package var reason = ""
     /// The script's exit code, if it exited normally.
     package var exitCode: Int?
     /// The signal that ended the script.
     package var signal: Int?
-    /// An estimate while it is pending.
+    /// The start time, which is an estimate while the job is pending.
     package var start: Timestamp?
-    /// When its time limit is reached, until it has ended.
+    /// The end time, or, until the job has ended, the time at which it reaches its time limit.
     package var end: Timestamp?
-    /// When it was told that it is preempted.
+    /// When the job was notified of its preemption.
     package var preempted: Timestamp?
-    /// CPUs that it holds or asks for.
+    /// The number of CPUs allocated or requested.
     package var cpus = 0
-    /// How often it was requeued.
+    /// The number of times that the job was requeued.
     package var restartCount = 0
 
     package init(id: String, token: String, state: State) {
@@ -85,12 +87,12 @@ package struct BatchError: Error, Sendable, Equatable, CustomStringConvertible {
         case refused
         /// Nothing was done, since the batch system cannot be reached now.
         case unavailable
-        /// It may have been done, or may still be done.
+        /// The command may have taken effect, or may still do so.
         case uncertain
     }
 
     package var kind: Kind
-    /// One line, with the batch system's own words.
+    /// A one-line message that includes the batch system's error text.
     package var description: String
 
     package init(_ kind: Kind, _ description: String) {

@@ -3,16 +3,20 @@ import LinuxSystem
 
 /// Runs a client program of a batch system.
 enum BatchProgram {
-    /// Longer than Slurm's own timeouts and retries, so that its message is the one that is shown.
+    /// The timeout, which is longer than Slurm's own timeouts and retries so that users see Slurm's error.
     private static let timeout = Duration.seconds(110)
     private static let outputLimit = 16 << 20
 
-    /// Jobs inherit the environment, and these would configure their agents or change what the commands do and print.
+    /// The prefixes of environment variables that are not passed on.
+    ///
+    /// They would change the behaviour or output of the commands, or configure agents in the jobs that inherit them.
     private static let withheld = [
         "GODWIT_", "SQUEUE_", "SCANCEL_", "SBATCH_WAIT=", "SBATCH_ARRAY_INX=", "SLURM_TIME_FORMAT=",
     ]
 
-    /// Returns standard output; `kind` classifies a failure by the exit status and what the program said.
+    /// Runs a program and returns its standard output.
+    ///
+    /// `kind` classifies a failure by exit status and error text.
     static func run(
         _ program: String,
         _ arguments: [String] = [],

@@ -5,9 +5,11 @@ import LinuxSystem
 package actor BatchQueue {
     /// The answer to one query.
     package struct Listing: Sendable {
-        /// A job whose submission was answered before this moment is in the list, unless it is forgotten.
+        /// When the query began.
+        ///
+        /// Every job accepted before then is listed, unless the batch system has purged it.
         package let began: Timestamp
-        /// By token; an array has several.
+        /// The jobs by token, which the tasks of an array share.
         package let jobs: [String: [BatchJob]]
 
         package init(began: Timestamp, jobs: [BatchJob]) {
@@ -16,12 +18,14 @@ package actor BatchQueue {
         }
     }
 
-    /// A site's administrators can put a duration into this file; no agent of the machine then queries more often.
+    /// The file in which site administrators can set a minimum query interval for all agents on the machine.
     package static let siteIntervalFile = "/etc/godwit/batch-interval"
 
-    /// Submits and cancels; queries go through ``listing()``.
+    /// The commands for submitting and cancelling.
+    ///
+    /// Use ``listing()`` for queries.
     package nonisolated let commands: any BatchCommands
-    /// The least time between two queries.
+    /// The minimum time between two queries.
     package nonisolated let interval: Duration
     private let now: @Sendable () -> Timestamp
     private var last: (began: ContinuousClock.Instant, answer: Task<Result<Listing, BatchError>, Never>)?
@@ -37,7 +41,7 @@ package actor BatchQueue {
         self.now = now
     }
 
-    /// The last answer or failure while it is younger than the interval, else that of a new query.
+    /// Queries the batch system, or returns the cached result or error if it is younger than ``interval``.
     package func listing() async throws(BatchError) -> Listing {
         if let last, isQuerying || last.began.duration(to: .now) < interval { return try await last.answer.value.get() }
         isQuerying = true

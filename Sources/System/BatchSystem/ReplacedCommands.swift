@@ -1,6 +1,6 @@
 import ClusterModel
 
-/// A batch system whose commands are replaced by the user's programs; Slurm's stand in for those that are not.
+/// A batch system driven by user-supplied programs, with Slurm's command as the default for each.
 package struct ReplacedCommands: BatchCommands {
     /// The exit status that says "refused, nothing was done": EX_UNAVAILABLE of sysexits(3).
     private static let refusalStatus: Int32 = 69
@@ -47,7 +47,7 @@ package struct ReplacedCommands: BatchCommands {
 
     /// Reads lines `ID|TOKEN|STATE|EXIT|START|END|CPUS|REASON`, of which the last five fields are optional.
     ///
-    /// One bad line spoils the list: a job that is left out would count as gone.
+    /// A malformed line fails the whole query, because a job that was skipped would be taken as gone.
     package static func jobs(in output: String, from program: String) throws(BatchError) -> [BatchJob] {
         try output.split(whereSeparator: \.isNewline).map { line throws(BatchError) in
             let fields =

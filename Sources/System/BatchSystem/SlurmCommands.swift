@@ -1,9 +1,9 @@
 import ClusterModel
 
-/// Slurm's `sbatch`, `squeue` and `scancel`, as `PATH` has them; a job's token is in its comment.
+/// Runs Slurm's `sbatch`, `squeue` and `scancel` from `PATH`, storing each job's token in its Slurm comment.
 package struct SlurmCommands: BatchCommands {
     private static let commentPrefix = "godwit:"
-    /// The comment is last, since the user's other jobs may have a `|` in theirs.
+    /// The `squeue` columns, with the comment last because comments of the user's other jobs may contain `|`.
     private static let columns = [
         "ArrayJobID", "State", "exit_code", "StartTime", "EndTime", "PreemptTime", "NumCPUs", "RestartCnt", "Reason",
         "Comment",
@@ -51,7 +51,8 @@ package struct SlurmCommands: BatchCommands {
         }
     }
 
-    /// Slurm's exit status is 1 for every failure, so only its words tell whether a job may have been made.
+    /// Classifies a failed submission by its error text, because Slurm exits with 1 even if a job may have been
+    /// created.
     package static func kind(ofFailure words: String) -> BatchError.Kind {
         if words.contains("connect failure") || words.contains("temporarily unable") { return .unavailable }
         let lost = [
@@ -70,7 +71,7 @@ package struct SlurmCommands: BatchCommands {
             else { return nil }
             let token = String(comment.dropFirst(commentPrefix.count))
             var job = BatchJob(id: String(fields[0]), token: token, state: state(fields[1]))
-            // It is a status as wait(2) gives it.
+            // The `exit_code` column is a wait(2) status.
             if job.state.isFinal, let status = Int(fields[2]) {
                 if status & 0x7F == 0 { job.exitCode = status >> 8 & 0xFF } else { job.signal = status & 0x7F }
             }
@@ -95,7 +96,7 @@ package struct SlurmCommands: BatchCommands {
         case "PREEMPTED": .preempted
         case "OUT_OF_MEMORY": .outOfMemory
         case "NODE_FAIL": .nodeFailure
-        // A state of a later release must not be taken for an end.
+        // An unknown state from a newer Slurm release must not count as finished.
         default: .pending
         }
     }

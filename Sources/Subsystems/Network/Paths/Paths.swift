@@ -29,7 +29,7 @@ package actor Paths: NetworkPart, Service {
     let context: NetworkContext
     let peers: any PeerLink
     private let configuration: PathConfiguration
-    /// Nil on a network in memory, where there is nothing to do.
+    /// The agent's relay, or nil on an in-memory network, which needs no tunnels.
     private let relay: Relay?
     private let filter = Nftables()
     private let keeperState = Mutex(KeeperState())
@@ -121,7 +121,7 @@ package actor Paths: NetworkPart, Service {
 
     /// Waits for the agent's shutdown, and then gives other gateways time to switch paths.
     ///
-    /// The kernel keeps forwarding for those that have no other path.
+    /// The kernel keeps forwarding packets for gateways that have no other path.
     package func run() async {
         try? await gracefulShutdown()
         keeperState.withLock { $0.isStopping = true }

@@ -7,12 +7,12 @@ import WireFormat
 ///
 /// The nonce is a counter. A receiver accepts only increasing values, which rejects replays.
 struct ProbeCipher {
-    /// No WireGuard packet has this prefix; the last byte is the version.
+    /// The prefix that distinguishes these messages from WireGuard packets, ending in a version byte.
     private static let magic: [UInt8] = [0x67, 0x77, 0, 1]
 
     private let node: NodeID
     private let key: SealingKey
-    /// Shared by all peers, so that no nonce repeats when a peer is removed and added again.
+    /// The nonce counter, shared by all peers so that no nonce repeats when a peer is removed and added again.
     private var counter: UInt64 = 0
     private var peers:
         [NodeID: (key: [UInt8], sealing: AuthenticatedCipher, opening: AuthenticatedCipher, last: UInt64)] = [:]

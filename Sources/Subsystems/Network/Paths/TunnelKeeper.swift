@@ -23,7 +23,9 @@ struct TunnelKeeper {
     private var peerAdverts: [NodeID: (attachment: Attachment, keys: [[UInt8]])] = [:]
     private var plan: NetworkPlan?
     private var prefixes: [SiteID: [IPPrefix]] = [:]
-    /// The tunnel to each site; one without a path keeps its last tunnel, which works while the agent there restarts.
+    /// The tunnel in use for each site.
+    ///
+    /// A site with no working path keeps its last tunnel, which still carries packets while the agent there restarts.
     private var exits: [SiteID: TunnelID] = [:]
     private var routed: (routes: Set<KernelRoute>, at: Duration)?
     private var keyMadeAt = Duration.zero

@@ -17,7 +17,7 @@ struct OpenTunnel: Sendable {
     var mtu: Int
 }
 
-/// A gateway's keys, and a tunnel from each of them to each key of the other sites' gateways.
+/// A gateway's WireGuard keys and tunnels, with one tunnel for each pair of a local key and a remote gateway's key.
 ///
 /// WireGuard allows a prefix for only one peer of an interface. Tunnels to the same site therefore use different
 /// interfaces, and the routes select one. Tunnels to different sites share interfaces.

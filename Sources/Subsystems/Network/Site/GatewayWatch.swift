@@ -67,7 +67,7 @@ final class GatewayWatch: Sendable {
     func follow(_ plan: NetworkPlan, floatingInterfaces: [FloatingInterface]) {
         let gateways = plan.neighbours.filter(\.isGateway)
         state.withLock { state in
-            // A new gateway is answered at its first heartbeat, before it thinks itself alone.
+            // Send a heartbeat at once, so that a new gateway does not conclude that it is the only one.
             if gateways != state.gateways { state.due = .now }
             let isNew = floatingInterfaces != state.floatingInterfaces
             state.own = plan.own
@@ -122,7 +122,7 @@ final class GatewayWatch: Sendable {
         }
         guard now >= state.due else { return state.due }
         let held = state.election.own.holds
-        // Reaching other sites counts most, then having every LAN interface, then not draining.
+        // The rank prefers a gateway that reaches other sites, then one with all LAN interfaces, then one not draining.
         let rank: UInt8 =
             (context.fitness.isFit ? 5 : 1) + (state.lacksInterface ? 0 : 2) + (state.own.isDraining ? 0 : 1)
         if state.own.isGateway, let effect = state.election.tick(rank: state.isStopping ? 0 : rank, now: now) {

@@ -31,7 +31,7 @@ extension NetworkPlan {
         guard own.isGateway else {
             return routes + (containerNetworks + sites.flatMap(\.lans)).map { route($0, site.router) }
         }
-        // Drop packets for containers that have left the site silently. The tunnels learn of a migration a moment
+        // Silently drop packets for containers that have left the site. The tunnels learn of a migration a moment
         // later, and peers must not get "unreachable" meanwhile.
         let routed = Set(routes.map(\.prefix))
         let left = containers.map(\.address).filter(site.subnet.contains).flatMap { settings.both($0) }
@@ -41,7 +41,9 @@ extension NetworkPlan {
         return routes + (containerNetworks + elsewhere).map { KernelRoute($0, device: nil) }
     }
 
-    /// The routing rules; they skip the machine's own packets to a LAN, which include those of agents and tunnels.
+    /// The policy routing rules.
+    ///
+    /// They do not match packets that the machine itself sends to a LAN, such as agent and tunnel traffic.
     var rules: Set<KernelRule> {
         let forwarded: [KernelRule] = own.isGateway ? [.forwarded(isIPv6: false), .forwarded(isIPv6: true)] : []
         return Set(containerNetworks.flatMap { [KernelRule.to($0), .from($0)] } + forwarded)
@@ -49,7 +51,9 @@ extension NetworkPlan {
 
     var siteNeighbours: Set<Neighbour> { Set(neighbours.flatMap { pairs($0.address, $0.hardwareAddress) }) }
 
-    /// The local containers, except those migrating here: the kernel queues early packets while it resolves an address.
+    /// The static neighbour entries for local containers.
+    ///
+    /// A container that is migrating here gets none, so that the kernel queues its packets while resolving its address.
     var bridgeNeighbours: Set<Neighbour> {
         let here = containers.filter { $0.node == own.node && !$0.isArriving }.map(\.address)
         return Set(here.flatMap { pairs($0, ContainerNetwork(address: IPv4Prefix($0, length: 32)).hardwareAddress) })
@@ -59,7 +63,9 @@ extension NetworkPlan {
         settings.both(address).map { Neighbour($0.address, hardware) }
     }
 
-    /// The VXLAN's forwarding entries; broadcasts concern only the floating address, so workers exchange none.
+    /// The VXLAN's forwarding entries.
+    ///
+    /// Workers send no broadcasts to each other, because broadcasts are needed only for the gateways' floating address.
     var remotes: Set<Neighbour> {
         let flooded = neighbours.filter { own.isGateway || $0.isGateway }
         return Set(

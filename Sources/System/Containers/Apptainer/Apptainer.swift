@@ -94,7 +94,7 @@ package struct Apptainer: Sendable {
 }
 
 extension ContainerFolder {
-    /// Exists for a container that runs under Apptainer; see ``ApptainerRoot``.
+    /// The path of the ``ApptainerRoot`` layout file, which exists only for a container that runs under Apptainer.
     var apptainerLayout: String { "\(path)/apptainer.json" }
 
     /// Whether the container runs under Apptainer; the PID that the shim reports is then the parent of the init

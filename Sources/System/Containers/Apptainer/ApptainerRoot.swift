@@ -5,8 +5,8 @@ internal import LinuxSystem
 
 /// Turns a container's writable layer into its root file system, for a user who cannot mount an overlay.
 ///
-/// The folders that a job writes to are made in the layer, with copies of the image's small files. Everything else of
-/// the image is mounted into them read-only, so the time does not grow with the image.
+/// The folders that a job writes to are created in the layer, with copies of the image's small files. The rest of the
+/// image is mounted into them read-only, so the setup time does not grow with the image's size.
 struct ApptainerRoot {
     /// A larger file is mounted instead of copied.
     private static let copyLimit = ByteCount.mebibytes(1)
@@ -81,7 +81,7 @@ struct ApptainerRoot {
             Bind(source: $0.path, target: $0.path, isReadOnly: false)
         }
         var binds = given.map { Bind(source: $0.source, target: resolved($0.target), isReadOnly: $0.isReadOnly) }
-        // Apptainer fails when all of /etc is mounted, as for the node's own software.
+        // Apptainer fails if all of /etc is mounted, as it is for jobs that use the node's own software.
         let hasNodeSettings = binds.contains { $0.source == "/etc" && $0.target == "/etc" }
         binds.removeAll { hasNodeSettings && $0.target == "/etc" }
         for bind in binds { try makeMountPoint(for: bind) }
@@ -107,7 +107,7 @@ struct ApptainerRoot {
 
     /// Creates a folder and its parents in the layer.
     ///
-    /// Returns false at a file or link of the job, which must not be followed out of the layer.
+    /// Returns false if a file or symlink is in the way, because a job's symlink could lead out of the layer.
     @discardableResult
     private mutating func makeFolder(_ path: String) throws -> Bool {
         var place = ""

@@ -5,7 +5,7 @@ internal import LinuxSystem
 extension BundleBuilder {
     /// Creates a missing working directory and nested mount points in writable mounts, as the job's Unix user.
     ///
-    /// runc would create them as root, also where that user may not write.
+    /// Otherwise runc would create them as root, even where that user may not write.
     func createMountPoints(
         of request: StartRequest,
         mounts: [RuntimeSpecification.Mount],

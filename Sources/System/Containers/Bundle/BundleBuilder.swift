@@ -147,8 +147,8 @@ struct BundleBuilder {
                 readonlyPaths: Self.readonlyPaths
             )
         )
-        // Under systemd the mounts of devices and driver files would be slaves of the node's, and CRIU could not
-        // restore those from the private copies in a `MountStage`.
+        // Under systemd, device and driver mounts would get slave propagation from the node's mounts. CRIU could not
+        // restore such mounts from the private copies in a `MountStage`.
         if !devices.nodes.isEmpty || !devices.mounts.isEmpty { specification.linux.rootfsPropagation = "rprivate" }
         if hasUserNamespace {
             try specification.addUserNamespace(

@@ -32,7 +32,7 @@ struct ContainerFiles {
                 _ = place.popLast()
                 continue
             }
-            // The source of a mount may be a link, which only the node follows.
+            // A mount's source may be a symlink, which is resolved on the node and not inside the container.
             let isMount = mounts.contains { $0.target == place + [name] }
             guard !isMount, let target = FileSystem.linkTarget(nodePath(place + [name])) else {
                 place.append(name)
@@ -93,7 +93,7 @@ struct ContainerFiles {
         guard let place = hostPath(of: path), let status = FileSystem.status(place, followingLinks: true),
             status.kind == .file
         else { return nil }
-        // One class of permissions counts, and for root any of them (path_resolution(7)).
+        // Only one of the owner, group and other bits applies, but any of them suffices for root (path_resolution(7)).
         let groups = [user.gid] + (user.additionalGids ?? [])
         let permission: UInt32 =
             user.uid == 0

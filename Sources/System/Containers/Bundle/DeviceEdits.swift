@@ -38,12 +38,12 @@ struct DeviceEdits {
         var tool: String { self == .amd ? "rocminfo" : "nvidia-smi" }
     }
 
-    /// Where CDI specifications lie; a later folder wins (CDI specification, "Directories").
+    /// The folders with CDI specifications, in increasing order of precedence (CDI specification, "Directories").
     static let standardFolders = ["/etc/cdi", "/var/run/cdi"]
 
     private let deviceFolder: String
 
-    /// Collects the edits for these devices; CDI specifications lie in `folders`, and `deviceFolder` stands for `/dev`.
+    /// Collects the edits for these devices from the CDI specifications in `folders`, using `deviceFolder` as `/dev`.
     init(
         _ devices: [ContainerDevice],
         named names: [String] = [],

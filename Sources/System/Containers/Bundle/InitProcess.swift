@@ -77,7 +77,7 @@ enum InitProcess {
     /// The prefix of CRIU's command line in a ``PortableContainer``.
     static let runningCRIU = [path, "--criu"]
 
-    /// The signal that stops a first process with these arguments; nil when it is the job's own stop signal.
+    /// The signal that stops a PID 1 with these arguments, or nil to use the job's own stop signal.
     static func stopSignal(of arguments: [String]) -> Int32? {
         let first = arguments.dropFirst().first {
             !["--portable", "--adopt", "--tasks", "--member", "--idle-member"].contains($0)

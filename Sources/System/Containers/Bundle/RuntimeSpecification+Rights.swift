@@ -3,7 +3,7 @@ internal import Glibc
 internal import LinuxSystem
 
 extension RuntimeSpecification.Process {
-    /// Rejects capabilities and ulimits that this node does not allow; a checkpoint carries those of another node.
+    /// Rejects capabilities and ulimits that this node does not allow, including those in another node's checkpoint.
     func requireRights(allowing allowed: [String]) throws {
         let names = capabilities.bounding.map { String($0.trimmingPrefix("CAP_")) }
         for name in LinuxCapability.beyondStandard(names) {

@@ -6,7 +6,7 @@ extension RuntimeSpecification {
     /// Whether this is a ``PortableContainer``, which CRIU checkpoints from inside.
     var isPortable: Bool { mounts.contains { $0.destination == PortableContainer.criuFolder } }
 
-    /// Whether the container's root maps to another user than the agent, and so cannot enter the agent's folders.
+    /// Whether the container's root maps to a user other than the agent, and so cannot enter the agent's folders.
     var isShifted: Bool { linux.uidMappings?.first.map { $0.hostID != 0 } ?? false }
 
     /// Removes the settings that the kernel rejects in a user namespace that owns neither the network nor the cgroups.
@@ -40,7 +40,7 @@ extension RuntimeSpecification {
         linux.uidMappings = [IDMapping(containerID: 0, hostID: hostUser, size: 1)]
         linux.gidMappings = [IDMapping(containerID: 0, hostID: hostGroup, size: 1)]
         linux.namespaces.append(.init(type: "user"))
-        // A dump must suspend the seccomp filter, which only the host's root may do.
+        // Use no seccomp filter, because a dump would have to suspend it, which only the host's root may do.
         linux.seccomp = nil
         if linux.namespaces.contains(where: { $0.type == "network" }) { addNetworkNamespace() }
         let options = ["bind", "rprivate", "nosuid", "nodev"]
