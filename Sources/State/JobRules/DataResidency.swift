@@ -4,9 +4,9 @@ import StateCore
 
 // Which nodes may have the data of a job that has `allowedSites`.
 extension NodeRecord {
-    /// Whether the node may have data that is restricted to these sites; nil is no restriction.
+    /// Whether the node may hold data that is restricted to these sites; nil means unrestricted data.
     ///
-    /// A node that a user owns never may, since its owner chooses its site.
+    /// A node that belongs to a user never holds restricted data, because its owner can claim any site for it.
     package func isInside(_ sites: [SiteID]?) -> Bool { sites.map { owner == nil && $0.contains(site) } ?? true }
 }
 

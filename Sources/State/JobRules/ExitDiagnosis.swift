@@ -25,7 +25,7 @@ package struct ExitDiagnosis: Sendable, Equatable {
         case .exited(125) where file != nil:
             sentence = "It ended with exit code 125; \(logs). If that file could not be opened, \(ownLog)."
         case .exited(let code) where file != nil:
-            // The command is a launcher, whose name would say nothing.
+            // The message omits the command's name, because the command is only a launcher.
             sentence = "It ended with exit code \(code); its own messages say why, \(logs)."
         case .exited(let code):
             sentence = "\(program) ended with exit code \(code)\(Self.meaning(ofExitCode: code, logs))."
@@ -117,7 +117,7 @@ package struct ExitDiagnosis: Sendable, Equatable {
         }
     }
 
-    /// The conventions of shells and of sysexits.h; every other code has the program's own meaning.
+    /// Explains the exit codes that have a conventional meaning in shells and container runtimes.
     private static func meaning(ofExitCode code: Int32, _ logs: String) -> String {
         switch code {
         case 125: ": the container runtime could not run it"

@@ -3,12 +3,16 @@ import StateCore
 
 // Starts and restores that fail for a cause outside the program.
 extension JobChange {
-    /// Long enough for the node to report its fault, so that the job is not placed there again.
+    /// The delay after a declined start.
+    ///
+    /// It gives the node time to report its fault, so that the job is not placed there again.
     private static let declinePause = Duration.seconds(5)
     /// About a day of attempts.
     private static let restoreAttemptLimit = 1440
 
-    /// Requeues the job with its retries and its checkpoint.
+    /// Requeues a job that its node could not start.
+    ///
+    /// The job uses no retry and keeps its checkpoint.
     mutating func startDeclined(_ incarnation: Incarnation, because reason: String, _ code: Reason.Code) throws(Refusal)
     {
         try require(incarnation)
@@ -24,14 +28,14 @@ extension JobChange {
             requeue(event, notBefore: time + Self.declinePause)
             return report(wait: cause)
         }
-        // A member that has stopped without a failure has its gang placed again.
+        // Mark the member as stopped rather than failed, so that its gang is placed again.
         let end = record.member?.end ?? MemberEnd(exit: .lost, time: time, wasStopped: true)
         record.flow?.member?.end = end
         record.notBefore = time + Self.declinePause
         enter(.suspended, event)
     }
 
-    /// Stops trying to restore the job after about a day; false before that.
+    /// Gives up restoring the job after about a day of attempts, and returns whether it gave up.
     ///
     /// The job is suspended with its checkpoints. A run of a schedule fails instead, since it blocks the later runs.
     mutating func abandonRestore(after obstacle: RestoreObstacle) -> Bool {
@@ -70,7 +74,9 @@ extension Reason.Code {
 }
 
 extension JobRecord {
-    /// How long failed starts are repeated; longer where failing would lose completed iterations.
+    /// How long failed starts are retried.
+    ///
+    /// The timeout is longer if failing the job would lose completed iterations.
     fileprivate var startTimeout: Duration {
         let longest = Duration.seconds(completedIterations > 0 ? 86400 : 600)
         return min(longest, specification.scheduling.timeLimit ?? longest)

@@ -2,7 +2,7 @@ package import JobModel
 import NodeRules
 package import StateCore
 
-/// What a batch system last said about a mirrored job.
+/// The last reported status of a mirrored job, which is a job that an external batch system such as Slurm runs.
 package struct MirrorStatus: Sendable, Codable, Equatable {
     /// The maximum length of each text, in characters.
     package static let textLimit = 200
@@ -11,12 +11,12 @@ package struct MirrorStatus: Sendable, Codable, Equatable {
     package var id: String
     /// One of `BatchJob.State`, such as `pending`, `running` or `timeout`.
     package var state: String
-    /// Why it waits; empty if the batch system does not say.
+    /// The reason why the batch job is pending; empty if the batch system gives none.
     package var reason = ""
     package var estimatedStart: Timestamp?
     /// The cores of its allocation; 0 while it has none.
     package var cpus = 0
-    /// Set while its node is lost, so that the node reports again when it is back.
+    /// Set while the node that monitors the batch job is lost, so that it reports the status again when it returns.
     var isOutdated: Bool?
 
     package init(id: String, state: String) {
@@ -38,7 +38,7 @@ package struct MirrorStatus: Sendable, Codable, Equatable {
 }
 
 extension Reason.Code {
-    /// A batch system has the job.
+    /// The job was handed to an external batch system.
     package static let mirrored = Self(rawValue: "mirrored")
     /// The budget that a mirrored job counts against has nothing left.
     package static let budgetSpent = Self(rawValue: "budgetSpent")
@@ -75,7 +75,7 @@ extension JobChange {
         emit(JobEvent(before == nil ? .placed : .queued, reason: status.asReason, status.sentence))
     }
 
-    /// Whether the node that follows the batch job is lost.
+    /// Whether the node that monitors the batch job is lost.
     var isMirrorUnreachable: Bool {
         record.specification.isMirrored && record.node.flatMap { nodes[$0] }?.state == .lost
     }

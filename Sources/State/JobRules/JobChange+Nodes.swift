@@ -122,7 +122,7 @@ extension JobChange {
         requeueToRestore(from: entry, because: "Node \(node) is back.")
     }
 
-    /// The checkpoint that a queued job will restore, or that a suspended job would.
+    /// The checkpoint that a queued job will restore, or that a suspended job would resume from.
     private var chosenEntry: CatalogEntry? {
         if record.state == .queued { return record.resumption.flatMap { record.checkpoint($0.generation) } }
         return record.state == .suspended ? record.newestGoodCheckpoint : nil

@@ -215,7 +215,7 @@ extension JobChange {
             finish(.cancelled(by: user))
         case .starting, .restoring, .running, .checkpointing, .migrating, .stopping:
             if case .cancel(let known, let requested, let by) = record.request {
-                // A second request can only shorten the grace.
+                // A second request can only shorten the grace period.
                 record.request = .cancel(grace: min(known, grace), requested: requested, by: by)
                 return
             }

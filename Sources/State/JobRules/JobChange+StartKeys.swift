@@ -8,7 +8,7 @@ extension JobRecord {
         guard state == .queued, assignment == nil, role.hasOwnLifecycle, let end = specification.notAfter,
             role.isRunnable || tasks?.implicitCount ?? 0 > 0
         else { return nil }
-        // A job that has run keeps its work, and gets the time that is left.
+        // A job that resumes from a checkpoint may start until `notAfter`, and runs for the remaining time.
         return resumption == nil ? end - (specification.scheduling.timeLimit ?? .zero) : end
     }
 }

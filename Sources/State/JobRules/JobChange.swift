@@ -16,7 +16,9 @@ struct JobChange {
     /// See `JobContext.keepsWaitingRestores`.
     let keepsWaitingRestores: Bool
     let countsUsage: Bool
-    /// The state version that every node knows; rules ask `has(_:)`.
+    /// The state format that every node supports.
+    ///
+    /// Rules check it through `has(_:)`.
     let stateVersion: Int
     let isPrivate: Bool
     let recovered: Timestamp?
@@ -255,7 +257,8 @@ extension JobChange {
         // Versions before 7 left a drain's request behind after interrupting a restore. A job with a current request is
         // in the state `stopping`.
         if keepsWaitingRestores, record.state != .stopping, case .move = record.request { record.request = nil }
-        // The container may have ended before the drain, with its report delayed by storing output or by its block.
+        // The container may have exited before the drain began. An exit is reported late if output is stored first, or
+        // if the task is reported together with others of its block.
         let isReportedLate = record.specification.files.hasOutput || record.heldBlock != nil
         if isReportedLate, case .move(_, let requested, _) = record.request, time < requested { record.request = nil }
         checkObjective()
@@ -278,7 +281,7 @@ extension JobChange {
             } else if let event = stoppedAtTimeLimit(exit) {
                 finish(event)
             } else if exit.isSuccess, let keptOutput, record.role.returnsResult {
-                // The result of a call is not kept when it cannot be stored.
+                // A function call is retried, because a result that cannot be stored is lost.
                 retry(exit, ran: ran, because: keptOutput)
             } else if exit.isSuccess, let keptOutput {
                 // The job is not retried, since its work is done. It fails, because its dependents would not find its
@@ -337,7 +340,7 @@ extension JobChange {
         trigger = trigger ?? exit.reason(on: record.node)
         var diagnosis = ExitDiagnosis(exit, of: record)
         if let cause { diagnosis.sentence = cause }
-        // A call counts a failed start as an attempt, so that it does not hold up other files for minutes.
+        // For a function call, a failed start uses a retry, so that the call does not delay other files for minutes.
         if case .notStarted = exit, keepsWaitingRestores, record.firstStarted != nil, !record.role.returnsResult,
             !record.specification.execution.isExternallyManaged
         {
@@ -415,8 +418,8 @@ extension JobChange {
 
     /// The work that the job loses when its CPU time is rolled back to `consumed`.
     ///
-    /// `from` is when the lost container began the work that no checkpoint has. A single agent without a node record
-    /// reports the loss only with `isAlwaysReported`.
+    /// `from` is when the lost container began the work that no checkpoint contains. A single agent without a node
+    /// record reports the loss only with `isAlwaysReported`.
     func lostWork(since consumed: Duration, from: Timestamp? = nil, isAlwaysReported: Bool = false) -> LostWork {
         LostWork(
             cpuTime: max(.zero, record.ledger.total - consumed),

@@ -9,21 +9,25 @@ package enum JobCommand: SubsystemCommand {
     case configure(StateLimits)
     indirect case submit(Submission)
     case requestResize(Resize)
-    /// Cancels a job; with a nil `grace`, it and each of its children use their own grace period (version 9).
+    /// Cancels a job.
+    ///
+    /// With a nil `grace`, which needs state format 9, the job and each child use their own grace period.
     case requestCancel(job: JobID, grace: Duration?, by: UserID, time: Timestamp)
     /// Says why a queued job still waits.
     ///
-    /// Before version 10 every replica ignores `cause`, as 0.4.0 does, so the command needs no newer version.
+    /// Before state format 10 every replica ignores `cause`, as release 0.4.0 does, so the field needs no newer format.
     case waiting(job: JobID, reason: String, time: Timestamp, cause: Reason? = nil)
-    /// Assigns a queued job to a node and, from version 10, to the GPUs with these IDs.
+    /// Assigns a queued job to a node and, since state format 10, to the GPUs with these IDs.
     case assign(job: JobID, node: NodeID, reason: String, time: Timestamp, gpus: [String]? = nil)
-    /// A node says which GPUs it gave a job before the leader chose them; version 10.
+    /// A node reports the GPUs that it chose itself for a job whose assignment names none.
+    ///
+    /// Needs state format 10.
     case reportGPUs(job: JobID, indexes: [Int], time: Timestamp)
     /// Removes a queued job's assignment; `cause` is as in `waiting`.
     case unassign(job: JobID, reason: String, time: Timestamp, cause: Reason? = nil)
     /// Gives a queued job its next incarnation on a node.
     ///
-    /// `network` is what the node offers, for a job that has an address of its own; version 5.
+    /// `network` describes the node's container network, for a job with its own IP address. It needs state format 5.
     case begin(job: JobID, node: NodeID, time: Timestamp, network: NodeNetwork? = nil)
     /// The container has started or was restored.
     case started(job: JobID, incarnation: Incarnation, time: Timestamp)
@@ -41,9 +45,13 @@ package enum JobCommand: SubsystemCommand {
         time: Timestamp,
         vcpus: VCPUCount? = nil
     )
-    /// The node cannot start or restore the job through a fault of its own, so the job is placed again; version 11.
+    /// The node cannot start or restore the job through a fault of its own, so the job is placed again.
+    ///
+    /// Needs state format 11.
     case startDeclined(job: JobID, incarnation: Incarnation, reason: String, code: Reason.Code, time: Timestamp)
-    /// Holds a job on which a node's agent has crashed repeatedly; its container there is gone; version 11.
+    /// Holds a job that a node's agent has repeatedly crashed on.
+    ///
+    /// Its container on that node is gone. Needs state format 11.
     case quarantine(job: JobID, node: NodeID, time: Timestamp)
     /// Readings of CPU time counters.
     case ledger(readings: [LedgerReading], time: Timestamp)
@@ -52,7 +60,9 @@ package enum JobCommand: SubsystemCommand {
     case note([Decision])
     /// Deletes ended jobs after their retention time, and also departed nodes and expired revocations.
     case prune(time: Timestamp)
-    /// Moves the oldest ended jobs beyond the limit to the archives; version 9.
+    /// Moves the oldest ended jobs beyond the limit to the archives.
+    ///
+    /// Needs state format 9.
     case archive
 
     /// The commands' names in the replicated log, which must never change.
@@ -149,20 +159,30 @@ extension JobTable {
 package struct Submission: Sendable, Codable, Equatable {
     package var id: JobID
     package var specification: JobSpecification
-    /// The encrypted values that were removed from the specification; version 8.
+    /// The encrypted values that were removed from the specification.
+    ///
+    /// Stored since state format 8.
     package var sealedEnvironment: SealedEnvironment?
     package var submitter: UserID
     package var time: Timestamp
     /// The key that identifies a repeated submission; at most 64 characters.
     package var idempotencyKey: String?
     package var admission: AdmissionSummary?
-    /// The Unix user as whom the job accesses paths of a node; nil if it uses none or is unrestricted; version 8.
+    /// The Unix user as whom the job accesses host paths; nil if it uses none or is unrestricted.
+    ///
+    /// Stored since state format 8.
     package var account: UnixUser?
-    /// The key with which the job's containers act as its owner; version 10.
+    /// The key with which the job's containers act as its owner.
+    ///
+    /// Stored since state format 10.
     @Rare package var token: UserKey?
-    /// The job's relations to other jobs, as the leader has resolved them; version 9.
+    /// The job's relations to other jobs, as the leader has resolved them.
+    ///
+    /// Stored since state format 9.
     @Rare package var flow: Flow?
-    /// The wait reason that the admission describes; ignored before version 10.
+    /// The reason for waiting that admission found.
+    ///
+    /// Ignored before state format 10.
     @Rare package var waitReason: Reason?
 
     package init(
@@ -184,7 +204,7 @@ package struct Submission: Sendable, Codable, Equatable {
     }
 }
 
-/// What `job resize` changes; nil leaves a value as it is.
+/// The changes that `job resize` requests; nil leaves a value as it is.
 package struct Resize: Sendable, Codable, Equatable {
     /// A change of the vCPUs that the job is guaranteed under contention.
     package enum Allocation: Sendable, Codable, Equatable {
@@ -196,7 +216,9 @@ package struct Resize: Sendable, Codable, Equatable {
     package var job: JobID
     package var allocation: Allocation?
     package var cpuLimit: LimitOverride.CPU?
-    /// Zero gives the job back the limit of its specification, or none; version 7.
+    /// The new memory limit.
+    ///
+    /// Zero, which needs state format 7, resets the limit to that of the specification.
     package var memory: ByteCount?
     package var by: UserID
     package var time: Timestamp
@@ -218,7 +240,7 @@ package struct Resize: Sendable, Codable, Equatable {
     }
 }
 
-/// What a container's CPU time counter showed, counted from the container's start.
+/// A reading of the CPU time that a container has used since its start.
 package struct LedgerReading: Sendable, Codable, Equatable {
     package var job: JobID
     package var incarnation: Incarnation
@@ -246,9 +268,11 @@ package struct AllocationChange: Sendable, Codable, Equatable {
 
 /// The limits on the jobs in the replicated state.
 package struct StateLimits: Sendable, Codable, Equatable {
-    /// Jobs that have not ended; 1...250,000.
+    /// The maximum number of jobs that have not ended, from 1 to 250,000.
     package var liveJobs = 1000
-    /// Ended jobs that stay in the state; older ones are archived, and before version 9 forgotten.
+    /// The maximum number of ended jobs in the state.
+    ///
+    /// Older jobs are archived or, before state format 9, deleted.
     package var endedJobs = 1000
     /// How long an ended job is remembered.
     package var endedRetention: Duration = .seconds(7 * 86400)

@@ -1,7 +1,7 @@
 package import JobModel
 package import StateCore
 
-/// The data set versions that a job is pinned to, and what its provenance record needs.
+/// The data set versions that a job is pinned to, and the details for its provenance record.
 package struct JobDatasets: Sendable, Codable, Equatable {
     /// Why a job may not use its data sets.
     package struct Denial: Sendable, Codable, Equatable {
@@ -9,7 +9,7 @@ package struct JobDatasets: Sendable, Codable, Equatable {
         var sentence: String
     }
 
-    /// One for each entry of the specification's `datasets`; empty if the job was denied before it was pinned.
+    /// The version for each entry of the specification's `datasets`; empty if access was denied before pinning.
     package var inputs: [DatasetVersionID]
     /// The versions that it has written.
     package var outputs: [DatasetVersionID] = []
@@ -17,9 +17,11 @@ package struct JobDatasets: Sendable, Codable, Equatable {
     package var imageDigests: [String] = []
     /// When a node first began the job, which is the time of its entry in the audit log.
     package var firstUse: Timestamp?
-    /// Whether its provenance record was handed out.
+    /// Whether the job's provenance record has been passed to the agents for storage.
     package var isRecorded = false
-    /// Set when it was stopped for its data sets; nothing more of it may be stored then.
+    /// Set if the job was stopped because it may not use its data sets.
+    ///
+    /// None of its output may be stored afterwards.
     package internal(set) var denial: Denial?
 
     package init(inputs: [DatasetVersionID]) { self.inputs = inputs }
@@ -37,12 +39,14 @@ extension JobRecord {
         return uses.isEmpty ? specification.datasets : uses
     }
 
-    /// Whether it is an instance whose service has no usable data; failing it would only start the next one.
+    /// Whether this is a service instance that waits for usable data.
+    ///
+    /// It waits instead of failing, because the service would only start another instance.
     var awaitsDatasets: Bool { datasets == nil && specification.datasets != nil && instance != nil }
 }
 
 extension JobTable {
-    /// Whether it is time to choose the versions of a job: when its dependencies are met.
+    /// Whether the job's data set versions should be chosen now, which happens once its dependencies are met.
     ///
     /// Schedules and functions are never pinned, so that each run and call gets the newest data.
     package func isDueForPinning(_ job: JobRecord) -> Bool {
@@ -111,9 +115,9 @@ extension JobChange {
     fileprivate mutating func stop(for denial: JobDatasets.Denial) {
         record.datasets = record.datasets ?? JobDatasets(inputs: [])
         record.datasets?.denial = denial
-        // The first request would only drain an instance.
+        // Drain a service instance first, so that the cancellation below stops it instead of only draining it.
         _ = drainInstance()
-        // A member refuses, and is stopped with its gang.
+        // A gang member refuses the cancellation, and is stopped with its gang instead.
         guard (try? requestCancel(grace: .zero, by: record.submitter)) != nil, record.state == .stopping else { return }
         enter(.stopping, "Is being stopped. \(denial.sentence)")
     }

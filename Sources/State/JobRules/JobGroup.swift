@@ -46,7 +46,7 @@ package enum JobGroup: Sendable, Comparable {
     case leased(to: NodeID)
     /// The tasks that wait in the block with this first task.
     case blockQueue(JobID)
-    /// The task that holds the capacity of that block.
+    /// The task that currently holds the capacity of the block with this first task.
     case blockHolder(JobID)
     /// The jobs of a scheduled workflow, of which each run gets copies.
     case templates(of: JobID)
@@ -74,7 +74,7 @@ package enum JobGroup: Sendable, Comparable {
     case startedParents
     /// Jobs whose environment is encrypted with this key; key 0 means unencrypted.
     case environment(key: UInt64)
-    /// Jobs with unencrypted private parts, as agents before version 10 stored them.
+    /// Jobs whose sensitive fields (`privateParts`) are unencrypted, as they were stored before state format 10.
     case plainParts
     /// Jobs with a notification that is still to be sent.
     case withPendingNotifications
@@ -104,7 +104,9 @@ extension JobRecord {
             && !specification.files.digests.isEmpty
     }
 
-    /// The groups that it belongs to, except those of ``DependencyIndex``; they follow from the record alone.
+    /// The groups that the job belongs to, computed from its record alone.
+    ///
+    /// The groups of ``DependencyIndex`` are not included.
     var groups: [JobGroup] {
         let role = role
         var groups: [JobGroup] = [.all]

@@ -1,6 +1,6 @@
 package import JobModel
 
-// The records that act for a job, so that callers need not know its role.
+// Accessors for a job's related records, so that callers need not check its role.
 extension JobRecord {
     /// The array of a task; nil for other records.
     package var arrayID: JobID? { role.isTask ? parent : nil }
@@ -11,7 +11,7 @@ extension JobRecord {
     /// The service of an instance; nil for other records.
     package var serviceID: JobID? { role == .instance ? parent : nil }
 
-    /// The parent through which it is found, if it has no job number of its own.
+    /// The parent through which the job is looked up; nil if the job is indexed by its own number.
     package var indexingParent: JobID? { role.hasOwnNumber ? nil : parent }
 
     /// The record whose container represents the job: the first member of a gang, or else the job itself.

@@ -26,7 +26,9 @@ extension JobRecord {
 }
 
 extension JobChange {
-    /// Stores the reason that the job's message describes; replicas before version 10 have no place for it.
+    /// Stores the wait reason that the job's message describes.
+    ///
+    /// Does nothing before state format 10, which lacks the field.
     mutating func report(wait reason: Reason?) {
         if has(.storedReasons) { record.reportedWait = reason }
     }
@@ -104,6 +106,6 @@ extension Reason.Code {
     package static let noCompatibleNode = Self(rawValue: "noCompatibleNode")
     /// Only a machine that is not running can take it.
     package static let machineNeeded = Self(rawValue: "machineNeeded")
-    /// Its deadline was admitted with a machine that is still to come.
+    /// The job's deadline relies on an autoscaled machine that has not joined yet.
     package static let machineForDeadline = Self(rawValue: "machineForDeadline")
 }

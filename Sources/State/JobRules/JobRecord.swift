@@ -9,11 +9,17 @@ package import UserRules
 /// so an agent that is killed at any moment can read the record again and continue.
 package struct JobRecord: Sendable, Codable, Equatable {
     package internal(set) var id: JobID
-    /// The job's number, from 1 in the order of submission; nil before version 10.
+    /// The job's number, from 1 in the order of submission.
+    ///
+    /// Stored since state format 10.
     package internal(set) var number: Int?
-    /// What the user submitted; the environment's values are empty once there is a ``sealedEnvironment``.
+    /// The submitted specification.
+    ///
+    /// Its environment values are empty once there is a ``sealedEnvironment``.
     package internal(set) var specification: JobSpecification
-    /// The encrypted values of the environment; nil for a job without variables, and before version 8.
+    /// The encrypted values of the environment; nil for a job without variables.
+    ///
+    /// Stored since state format 8.
     @Rare package internal(set) var sealedEnvironment: SealedEnvironment?
     package let submitter: UserID
     package internal(set) var submitted: Timestamp
@@ -23,7 +29,9 @@ package struct JobRecord: Sendable, Codable, Equatable {
     @Rare package internal(set) var admission: AdmissionSummary?
     /// The Unix user as whom the job accesses paths of a node; nil if it uses none or is unrestricted.
     @Rare package internal(set) var account: UnixUser?
-    /// The key with which its containers act as its owner; version 10.
+    /// The key with which the job's containers act as its owner.
+    ///
+    /// Stored since state format 10.
     @Rare package internal(set) var token: UserKey?
     /// The job's relations to other jobs; nil for a standalone job.
     @Rare package internal(set) var flow: Flow?
@@ -34,7 +42,9 @@ package struct JobRecord: Sendable, Codable, Equatable {
     package internal(set) var message: String = "" {
         didSet { reportedWait = nil }
     }
-    /// The wait reason that ``message`` describes, if the scheduler or a node has reported it; version 10.
+    /// The wait reason that ``message`` describes, if the scheduler or a node has reported it.
+    ///
+    /// Stored since state format 10.
     @Rare package internal(set) var reportedWait: Reason?
 
     /// The node that runs the job, or ran it last.
@@ -78,23 +88,29 @@ package struct JobRecord: Sendable, Codable, Equatable {
     /// A queued job is not started before this.
     package internal(set) var notBefore: Timestamp?
 
-    /// The job that keeps it from starting, because a volume of both can have only one writer; version 11.
+    /// The job that this one waits for, because both write to a volume that allows only one writer.
+    ///
+    /// Stored since state format 11.
     @Rare package internal(set) var awaitedWriter: JobID?
-    /// Who has held the job, which keeps it from starting.
+    /// Set while the job is held, which keeps it from starting.
     @Rare package internal(set) var hold: JobHalt?
-    /// Who has paused the job.
+    /// Set while the job is paused.
     @Rare package internal(set) var pause: JobHalt?
-    /// Why its owner may not run it now; version 11.
+    /// Set while the job's owner is not allowed to run it.
+    ///
+    /// Stored since state format 11.
     package internal(set) var lock: AccessLock?
     /// When an administrator released the job although its owner was revoked.
     @Rare package internal(set) var readmitted: Timestamp?
     /// The container that its node has frozen for a pause or a lock.
     package internal(set) var frozen: Incarnation?
-    /// The job's run time; nil before its first start, and before version 9.
+    /// The job's run time; nil before its first start.
+    ///
+    /// Stored since state format 9.
     var clock: RunClock?
     /// The resources that are currently charged to the job's account.
     var charged: Amounts?
-    /// Where its next usage record begins; nil when that is the start of its container.
+    /// The starting point of the job's next usage record; nil means the start of its container.
     @Rare var meter: UsageMeter?
     /// The request that the agent has still to carry out, which survives a crash of the agent.
     @Rare package internal(set) var request: PendingRequest?
@@ -132,17 +148,27 @@ package struct JobRecord: Sendable, Codable, Equatable {
     package internal(set) var address: IPv4Prefix?
     /// The notifications about the job's latest end that were sent or given up.
     var settledNotifications: [JobNotification]?
-    /// A warning that is still to be mailed; version 10.
+    /// A warning that has not been mailed yet.
+    ///
+    /// Stored since state format 10.
     @Rare var owedWarning: JobNotification?
-    /// Why the output of the present container was not stored, and where it is.
+    /// A message that says why the current container's output was not stored, and where it is kept instead.
     var keptOutput: String?
-    /// What is missing in its stored output; for a parent, the latest warning of a child.
+    /// A warning that the stored output is incomplete.
+    ///
+    /// A parent has the latest such warning of its children.
     @Rare package internal(set) var outputWarning: String?
-    /// Doubts about its results that last to its end, oldest first; a parent has those of its children; version 11.
+    /// Warnings that the job's files may differ from those of an undisturbed run, oldest first.
+    ///
+    /// They stay until the job ends, and a parent collects those of its children. Stored since state format 11.
     package internal(set) var fileWarnings: [String]?
-    /// The batch job of a mirrored job's present or last incarnation; version 10.
+    /// The status in the external batch system of a mirrored job's current or last incarnation.
+    ///
+    /// Stored since state format 10.
     @Rare package internal(set) var mirror: MirrorStatus?
-    /// Nil for a job without data sets, and before it is pinned to their versions; version 10.
+    /// The job's data set versions; nil if it uses none or is not pinned yet.
+    ///
+    /// Stored since state format 10.
     @Rare package internal(set) var datasets: JobDatasets?
 
     package init(_ submission: Submission) {
@@ -165,7 +191,7 @@ extension JobRecord {
     package static let measuredIterationLimit = 64
     /// A container that is lost within this time of its start counts in ``quickLosses``.
     package static let quickLoss: Duration = .seconds(60)
-    /// Quick losses in a row after which a job fails instead of being started once more.
+    /// A job fails instead of restarting once ``quickLosses`` exceeds this limit.
     package static let quickLossLimit = 10
 
     /// When the job must be done; nil without an objective.
@@ -179,7 +205,9 @@ extension JobRecord {
         }
     }
 
-    /// Whether the job met its deadline; nil if it has none, or the outcome is undecided or was so at its cancellation.
+    /// Whether the job met its deadline.
+    ///
+    /// Nil if it has no deadline, the outcome is still undecided, or it was cancelled before the outcome was decided.
     package var keptDeadline: Bool? {
         guard let deadline else { return nil }
         // A job may get its declared CPU time before the deadline, and still end after it.
@@ -263,7 +291,7 @@ extension JobRecord {
     ///
     /// It must be running with `recovery: restore`, and not be backing off after a failed checkpoint.
     package func canEvictWithCheckpoint(at now: Timestamp) -> Bool {
-        // The checkpoint would cut the requests of an instance, so its service replaces it instead.
+        // A checkpoint would interrupt an instance's open requests, so its service replaces it instead.
         guard !isReplaceable, instance?.retirement == nil else { return false }
         guard state == .running, request == nil, migration == nil, specification.checkpoint.recovery == .restore else {
             return false

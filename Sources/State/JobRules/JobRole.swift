@@ -1,10 +1,10 @@
 import JobModel
 
-/// What a job record stands for, and how it relates to other records.
+/// The kind of work that a job record represents, and how it relates to other records.
 ///
-/// All work is stored as ``JobRecord``, and the role is computed from the record's fields. Shared code asks for one of
-/// the abilities below. None of their switches has a default, so the compiler lists what a new role must answer.
-/// Compare roles only to hand a record to the code of its own kind.
+/// All work is stored as ``JobRecord``, and the role is computed from the record's fields. Shared code should test one
+/// of the properties below. Their switches have no default, so the compiler lists every property that a new role must
+/// define. Compare roles directly only to dispatch to role-specific code.
 ///
 /// The role combines with `JobType` and `JobExecution`, which the specification alone decides. A call, for example, may
 /// run in a container, in a batch system or in a service.
@@ -49,7 +49,9 @@ package enum JobRole: Sendable {
 // MARK: Running
 
 extension JobRole {
-    /// Whether it starts and runs; other records stay queued while their children or copies do the work.
+    /// Whether the record itself starts and runs.
+    ///
+    /// Other records stay queued while their children or copies do the work.
     package var isRunnable: Bool {
         switch self {
         case .array, .schedule, .workflow, .service, .function, .stepTemplate, .serviceVersion: false
@@ -75,7 +77,9 @@ extension JobRole {
         }
     }
 
-    /// Whether the entries of its checkpoint catalog stand for files; a gang's only refer to those of its members.
+    /// Whether the record's checkpoint entries have files of their own.
+    ///
+    /// A gang's entries only refer to its members' checkpoints.
     package var ownsCheckpointFiles: Bool {
         switch self {
         case .gang, .gangTask: false
@@ -149,7 +153,8 @@ extension JobRole {
         }
     }
 
-    /// Whether it avoids sharing an autoscaled machine, so that one failure takes few of its siblings.
+    /// Whether the record avoids sharing an autoscaled machine, so that one machine failure affects few of its
+    /// siblings.
     package var spreadsOverMachines: Bool {
         switch self {
         case .instance: true
@@ -188,7 +193,9 @@ extension JobRole {
         }
     }
 
-    /// Whether it is pinned to versions of its data sets; the children of other records choose them anew.
+    /// Whether the record is pinned to versions of its data sets.
+    ///
+    /// If not, each of its children chooses its own versions.
     package var pinsDatasets: Bool {
         switch self {
         case .schedule, .workflow, .service, .function, .stepTemplate: false
@@ -276,7 +283,7 @@ extension JobRole {
         }
     }
 
-    /// The word for it in messages.
+    /// The name of the role in messages.
     package var noun: String {
         switch self {
         case .job, .gang, .stepTemplate: "job"
@@ -297,9 +304,9 @@ extension JobRole {
 // MARK: The role of a record
 
 extension JobRecord {
-    /// What this record stands for; takes constant time.
+    /// The record's role, computed in constant time.
     package var role: JobRole {
-        // Parents, templates and members have a gang's settings too, so the flow decides first.
+        // Parents, templates and members also have `gang` settings, so `flow` is checked first.
         switch flow?.role ?? .job {
         case .job where specification.gang != nil: .gang
         case .task where specification.gang != nil: .gangTask

@@ -55,12 +55,12 @@ extension JobTable {
 }
 
 extension JobRecord {
-    /// What an archived record has in the place of each value of its environment.
+    /// The placeholder for each environment value in an archived record.
     static let lostValue = "(not kept)"
 
     /// Whether archiving has removed the job's environment values, so that it cannot be run again.
     package var hasLostEnvironment: Bool { specification.environment.first?.value == Self.lostValue }
 
-    /// Whether archiving has removed the job's private parts.
+    /// Whether archiving has removed the job's sensitive fields (`privateParts`).
     package var hasLostParts: Bool { specification.privateParts.first == Self.lostValue }
 }

@@ -2,10 +2,10 @@ package import JobModel
 package import StateCore
 
 extension JobTable {
-    /// Isolates the selected records that no node has worked on, and gives an address to those that may have one.
+    /// Enables isolation for the selected jobs that have never been placed, and gives them a network where allowed.
     ///
-    /// Schedules, arrays, services and functions are such records, so their next jobs inherit the change. A job that
-    /// has run stays as it is, because a checkpoint cannot be restored into other namespaces.
+    /// This includes schedules, arrays, services and functions, whose future jobs inherit the change. A job that has
+    /// run is left unchanged, because a checkpoint cannot be restored into different namespaces.
     package mutating func isolateUnstartedJobs(
         at time: Timestamp,
         in cluster: JobContext,

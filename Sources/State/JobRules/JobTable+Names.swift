@@ -7,7 +7,7 @@ extension JobTable {
     /// The live job that keeps a user from giving a new job this name.
     package func holder(ofName name: String, for user: UserID, in cluster: JobContext) -> JobRecord? {
         let live = records.jobs(named: name).prefix(while: \.isLive)
-        // After privacy was relaxed several users may still have the name.
+        // Several users may still have jobs of this name, from a time when `privacy` was enforced.
         return (live.first { $0.owner == user } ?? (cluster.isPrivate ? nil : live.first)).flatMap {
             records[$0.sortKey.id]
         }
@@ -15,13 +15,13 @@ extension JobTable {
 
     /// The job that `NAME` or `USER/NAME` means: the viewer's own, else a live one, else the newest.
     ///
-    /// Refuses a name that several other users have.
+    /// Throws if the name is ambiguous because several other users have a job with it.
     package func job(named reference: String, for viewer: Visibility) throws(Refusal) -> JobRecord? {
         let wanted = QualifiedName(reference)
         var matches: [RecordTable.NameKey] = []
         for key in records.jobs(named: wanted.name)
         where wanted.owner ?? key.owner == key.owner && viewer.includes(owner: key.owner, account: key.account) {
-            // Without privacy a name belongs to the cluster, and its ended jobs replace each other.
+            // Without privacy, names are cluster-wide, so only the newest ended job of a name counts.
             if !viewer.isPrivate, !key.isLive, !matches.isEmpty { break }
             if key.owner == viewer.user { return records[key.sortKey.id] }
             if key.isLive == matches.first?.isLive ?? key.isLive { matches.append(key) }
@@ -53,7 +53,7 @@ extension JobTable {
         if let named { return named }
         if let number = JobNumber(reference) {
             if let found = visible(job(numbered: number)) { return found }
-            // The number of a forgotten job must not match the ID of another.
+            // The number of a deleted job must not be taken as a prefix of another job's ID.
             if number.value <= lastNumber || number.isUnambiguous { throw number.notFound }
         }
         // Children are left out, because their IDs begin with that of their parent.
@@ -85,7 +85,7 @@ package struct QualifiedName: Sendable, CustomStringConvertible {
         self.name = name
     }
 
-    /// Reads both forms.
+    /// Parses `NAME` or `USER/NAME`.
     package init(_ text: String) {
         let parts = text.split(separator: "/", maxSplits: 1).map(String.init)
         owner = parts.count == 2 ? UserID(rawValue: parts[0]) : nil

@@ -32,7 +32,9 @@ extension JobTable {
         }
     }
 
-    /// Refuses a second job on a node if either is exclusive; a submission and the scheduler may choose it at once.
+    /// Refuses a second job on a node if either job is exclusive.
+    ///
+    /// A submission and the scheduler may choose the same node concurrently.
     func requireSharing(_ node: NodeID, with job: JobRecord) throws(Refusal) {
         // An exclusive job is alone on its node, so it is enough to check the first other job.
         guard let other = jobs(in: .on(node)).first(where: { $0.id != job.id && $0.occupiedNodes.contains(node) }),
@@ -65,7 +67,7 @@ extension JobTable {
         }
     }
 
-    /// Makes every job and checkpoint of a single node belong to its new name.
+    /// Updates all jobs and checkpoints after the only node of the cluster was renamed.
     package mutating func renameNode(
         to node: NodeID,
         at time: Timestamp,
@@ -158,7 +160,8 @@ extension JobTable {
         in cluster: JobContext,
         into acceptance: inout Acceptance
     ) throws(Refusal) {
-        // Earlier releases store every active job here, which starts the run time of one from before version 9.
+        // Earlier releases store every active job here, which starts the run clock of jobs from before state format 9.
+        // All replicas must do the same until the cluster is upgraded.
         for job in jobs(in: cluster.has(.drainsByNode) ? .on(node) : .active) {
             var change = JobChange(job, at: time, in: cluster)
             if job.state == .queued, job.assignedNode == node {
@@ -268,7 +271,7 @@ extension JobTable {
 }
 
 extension JobRecord {
-    /// Whether it ran, is assigned or has a checkpoint on another node than this.
+    /// Whether the job ran on, is assigned to, or has a checkpoint on any node except the given one.
     package func namesNode(otherThan other: NodeID) -> Bool {
         ([node, assignedNode, lease?.node].compactMap(\.self) + catalog.flatMap(\.holders)).contains { $0 != other }
     }
@@ -283,7 +286,7 @@ extension JobRecord {
         return deadline != nil || deadlineOfTasks != nil && isLate && mayQueueChildren && firstStarted == nil
     }
 
-    /// Whether its deadline was admitted with a machine that was still to come, and it has no node yet.
+    /// Whether the job is unplaced, and its deadline was admitted on the assumption that autoscaling adds a machine.
     ///
     /// Tasks, gangs and jobs with a declared run time wait for no machine in particular.
     package var awaitsMachine: Bool {

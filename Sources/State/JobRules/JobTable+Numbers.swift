@@ -3,7 +3,9 @@ package import StateCore
 
 // Job numbers. The tasks of an array have the numbers that follow its own, so they need no record to be found.
 extension JobTable {
-    /// Numbers a new job, and one from before version 10 at its next change.
+    /// Gives the job a number if it has none.
+    ///
+    /// A job from before state format 10 gets its number at its next change.
     mutating func assignNumber(to record: inout JobRecord, after old: JobRecord?) {
         guard record.number == nil, !record.role.isTask else { return }
         if let known = old?.number { return record.number = known }
@@ -20,7 +22,7 @@ extension JobTable {
 }
 
 extension JobRecord {
-    /// The number by which the state and the archive find it; nil where they find it through its parent.
+    /// The number under which the state and the archive index the job; nil if it is looked up through its parent.
     package var indexedNumber: Int? { role.hasOwnNumber ? number : nil }
 
     /// This job or its task with the given number; nil if the number refers to neither.
@@ -40,7 +42,7 @@ extension JobRecord {
     /// The job number of a task's array.
     package var arrayNumber: Int? { flow?.variables?.first { $0.name == Self.arrayVariable }.flatMap { Int($0.value) } }
 
-    /// Where the program writes its own output, with its numbers filled in.
+    /// The path of the file to which the program writes its output, with the job and array numbers filled in.
     package var logFile: String? {
         let index = flow?.variables?.last { $0.name == Self.indexVariable }.flatMap { Int($0.value) } ?? index
         let (own, array) = tasks == nil ? (number, arrayNumber) : (nil, number)

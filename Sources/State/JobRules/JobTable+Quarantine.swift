@@ -3,7 +3,7 @@ import ShareRules
 import StateCore
 
 extension JobTable {
-    /// Holds a job for an administrator, so that it does not crash the next agent.
+    /// Holds a job until an administrator releases it, so that it does not crash another agent.
     ///
     /// The hold covers its whole gang or array, whose other jobs are copies of it.
     mutating func quarantine(

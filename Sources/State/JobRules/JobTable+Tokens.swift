@@ -6,7 +6,9 @@ extension JobRecord {
     /// The job's token while it is valid, which is while the job has a container.
     package var activeToken: UserKey? { state.mayHaveContainer ? token : nil }
 
-    /// Where a container with a token and a network of its own finds its node's agent; nil for all others.
+    /// The port at which a container with a token and its own network namespace reaches its node's agent.
+    ///
+    /// Nil for all other containers.
     package var agentPort: Int? { token != nil && (specification.isIsolated || address != nil) ? 7420 : nil }
 }
 
@@ -20,7 +22,9 @@ extension JobTable {
         }
     }
 
-    /// Ends a token that goes to the node of another user, who could read it there; all tasks of an array share it.
+    /// Revokes the job's token if the job is placed on a node owned by another user, who could read it there.
+    ///
+    /// This affects all tasks of an array, because they share the token.
     mutating func endTokenIfExposed(of job: JobRecord, into acceptance: inout Acceptance) {
         guard let token = job.token else { return }
         let owners = [job.node, job.assignedNode, job.migration?.destination].compactMap { $0?.owner }

@@ -1,10 +1,11 @@
 package import JobModel
 import StateCore
 
-// An exclusive volume has one writer: no other job that writes it gets a node until its holder has ended.
+// An exclusive volume allows only one writer. Other jobs that write to it are not placed until that writer has ended.
 extension JobTable {
-    /// Refuses a job that must wait for another writer of a volume; this also covers implicit tasks, which have no
-    /// gate.
+    /// Refuses a job that must wait for another writer of a volume.
+    ///
+    /// This also catches array tasks without a record, which cannot have an `awaitedWriter`.
     func requireVolumes(of job: JobRecord) throws(Refusal) {
         guard let event = volumeConflict(of: job) else { return }
         throw Refusal(.stale, "Job \(job.id) cannot start yet. \(event.sentence)")
@@ -36,7 +37,9 @@ extension JobTable {
         }
     }
 
-    /// Says for which writer a job must wait; a volume that nobody holds goes to the oldest instance that claims it.
+    /// The event that names the writer which a job must wait for; nil if it need not wait.
+    ///
+    /// A volume that no job holds is reserved for the oldest service instance that needs it exclusively.
     private func volumeConflict(of job: JobRecord) -> JobEvent? {
         guard !job.holdsVolumes else { return nil }
         for use in job.volumeUses {
@@ -66,7 +69,9 @@ extension JobRecord {
         var isExclusive: Bool
     }
 
-    /// Whether it counts as a writer: from its first assignment to its end, also asleep, migrating or between restarts.
+    /// Whether the job counts as a writer of its volumes.
+    ///
+    /// It does from its first assignment to its end, even while it sleeps, migrates or waits for a restart.
     package var holdsVolumes: Bool { !state.isFinal && (node != nil || assignment != nil || lease != nil) }
 
     fileprivate var volumeUses: [VolumeUse] {
@@ -97,6 +102,6 @@ extension JobRecord {
 }
 
 extension Reason.Code {
-    /// A volume of the job can have only one writer, and has another.
+    /// Another job is writing to a volume of this job that allows only one writer.
     package static let volumeInUse = Self(rawValue: "volumeInUse")
 }

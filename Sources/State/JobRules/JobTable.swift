@@ -15,7 +15,9 @@ package struct JobContext: Sendable {
     package let keepsWaitingRestores: Bool
     /// Whether every node has an archive.
     let archivesJobs: Bool
-    /// The state version that every node knows; rules ask `has(_:)`.
+    /// The state format that every node supports.
+    ///
+    /// Rules check it through `has(_:)`.
     let stateVersion: Int
     /// Whether names are unique only per user, and messages name no jobs of other users.
     package let isPrivate: Bool
@@ -135,7 +137,7 @@ extension JobTable {
 }
 
 extension JobTable {
-    /// Bytes that commands, environments and inline files of all records may take together.
+    /// The maximum total size of all jobs' commands, environments and inline files, in bytes.
     static var textLimit: Int { 256 << 20 }
 
     /// Whether the table has reached its limit of live jobs or bytes.
@@ -170,7 +172,7 @@ extension JobTable {
         }
     }
 
-    /// Completes a transition without storing its record: its run time, usage and decisions.
+    /// Updates the run time, usage and history for a transition, without storing its record.
     mutating func account(for change: inout JobChange, after old: JobRecord?, into acceptance: inout Acceptance) {
         change.stopIfGPUFailed()
         change.reconcileInstance()

@@ -1,7 +1,7 @@
 import JobModel
 import StateCore
 
-// What users must know about a job whatever its state: files in doubt, incomplete output, failing checkpoints.
+// Warnings that users see in any job state: possibly inconsistent files, incomplete output and failing checkpoints.
 extension JobRecord {
     /// The number of recent file warnings that a record keeps; the history has all.
     package static let fileWarningLimit = 8
@@ -11,13 +11,13 @@ extension JobRecord {
     /// All current warnings.
     package var warnings: [String] { (fileWarnings ?? []) + [outputWarning, checkpointWarning].compactMap { $0 } }
 
-    /// Says that the job relies on checkpoints and that they keep failing; nil again after one succeeds.
+    /// A warning if the job relies on checkpoints and they keep failing; nil once a checkpoint succeeds.
     package var checkpointWarning: String? {
         guard let count = failedCheckpoints, count >= 2, state == .running || state == .checkpointing,
             role.hasOwnLifecycle,
             specification.checkpoint.recovery == .restore
         else { return nil }
-        // Such a job is known to have no checkpoints.
+        // No warning is needed if the job's GPUs cannot be checkpointed and it asked for no periodic checkpoints.
         if specification.resources.hasUnsavableGPUs, specification.checkpoint.interval == nil { return nil }
         let loss = newestGoodCheckpoint.map { "its work since checkpoint \($0.generation)" } ?? "all its work"
         return "Its last \(count) checkpoints failed, so a crash would lose \(loss)."
@@ -37,7 +37,8 @@ extension JobRecord {
     /// Takes over the warnings of a task, a run or a step.
     mutating func inheritWarnings(of child: JobRecord) {
         guard let inherited = child.fileWarnings else { return }
-        // Running children would displace each other's warnings with every change.
+        // Once the list is full, only ended children add to it. Running children would displace each other's warnings
+        // with every change.
         for warning in inherited where child.state.isFinal || (fileWarnings?.count ?? 0) < Self.fileWarningLimit {
             addFileWarning(child.role.isRunnable ? "\(child.specification.name): \(warning)" : warning)
         }

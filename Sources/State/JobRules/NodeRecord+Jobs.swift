@@ -3,10 +3,10 @@ package import JobModel
 package import NodeRules
 
 extension NodeOwner {
-    /// Whether the owner's nodes may have a job; `submitter` is nil when that is not known.
+    /// Whether a job may run on the nodes that this user owns; `submitter` is nil if unknown.
     ///
-    /// Services need the cluster's network, of which these nodes are no part. Data sets stay on members, where a
-    /// withdrawal can delete them.
+    /// Services are excluded because user-owned nodes are outside the cluster network. Jobs with data sets are excluded
+    /// because withdrawn data can be reliably deleted only from the cluster's own nodes.
     package func admits(_ job: JobSpecification, of submitter: UserID?) -> Bool {
         guard let submitter, !job.type.servesRequests, !job.execution.runsInService, !job.usesDatasets else {
             return false
@@ -23,8 +23,8 @@ extension NodeRecord {
 
     /// Whether the node may write, read or store a job's checkpoints.
     ///
-    /// Cluster members restore checkpoints as root, except portable ones. A node owner who forged a checkpoint would
-    /// become root there.
+    /// The cluster's own nodes restore all but portable checkpoints as root. A user-owned node is limited to portable
+    /// checkpoints, because its owner could otherwise forge one to become root there.
     package func admitsMemory(of job: JobRecord) -> Bool {
         admits(job) && (owner == nil || job.specification.isPortable)
     }
@@ -36,7 +36,8 @@ extension JobRecord {
         var record = self
         guard submitter == owner else { return record }
         if !specification.runsOnNodeFiles { record.account = nil }
-        // It stays isolated in the state, for what members do on its behalf.
+        // Only this copy loses its isolation. The replicated record keeps it, because the cluster's own nodes also act
+        // on the job's behalf.
         if specification.isIsolated, specification.isForNodes(of: owner) {
             record.specification.container.isIsolated = nil
         }

@@ -7,7 +7,9 @@ package struct JobNotification: Sendable, Codable, Hashable {
     package var channel: JobSpecification.Notify.Channel
     /// When the job ended; a job that is restored after its end gets new notifications.
     package var end: Timestamp
-    /// Set if the notification is a warning, which was given at the time `end`; version 10.
+    /// The text, if the notification is a warning.
+    ///
+    /// `end` is then the time of the warning. Stored since state format 10.
     package var warning: String?
 
     // A field that is missing here is not stored.

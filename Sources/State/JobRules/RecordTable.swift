@@ -163,7 +163,7 @@ package struct JobSequence: Sequence, IteratorProtocol, Sendable {
 }
 
 extension JobRecord {
-    /// The bytes of the job's command, environment and labels, which can make a record a thousand times larger.
+    /// The size in bytes of the job's command, environment and labels, which can make a record a thousand times larger.
     var textByteCount: Int {
         var count = sealedEnvironment?.box.utf8.count ?? 0
         for word in specification.command + specification.arguments { count += word.utf8.count + 3 }
@@ -172,7 +172,9 @@ extension JobRecord {
         return count
     }
 
-    /// Bytes of its inline files and other long lists, which count towards the state's size from version 10.
+    /// The size in bytes of the job's inline files and other long lists.
+    ///
+    /// It counts towards the state's size limit since state format 10.
     var listByteCount: Int {
         // A dependency is stored twice, with an ID, an owner and two names.
         var count = 200 * (specification.after?.count ?? 0)

@@ -9,7 +9,9 @@ package struct SealedEnvironment: Sendable, Codable, Equatable {
     package var box: String
     /// The job for which the values were encrypted, if a child has inherited them.
     package internal(set) var job: JobID?
-    /// Set when the specification's private parts follow the values in the box; version 10.
+    /// Set if the ciphertext also contains the specification's sensitive fields (`privateParts`), after the values.
+    ///
+    /// Stored since state format 10.
     private var withParts: Bool?
 
     package init(key: UInt64, box: String, hasParts: Bool = false) {
@@ -63,7 +65,9 @@ extension JobTable {
         return wasPlain
     }
 
-    /// The jobs whose environment is not encrypted with this key, by ID; at most a thousand for each other key.
+    /// The jobs whose environment is not encrypted with this key, sorted by ID.
+    ///
+    /// At most 1,000 jobs are returned per other key.
     package func jobs(notSealedUnder key: UInt64) -> [JobRecord] {
         records.environmentKeys.filter { $0 != key }.flatMap { jobs(in: .environment(key: $0)).prefix(1000) }
             .sorted { $0.id < $1.id }

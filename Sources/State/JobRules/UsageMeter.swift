@@ -4,7 +4,7 @@ import NodeRules
 import ShareRules
 package import StateCore
 
-/// Where a running job's next usage record begins.
+/// The starting point of a running job's next usage record.
 struct UsageMeter: Sendable, Codable, Equatable {
     var since: Timestamp
     /// ``JobRecord/consumedCPUTime`` at that time.
@@ -17,7 +17,8 @@ extension JobRecord {
 
     /// The start of the current usage record; nil unless a container runs.
     ///
-    /// A meter is stored only after a record was split, so usage is also known below state version 10.
+    /// A meter is stored only after a usage record was split. Otherwise it is derived from the container's start, which
+    /// also works before state format 10.
     fileprivate var openMeter: UsageMeter? {
         guard state.mayHaveContainer, state != .migrating, role.runsOnNode, let started = incarnationStarted else {
             return nil
@@ -35,7 +36,7 @@ extension JobRecord {
         let hours = (usage.end - usage.start).inSeconds / 3600
         let held = demand
         usage.site = node.flatMap { nodes[$0] }?.site.rawValue ?? ""
-        // A warm call has no container; its service's instances hold the resources.
+        // A call that a service answers has no container. The service's instances are charged instead.
         guard !specification.execution.runsInService else { return usage }
         if specification.isMirrored {
             usage.amounts.cpuHours = Double(mirror?.cpus ?? 0) * hours
@@ -87,7 +88,7 @@ extension JobChange {
 }
 
 extension JobTable {
-    /// What running jobs have used since their last usage records.
+    /// The usage of running jobs since their last usage records.
     package func openUsage(at time: Timestamp, in cluster: JobContext) -> [UsageRecord] {
         jobs(in: .active).compactMap { job in
             guard job.role.isRunnable, let meter = job.openMeter else { return nil }

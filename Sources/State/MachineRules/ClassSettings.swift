@@ -5,7 +5,7 @@ import StateCore
 package struct ClassSettings: Sendable, Codable, Equatable {
     /// A DNS label; its machines are `NAME-1`, `NAME-2`, and so on, unless it has ``nodes``.
     package let name: String
-    /// The user whose owned nodes its machines are; nil when they are members of the cluster.
+    /// The user who owns the machines of this class; nil if they are ordinary cluster members.
     package var owner: UserID?
     /// The provider's name in the configuration of the agents in ``via``.
     package var provider = ""
@@ -26,7 +26,7 @@ package struct ClassSettings: Sendable, Codable, Equatable {
     package var gpuKind = GPUKind()
     /// The number of machines that are always on, regardless of the budget.
     package var minimum = 0
-    /// The most machines that are paid for at any moment.
+    /// The maximum number of machines that are paid for at once.
     package var maximum = 0
     /// The number of machines that are kept on beyond the jobs' demand.
     package var spare = 0
@@ -54,11 +54,15 @@ package struct ClassSettings: Sendable, Codable, Equatable {
     package var monthBudget: Double?
     /// Machines that have an agent and a certificate of their own, in the order in which they are used.
     package var nodes: [NodeID] = []
-    /// Where new machines join, as `HOST:PORT`; empty: at agents of their site.
+    /// The `HOST:PORT` addresses at which new machines join.
+    ///
+    /// If empty, they join at the agents of their site.
     package var join: [String] = []
     /// The lifetime of the machines' certificates.
     package var certificateLife = Duration.seconds(30 * 86400)
-    /// Makes its machines pilots: allocations of a batch system, which end after so long; version 10.
+    /// If set, the machines are *pilots*: allocations of a batch system that end after this time.
+    ///
+    /// Stored since state format 10.
     package var timeLimit: Duration?
     /// How long before its end a pilot is drained; nil means a quarter of the time limit, at most five minutes.
     package var drainTime: Duration?
@@ -70,15 +74,17 @@ package struct ClassSettings: Sendable, Codable, Equatable {
         self.site = site
     }
 
-    /// How long a machine may take to join; a pilot that is given up loses its place in the queue.
+    /// How long a machine may take to join.
+    ///
+    /// The default is a week for pilots, because a cancelled pilot loses its place in the batch queue.
     package var effectiveBootLimit: Duration {
         bootLimit ?? max(.seconds(timeLimit == nil ? 600 : 7 * 86400), boot * 3)
     }
 
-    /// How long before its end the jobs leave a pilot; nil unless its machines are pilots.
+    /// How long before its allocation ends a pilot is drained; nil unless the machines are pilots.
     package var effectiveDrainTime: Duration? { timeLimit.map { drainTime ?? min($0 / 4, .seconds(300)) } }
 
-    /// An amount of money as people read it.
+    /// Formats an amount of money with the class's currency.
     package func money(_ amount: Double) -> String {
         amount.text(decimals: 2) + (currency.isEmpty ? "" : " \(currency)")
     }

@@ -3,19 +3,26 @@ import StateCore
 
 /// Changes machine classes and the power states of their machines.
 package enum MachineCommand: SubsystemCommand {
-    /// `cluster` and `draw`, 16 random hexadecimal digits, count for the first class only.
+    /// Creates or changes a machine class.
+    ///
+    /// `cluster` and `draw`, which is 16 random hexadecimal digits, form the cluster's tag at providers. They are used
+    /// only when the first class is created.
     case setClass(ClassSettings, cluster: ClusterID, draw: String, by: UserID, time: Timestamp)
     case removeClass(String, by: UserID, time: Timestamp)
-    /// `name` is that of a class or a machine; empty means all classes. `count` is for starts in a class.
+    /// Scales a class or a machine manually; an empty `name` means all classes.
+    ///
+    /// `count` is the number of machines to start in a class.
     case scale(ScaleVerb, name: String, count: Int, by: UserID, time: Timestamp)
     case decideMachines(MachineDecision)
-    /// A new machine gets its certificate for this key and no other.
+    /// Binds a new machine to a public key, so that its certificate is issued only for that key.
     case enrol(NodeID, token: String, key: String, time: Timestamp)
     /// A machine reports that its provider is reclaiming it, as with a spot instance.
     case reclaim(NodeID, time: Timestamp)
     /// Withdraws the guarantee of an admitted deadline, for example when no machine can meet it.
     case withdrawPromise(job: JobID, sentence: String, end: Timestamp?, time: Timestamp)
-    /// Decides on a deadline that was left open at submission; with an `end` it is admitted, and waits for a machine.
+    /// Decides on a deadline that was not evaluated at submission.
+    ///
+    /// With a predicted `end`, the deadline is admitted and the job waits for a new machine.
     case admitDeadline(job: JobID, sentence: String, end: Timestamp?, time: Timestamp)
 
     /// The stored names of the commands.
@@ -59,15 +66,17 @@ package struct MachineDecision: Sendable, Codable, Equatable {
     package var machines: [MachineRecord] = []
     /// The changed histories, by class name.
     package var histories: [String: ClassHistory] = [:]
-    /// Where the job output of stopping machines was copied to.
+    /// The nodes to which the job output of stopping machines was copied.
     package var keepers: [OutputKeeper] = []
     /// Messages for the audit log.
     package var sentences: [String] = []
-    /// One for each sentence; leaders up to 0.4.0 send none.
+    /// The reason code for each message in ``sentences``.
+    ///
+    /// Leaders up to release 0.4.0 send none.
     package var reasons: [Reason]?
     package var time: Timestamp
 
-    /// Changes nothing yet.
+    /// Creates an empty decision.
     package init(revision: UInt64, time: Timestamp) {
         self.revision = revision
         self.time = time

@@ -8,7 +8,7 @@ package enum PowerState: String, Sendable, Codable {
     case on
     /// It is on and takes no more jobs.
     case draining
-    /// It was told to stop, and is paid for until it has.
+    /// The machine was told to stop, and costs money until it has stopped.
     case stopping
 
     /// Whether it costs money.
@@ -27,18 +27,18 @@ package struct MachineRecord: Sendable, Codable, Equatable {
     package var power = PowerState.off
     /// When the power state last changed, not counting a drain.
     package var since: Timestamp
-    /// While it boots, whether it was suspended; while it stops, whether it will be.
+    /// Whether a booting machine is resuming from suspension, or a stopping machine is being suspended.
     package var suspends = false
     /// Distinguishes this machine from earlier and later ones of the same name; empty while it is off.
     package var token = ""
     /// The PEM public key of its issued certificate; nil before enrolment, or if it has its own certificate.
     package internal(set) var key: String?
     package var manualOverride: ManualOverride?
-    /// Since when it is draining.
+    /// When the machine's drain began.
     package var drained: Timestamp?
     /// When the provider's notice to reclaim the machine arrived.
     package internal(set) var reclaimed: Timestamp?
-    /// The last decision about it, as a sentence.
+    /// A message that describes the latest scaling decision about the machine.
     package var reason = ""
 
     private enum CodingKeys: String, CodingKey {
@@ -56,13 +56,13 @@ package struct MachineRecord: Sendable, Codable, Equatable {
 
 /// The measurements, failures and spending of a machine class; all times are in seconds.
 package struct ClassHistory: Sendable, Codable, Equatable {
-    /// What is spent in one period.
+    /// The spending in one budget period.
     package struct Spending: Sendable, Codable, Equatable {
-        /// In the currency of its class.
+        /// The amount in the currency of the class.
         package var amount: Double
         /// The end of the period.
         package var end: Double
-        /// Whether administrators were told that the budget nears its end.
+        /// Whether administrators were warned that the budget is nearly spent.
         package var hasWarned: Bool
 
         package init(amount: Double, end: Double, hasWarned: Bool) {
@@ -72,7 +72,7 @@ package struct ClassHistory: Sendable, Codable, Equatable {
         }
     }
 
-    /// The measured time until a new machine takes jobs; nil before the first.
+    /// The measured time until a new machine takes jobs; nil until a boot has been measured.
     package var boot: Double?
     /// The measured time until a suspended machine takes jobs.
     package var wake: Double?
@@ -94,7 +94,7 @@ package struct ClassHistory: Sendable, Codable, Equatable {
     package var failureCount = 0
     /// Rounds of machines lost soon after they joined.
     package var flapCount = 0
-    /// The last failure as a sentence, until a machine joins.
+    /// The message of the latest failure, which is cleared when a machine joins.
     package var complaint: String?
 
     package init() {}
@@ -103,7 +103,7 @@ package struct ClassHistory: Sendable, Codable, Equatable {
 /// Records which node has the job output of a machine that was stopped.
 package struct OutputKeeper: Sendable, Codable, Equatable {
     package var machine: NodeID
-    /// The node that has a copy; the machine itself when none has.
+    /// The node that has a copy of the output, or the machine itself if no copy was made.
     package var keeper: NodeID
     /// The record covers the jobs that came to the machine before this time.
     package var until: Timestamp

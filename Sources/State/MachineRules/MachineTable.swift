@@ -3,9 +3,9 @@ package import StateCore
 
 /// The machine classes and the autoscaled machines of a cluster.
 package struct MachineTable: Sendable, Codable, Equatable {
-    /// Machines that all classes together may have: a cluster has 1,024 nodes at most.
+    /// The maximum number of machines in all classes together, which stays below the limit of 1,024 nodes.
     package static let machineLimit = 1000
-    /// The most classes.
+    /// The maximum number of classes.
     package static let classLimit = 64
     /// The author of autoscaling decisions in the audit log.
     package static let author = "scaling"
@@ -16,15 +16,17 @@ package struct MachineTable: Sendable, Codable, Equatable {
     package private(set) var owner = ""
     /// The cluster's name in certificates.
     package private(set) var cluster = ClusterID(rawValue: "")
-    /// Rises with each change.
+    /// A counter that increases with each change.
     package private(set) var revision: UInt64 = 0
-    /// Sorted by name.
+    /// The machine classes, sorted by name.
     package private(set) var classes: [ClassSettings] = []
-    /// By class.
+    /// The history of each class, by class name.
     package private(set) var histories: [String: ClassHistory] = [:]
-    /// Sorted by name; a machine that never was on has none.
+    /// The machine records, sorted by name.
+    ///
+    /// A machine that has never been on needs no record.
     package private(set) var all: [MachineRecord] = []
-    /// Oldest first.
+    /// The locations of stopped machines' job output, oldest first.
     private var keepers: [OutputKeeper] = []
 
     package init() {}
@@ -47,10 +49,10 @@ package struct MachineTable: Sendable, Codable, Equatable {
         return table
     }
 
-    /// The class of a name.
+    /// The class with this name.
     package func settings(_ name: String) -> ClassSettings? { classes.first { $0.name == name } }
 
-    /// The machines that have come, gone or changed, by name.
+    /// The names of the machines that were added, removed or changed, sorted.
     package func changed(since before: MachineTable) -> [NodeID] {
         var old = 0
         var new = 0
@@ -87,7 +89,7 @@ package struct MachineTable: Sendable, Codable, Equatable {
         keepers.first { $0.machine == machine && moment < $0.until }?.keeper
     }
 
-    /// Where the output of a machine went last.
+    /// The latest record of where a machine's job output was copied.
     package func lastKeeper(of machine: NodeID) -> OutputKeeper? { keepers.last { $0.machine == machine } }
 
     // MARK: Classes
@@ -195,7 +197,7 @@ package struct MachineTable: Sendable, Codable, Equatable {
         revision += 1
     }
 
-    /// Deletes machine records, and refuses if that would leave a machine that nobody stops.
+    /// Deletes machine records, unless that would leave a machine at its provider that nothing manages any more.
     private mutating func release(_ settings: ClassSettings, where isSelected: (NodeID) -> Bool) throws(Refusal) {
         let selected = all.filter { $0.className == settings.name && isSelected($0.name) }
         let isOwn = !settings.nodes.isEmpty
@@ -207,7 +209,7 @@ package struct MachineTable: Sendable, Codable, Equatable {
         all.removeAll { $0.className == settings.name && isSelected($0.name) }
     }
 
-    /// A class, or a refusal that names the closest one.
+    /// The class with this name; throws a refusal that suggests a similar name if there is none.
     package func known(_ name: String) throws(Refusal) -> ClassSettings {
         if let settings = settings(name) { return settings }
         let name = String(name.prefix(70))
@@ -317,7 +319,8 @@ package struct MachineTable: Sendable, Codable, Equatable {
         histories.merge(decision.histories) { $1 }
         for new in decision.keepers {
             let own = keepers.indices.filter { keepers[$0].machine == new.machine }
-            // The keeper changes only with the leader, so the oldest of eight is far older than any retained job.
+            // At most eight records are kept per machine. Output goes to a different node only after a leader change,
+            // so the oldest of eight is far older than any retained job.
             if let surplus = own.last.flatMap({ keepers[$0].keeper == new.keeper ? $0 : own.count >= 8 ? own[0] : nil })
             {
                 keepers.remove(at: surplus)
@@ -327,7 +330,7 @@ package struct MachineTable: Sendable, Codable, Equatable {
         revision += 1
     }
 
-    /// Binds a machine that boots to the key with which it asks, and returns whether anything changed.
+    /// Binds a booting machine to the public key in its certificate request, and returns whether anything changed.
     package mutating func enrol(_ name: NodeID, token: String, key: String) throws(Refusal) -> Bool {
         guard var record = self[name], record.power == .booting, record.token == token else {
             throw Refusal(.conflict, "The cluster does not expect this machine \(name). Stop it.")

@@ -6,14 +6,14 @@ package import ClusterModel
 /// its receiver may connect to its sender. Connection tracking would not work, because the two directions pass
 /// different gateways, and gateways and containers change during a connection.
 package struct Firewall: Sendable, Equatable {
-    /// What the filter must know of the machine.
+    /// The node's interfaces, ports and forwarding settings.
     package struct Machine: Sendable, Equatable {
         let interfaces: [String]
         let sitePort: Int
         let tunnelPort: Int
         let unforwarded: [String]
 
-        /// `interfaces` lead into the cluster's network, and may end with `*`.
+        /// Describes a node whose `interfaces` belong to the cluster network; their names may end with `*`.
         ///
         /// `unforwarded` lists `ipv4` and `ipv6` if forwarding was off for them; the node then forwards only for the
         /// cluster.
@@ -42,7 +42,7 @@ package struct Firewall: Sendable, Equatable {
     private let expected: [IPv4Address]
     private let machine: Machine
 
-    /// `expected` are containers that are about to move here.
+    /// Creates the filter; `expected` lists the addresses of containers that are about to migrate to this node.
     package init(_ plan: NetworkPlan, rules: [FirewallRule], expected: [IPv4Address], on machine: Machine) {
         self.plan = plan
         self.rules = rules
@@ -84,9 +84,10 @@ package struct Firewall: Sendable, Equatable {
         }
     }
 
-    /// Drops what a lost node sends under the address of a container that runs elsewhere by now.
+    /// Drops packets that a lost node sends from the address of a container that now runs elsewhere.
     ///
-    /// Its kernel still serves the frozen container's connections, which a restored successor has too.
+    /// The lost node's kernel still answers on the frozen container's connections, which the restored container also
+    /// uses.
     private var fences: [String] {
         let site = plan.members(of: plan.own.site)
         return [false, true].flatMap { isGateway -> [String] in
@@ -174,7 +175,7 @@ package struct Firewall: Sendable, Equatable {
     private var policyChains: [String] {
         func all(isAnswer: Bool) -> [String] {
             let given = rules.flatMap { lines(of: $0, isAnswer: isAnswer) }
-            // Where nothing is denied the order does not matter, and most packets are done with the first line.
+            // Without deny rules the order does not matter, so the defaults go first, since they match most packets.
             return rules.contains(where: \.denies)
                 ? given + defaults(isAnswer: isAnswer) : defaults(isAnswer: isAnswer) + given
         }
@@ -198,7 +199,7 @@ package struct Firewall: Sendable, Equatable {
                 both {
                     "\($0) saddr @containers_\($0) \($0) saddr != @isolated_\($0) \($0) daddr != @guarded_\($0) accept"
                 },
-                // Only what is forwarded: the node itself may have public addresses.
+                // This matches only forwarded packets, because the node itself may have public addresses.
                 both {
                     "\($0) saddr @isolated_\($0) \($0) daddr != @guarded_\($0) \(exceptNodes($0))meta oif != 0 accept"
                 }
@@ -207,7 +208,7 @@ package struct Firewall: Sendable, Equatable {
         ]
     }
 
-    /// The match that leaves out the nodes' further public addresses; empty when they have none.
+    /// The match expression that excludes the nodes' additional public addresses; empty if they have none.
     private func exceptNodes(_ family: String) -> String {
         let addresses = Set(plan.members.flatMap(\.publicAddresses)).map { IPPrefix($0) }
         return Self.list(addresses.sorted { $0.description < $1.description }, family).map {
@@ -215,7 +216,9 @@ package struct Firewall: Sendable, Equatable {
         } ?? ""
     }
 
-    /// A work space has no login of its own, and its owner's connections begin inside its network namespace.
+    /// Drops all incoming TCP connections to work spaces, which do no authentication of their own.
+    ///
+    /// The owner is not affected, because the owner's connections originate inside the work space's network namespace.
     private var workspaceRules: [String] {
         let closed = addresses(of: plan.containers.filter(\.refusesConnections))
         return ["ip", "ip6"].compactMap { family in
@@ -233,7 +236,7 @@ package struct Firewall: Sendable, Equatable {
             let ends =
                 "\(family) \(from) @containers_\(family) \(family) \(from) != @isolated_\(family) "
                 + "\(family) \(to) @containers_\(family)"
-            // Any datagram to a high port looks like an answer, so an isolated container sends none without a rule.
+            // Any UDP packet to a high port looks like a reply, so an isolated container needs a rule to send one.
             let kinds =
                 !isAnswer
                 ? [""]
@@ -280,7 +283,7 @@ package struct Firewall: Sendable, Equatable {
         }
     }
 
-    /// Nil when the party has no address of this family.
+    /// The party's addresses as an nft set; nil if it has none in this address family.
     private func addresses(of party: FirewallRule.Party, _ family: String) -> String? {
         let settings = plan.settings
         let prefixes: [IPPrefix]

@@ -2,9 +2,11 @@ package import ClusterModel
 
 /// Allows or denies new connections from one party to another.
 package struct FirewallRule: Sendable, Codable, Equatable {
-    /// One end of a rule.
+    /// The source or destination of a rule.
     package enum Party: Sendable, Equatable, CodedAsText {
-        /// The subnets of all sites; a job without an address of its own has that of its node there.
+        /// The subnets of all sites.
+        ///
+        /// A job without its own IP address uses its node's address in these subnets.
         case containers
         case guests
         /// The cluster's DNS server.
@@ -14,11 +16,13 @@ package struct FirewallRule: Sendable, Codable, Equatable {
         case guest(String)
         /// A job with its own IP address; the owner is included because anybody may reuse a free name.
         case job(String, of: UserID)
-        /// The containers of an account's jobs; version 10.
+        /// The containers of an account's jobs.
+        ///
+        /// Needs state format 10.
         case account(AccountID)
         case network(IPPrefix)
 
-        /// Reads what `description` writes, and a bare address.
+        /// Parses the format of `description`, or a bare IP address.
         package init?(_ text: String) {
             let name = String(text.drop { $0 != ":" }.dropFirst())
             var named: [Party] =
@@ -78,7 +82,7 @@ package struct FirewallRule: Sendable, Codable, Equatable {
     package internal(set) var number = 0
     package let from: Party
     package let to: Party
-    /// Empty means all.
+    /// The destination ports; empty means all ports.
     package let ports: [Port]
     /// Whether the rule denies instead of allowing.
     package let denies: Bool

@@ -11,7 +11,7 @@ package struct GatewayElection: Sendable {
     /// The time without a heartbeat after which a gateway counts as dead.
     package static let silence = Duration.milliseconds(170)
 
-    /// What gateways tell each other.
+    /// The message that a gateway periodically sends to the other gateways of its site.
     package struct Heartbeat: Sendable, Equatable {
         package var sender: IPv4Address
         /// The gateway with the higher rank takes over.
@@ -31,7 +31,7 @@ package struct GatewayElection: Sendable {
         }
     }
 
-    /// What is to be done with the addresses.
+    /// The action to take on the floating addresses.
     package enum Effect: Sendable, Equatable {
         /// Take them or renew them, and announce them.
         case hold
@@ -44,16 +44,16 @@ package struct GatewayElection: Sendable {
     private let began: ContinuousClock.Instant
     private var ticked: ContinuousClock.Instant?
     private var announced: ContinuousClock.Instant?
-    /// Announcements may be lost, so the first are repeated with every heartbeat.
+    /// The number of heartbeats with which the address announcement is still repeated, in case it was lost.
     private var repeats = 0
 
-    /// `holds`: whether the machine still has the addresses from an earlier run.
+    /// Starts the election; `holds` is true if the machine still has the addresses from an earlier run.
     package init(_ address: IPv4Address, holds: Bool, now: ContinuousClock.Instant) {
         own = Heartbeat(sender: address, rank: 0, holds: holds)
         began = now
     }
 
-    /// Whether another gateway is heard.
+    /// Whether another gateway has sent a heartbeat recently.
     package var hearsOtherGateway: Bool { !heard.isEmpty }
 
     /// Records the heartbeat of another gateway.

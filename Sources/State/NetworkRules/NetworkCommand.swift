@@ -5,9 +5,11 @@ import StateCore
 package enum NetworkCommand: SubsystemCommand {
     /// Enables the network, or disables it with nil.
     case setNetwork(NetworkSettings?, by: UserID, time: Timestamp)
-    /// Gives a site other addresses.
+    /// Changes a site's subnet, LANs or gateway addresses.
     case setSiteNetwork(SiteNetworkChange, by: UserID, time: Timestamp)
-    /// A node's first report gives it an address, and its site a subnet.
+    /// Records a node's network status.
+    ///
+    /// The first report allocates an address for the node and, if needed, a subnet for its site.
     case reportNetwork(NetworkReport)
 
     /// The stored names of the commands.
@@ -23,18 +25,18 @@ package enum NetworkCommand: SubsystemCommand {
     }
 }
 
-/// New values for a ``SiteNetwork``; what is nil stays.
+/// New values for a ``SiteNetwork``; nil leaves a value unchanged.
 package struct SiteNetworkChange: Sendable, Codable, Equatable {
     package var site: SiteID
     package var subnet: IPv4Prefix?
     package var lans: [IPPrefix]?
     package var gatewayAddresses: [IPAddress]?
 
-    /// Changes nothing.
+    /// Creates an empty change.
     package init(site: SiteID) { self.site = site }
 }
 
-/// What the rules must know of jobs and nodes.
+/// The facts about jobs and nodes that network commands are checked against.
 package struct NetworkContext: Sendable {
     /// The sites that have nodes.
     package var sites: Set<SiteID> = []

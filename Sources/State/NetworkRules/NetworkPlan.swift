@@ -10,7 +10,9 @@ package struct NetworkMember: Sendable, Hashable {
     package var underlay: IPAddress
     /// See ``NetworkReport/publicAddresses``.
     package var publicAddresses: [IPAddress] = []
-    /// Whether it routes for its site: it has the gateway role, or is among the first two nodes of a site without one.
+    /// Whether the node routes traffic for its site.
+    ///
+    /// If no node of a site has the gateway role, its first two nodes act as gateways.
     package var isGateway = false
     /// Whether other gateways should take over its traffic.
     package var isDraining = false
@@ -58,7 +60,7 @@ package struct PlacedAddress: Sendable, Hashable {
 /// The input from which one node's interfaces and routes are computed.
 package struct NetworkPlan: Sendable, Equatable {
     package var settings: NetworkSettings
-    /// Sorted by name.
+    /// The networks of all sites, sorted by site name.
     package var sites: [SiteNetwork]
     /// The nodes of all sites, sorted by name.
     package var members: [NetworkMember]
@@ -88,8 +90,9 @@ package struct NetworkPlan: Sendable, Equatable {
     /// The gateways of a site.
     package func gateways(of site: SiteID) -> [NetworkMember] { members(of: site).filter(\.isGateway) }
 
-    /// What is reached through a site's gateways: its subnet, LANs and VPN clients, and containers that have moved
-    /// there.
+    /// The prefixes that are routed through a site's gateways.
+    ///
+    /// These are its subnet, its LANs, its VPN clients, and the containers that have migrated there.
     package func prefixes(of name: SiteID) -> [IPPrefix] {
         guard let site = site(name) else { return [] }
         let nodes = Set(members(of: name).map(\.node))

@@ -53,14 +53,14 @@ package struct VPNEndpoint: Sendable, Codable, Equatable {
 
 /// A machine without an agent that has an address in the cluster's network.
 package struct VPNClient: Sendable, Codable, Equatable {
-    /// A DNS label.
+    /// The client's name, which is a DNS label.
     package let name: String
     /// WireGuard's public key.
     package let key: [UInt8]
     package let address: IPv4Address
     /// The endpoint in the client's configuration file.
     package let entrance: VPNEndpoint
-    /// Nil means until it is removed.
+    /// The expiry time; nil if the client never expires.
     package let until: Timestamp?
 
     /// Whether the client has expired.
@@ -74,9 +74,9 @@ package struct NetworkPolicy: Sendable, Codable, Equatable {
 
     /// The rules, newest first; the first match decides.
     package private(set) var rules: [FirewallRule] = []
-    /// Sorted by name.
+    /// The VPN clients, sorted by name.
     package private(set) var guests: [VPNClient] = []
-    /// Sorted by node.
+    /// The gateways' VPN endpoints, sorted by node.
     package private(set) var entrances: [VPNEndpoint] = []
     private var lastRule = 0
     /// Addresses are assigned round-robin, so that a new client does not inherit the access of a removed one.
@@ -84,7 +84,7 @@ package struct NetworkPolicy: Sendable, Codable, Equatable {
 
     package init() {}
 
-    /// Nil until the gateway has reported.
+    /// A gateway's VPN endpoint; nil until the gateway has reported it.
     package func entrance(at node: NodeID) -> VPNEndpoint? { entrances.first { $0.node == node } }
 
     /// Applies a command, or refuses it and changes nothing.

@@ -55,7 +55,7 @@ package struct SiteNetwork: Sendable, Codable, Equatable {
     package var site: SiteID
     /// The site's subnet: three quarters for containers that start here, and the last quarter for nodes.
     package var subnet: IPv4Prefix
-    /// The networks of its other machines.
+    /// The site's LANs, which contain its machines outside the cluster.
     package var lans: [IPPrefix] = []
     /// The floating addresses through which those machines reach the cluster; one gateway holds them at a time.
     package var gatewayAddresses: [IPAddress] = []
@@ -80,17 +80,19 @@ package struct SiteNetwork: Sendable, Codable, Equatable {
 
 /// A node's report on its part of the cluster network.
 package struct NetworkReport: Sendable, Codable, Equatable {
-    /// The most entries of `problems`, and the most characters of each.
+    /// The maximum number of `problems`, and the maximum length of each in characters.
     package static let limits = (count: 8, length: 500)
     static let addressLimit = 32
 
     package var node: NodeID
     package var site: SiteID
-    /// Where the nodes of its site reach it.
+    /// The physical address at which the other nodes of the site reach this node.
     package var underlay: IPAddress
-    /// Its further public addresses, which isolated containers must not reach; only set from version 11.
+    /// The node's additional public addresses, which isolated containers must not reach.
+    ///
+    /// Stored since state format 11.
     package private(set) var publicAddresses: [IPAddress]?
-    /// Whether containers can join.
+    /// Whether the node can attach containers to the cluster network.
     package var isReady = false
     /// The node's network problems, replicated so that `godwit status` shows them on any agent.
     package var problems: [String] = []
@@ -102,7 +104,7 @@ package struct NetworkReport: Sendable, Codable, Equatable {
         self.underlay = underlay
     }
 
-    /// Takes the first public ones of the addresses of the node's interfaces.
+    /// Stores the public addresses among those of the node's interfaces, up to `addressLimit`.
     package mutating func setPublicAddresses(among all: [IPAddress]) {
         let found = all.filter { address in
             address != underlay && !Firewall.privateNetworks.contains { $0.contains(address) }

@@ -3,25 +3,25 @@ package import StateCore
 
 /// The address assignments of the cluster network.
 package struct NetworkTable: Sendable, Codable, Equatable {
-    /// Nil while the network is disabled.
+    /// The network's settings; nil while it is disabled.
     package private(set) var settings: NetworkSettings?
-    /// Sorted by name.
+    /// The networks of all sites, sorted by site name.
     package private(set) var sites: [SiteNetwork] = []
-    /// Sorted by the names of their nodes.
+    /// The nodes that have an address, sorted by name.
     package private(set) var attachments: [NetworkAttachment] = []
 
     package init() {}
 
-    /// Nil until a node of the site has reported.
+    /// A site's network; nil until a node of the site has reported.
     package func site(_ site: SiteID) -> SiteNetwork? { sites.first { $0.site == site } }
 
-    /// Nil until the node has reported.
+    /// A node's place in the network; nil until the node has reported.
     package func attachment(of node: NodeID) -> NetworkAttachment? {
         let place = attachments.firstSortedIndex { $0.report.node >= node }
         return place < attachments.count && attachments[place].report.node == node ? attachments[place] : nil
     }
 
-    /// What a node offers to containers; nil unless it is ready.
+    /// The network that a node offers to containers; nil unless the node is ready.
     package func offer(of node: NodeID) -> NodeNetwork? {
         guard let report = attachment(of: node)?.report, report.isReady, let site = site(report.site) else {
             return nil
@@ -53,7 +53,7 @@ package struct NetworkTable: Sendable, Codable, Equatable {
         }
     }
 
-    /// Frees the address of a node that has left, and those of sites in which neither a node nor a job has one.
+    /// Frees the address of a node that has left, and the subnets of sites that no node or job uses any more.
     package mutating func forget(_ node: NodeID, in cluster: NetworkContext) {
         attachments.removeAll { $0.report.node == node }
         sites = sites.compactMap { site in
@@ -199,7 +199,7 @@ package struct NetworkTable: Sendable, Codable, Equatable {
 package typealias NetworkClaim = (prefix: IPPrefix, owner: String)
 
 extension NetworkSettings {
-    /// Both ranges.
+    /// The IPv4 and IPv6 ranges.
     package var claims: [NetworkClaim] { [IPPrefix(range), range6].map { ($0, "the cluster's range") } }
 }
 

@@ -5,18 +5,19 @@ import StateCore
 package enum NodeCommand: SubsystemCommand {
     /// Registers a node and its resources; it is idempotent.
     case registerNode(NodeRegistration)
-    /// Gives the jobs and checkpoints of a single node to its new name, under which it registers next; version 10.
+    /// Transfers the jobs and checkpoints of a single node to its new name, before it registers under that name.
+    ///
+    /// Needs state format 10.
     case renameNode(to: NodeID, time: Timestamp)
     /// Removes a node permanently.
     case nodeLeft(NodeDeparture)
     /// Declares a node lost after its lease has expired, so that none of its containers can still run.
     case nodeLost(node: NodeID, reason: String, time: Timestamp)
-    /// Gives a node no new jobs.
+    /// Marks a node as unschedulable.
     case cordon(node: NodeID, by: UserID, time: Timestamp)
-    /// Gives a node no new jobs, takes back those that have not begun, and lets the others end.
+    /// Cordons a node, unassigns its jobs that have not started, and lets the others finish.
     ///
-    /// `restartsJobs` does not wait: jobs whose `checkpoint.recovery` allows a new start are stopped and begun again
-    /// elsewhere.
+    /// With `restartsJobs`, running jobs are stopped and restarted elsewhere if their `checkpoint.recovery` allows it.
     case drain(node: NodeID, restartsJobs: Bool, by: UserID, time: Timestamp)
     /// Ends both `cordon` and `drain`.
     case undrain(node: NodeID, by: UserID, time: Timestamp)
@@ -39,7 +40,8 @@ package enum NodeCommand: SubsystemCommand {
     }
 
     package var safeVersion: Int {
-        // Version 6 would drop the page size, and place a checkpoint on a node that cannot restore it.
+        // An agent of state format 6 would drop the page size, and could place a checkpoint on a node that cannot
+        // restore it.
         if case .registerNode(let registration) = self, registration.platform?.largePageBytes != nil {
             return max(StateFeature.pageSizes.version, requiredVersion)
         }
@@ -64,7 +66,9 @@ package struct NodeRegistration: Sendable, Codable, Equatable {
     package var member: UInt64
     package var site: SiteID
     package var role: NodeRole
-    /// Set only for a node that a user owns; version 10.
+    /// Set only for a node that a user owns.
+    ///
+    /// Stored since state format 10.
     package var owner: NodeOwner?
     /// `host:port`, at most 300 characters.
     package var address: String
@@ -74,23 +78,33 @@ package struct NodeRegistration: Sendable, Codable, Equatable {
     package var memory: ByteCount
     /// GPU devices that jobs may use; at most 4096.
     package var deviceCount: Int
-    /// The model and memory of each GPU; version 9.
+    /// The model and memory of each GPU.
+    ///
+    /// Stored since state format 9.
     package var gpus: [GPUKind]?
-    /// The GPUs with their IDs and health; version 10.
+    /// The GPUs with their IDs and health.
+    ///
+    /// Stored since state format 10.
     package var gpuDevices: [GPUDevice]?
-    /// Whether it takes jobs that do not ask for it by node or role.
+    /// Whether the node also runs jobs that do not select it explicitly by name or role.
     package var takesJobs: Bool
-    /// The network for containers with their own IP address; version 5.
+    /// The network for containers with their own IP address.
+    ///
+    /// Stored since state format 5.
     package var network: NodeNetwork?
-    /// The CPU features and kernel that checkpoints depend on; version 6.
+    /// The CPU features and kernel that checkpoints depend on.
+    ///
+    /// Stored since state format 6.
     package var platform: NodePlatform?
-    /// At most 64, each key once.
+    /// The node's labels: at most 64, with unique keys.
     package var labels: [Label]
-    /// The version of the program, for people.
+    /// The agent's release number, for display.
     package var version: String
     /// The newest state version that the node's agent knows.
     package var speaks: Int
-    /// Whether it is caught up and can take jobs; one that was ready stays so.
+    /// Whether the node has caught up with the log and can run jobs.
+    ///
+    /// An active node stays active even if this is false later.
     package var isReady: Bool
     package var time: Timestamp
 
@@ -135,7 +149,8 @@ package struct NodeRegistration: Sendable, Codable, Equatable {
     package func reduced(to version: Int) -> NodeRegistration {
         var reduced = self
         if !StateFeature.gpuDevices.exists(in: version) { reduced.gpuDevices = nil }
-        // On a single node the list raises the version.
+        // On a single node, registering a GPU list raises the state format, so the node must declare support for that
+        // format.
         if reduced.gpuDevices != nil { reduced.speaks = max(speaks, StateFeature.gpuDevices.version) }
         if !StateFeature.gpuModels.exists(in: version) { reduced.gpus = nil }
         if !StateFeature.pageSizes.exists(in: version) { reduced.platform?.largePageBytes = nil }

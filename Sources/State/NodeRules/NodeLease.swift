@@ -43,7 +43,7 @@ package struct FencingConfiguration: Sendable, Equatable {
     /// The interval at which a node renews its lease.
     package var period: Duration { min(.seconds(1), partitionTimeout / 10) }
 
-    /// How much longer `interval` is than ``period``; zero if it exceeds a sixth of the lease.
+    /// The time by which a renewal `interval` exceeds ``period``; zero if the interval is over a sixth of the lease.
     package func pause(askingEvery interval: Duration) -> Duration {
         interval * 6 <= partitionTimeout ? interval - period : .zero
     }
@@ -55,7 +55,7 @@ package struct FencingConfiguration: Sendable, Equatable {
         return raised
     }
 
-    /// What is wrong with the values, in words; empty when they can work together.
+    /// Messages about invalid values; empty if the configuration is valid.
     package var problems: [String] {
         var found: [String] = []
         if !(.seconds(1) ... .seconds(86_400)).contains(partitionTimeout) {
@@ -69,10 +69,9 @@ package struct FencingConfiguration: Sendable, Equatable {
 
 /// A node's own view of its lease: the time until which it may start and run containers.
 ///
-/// The node asks the leader at short intervals (the report of each second will do) and remembers when it sent the
-/// request. A leader answers with the last index of its log, and only after it has made sure that it leads, as for a
-/// linearizable read, and after ``NodeLiveness/heard(from:keeping:at:)``. From then on, and until ``deadline``, nobody
-/// declares the node lost.
+/// The node renews the lease about once a second, and remembers when it sent each request. The leader confirms that it
+/// still leads, as for a linearizable read, calls ``NodeLiveness/heard(from:keeping:at:)``, and then replies with the
+/// last index of its log. From then until ``deadline``, no leader declares the node lost.
 ///
 /// The index matters because the node may already have been declared lost. A reply counts only once the node has
 /// applied the log up to that index, so it cannot start a job that has moved to another node. A reply that arrives
@@ -92,19 +91,21 @@ package struct NodeLease: Sendable, Equatable {
         var deadline: Instant
     }
 
-    /// Answers that wait for their entry to be applied; more are not kept, because older ones count first.
+    /// The maximum number of replies that wait for their log index to be applied.
+    ///
+    /// Further replies are dropped, because the older ones take effect first.
     private static let pendingLimit = 64
 
     private let partitionTimeout: Duration
     /// The partition timeout of the node's site.
     private var siteTimeout: Duration
     private var raisedAt: Instant?
-    /// When the newest request that counts was sent.
+    /// When the latest request that extended the lease was sent.
     private var newestSent: Instant?
     private var appliedIndex: UInt64 = 0
-    /// Sorted by rising index.
+    /// The replies that wait for their log index to be applied, in ascending order of index.
     private var pending: [Grant] = []
-    /// When the lease ends; nil: there is none, and has not been since the start or the last withdrawal.
+    /// When the lease ends; nil if none was granted since the agent started or the lease was withdrawn.
     package private(set) var deadline: Instant?
 
     /// A node without a lease.
@@ -128,16 +129,18 @@ package struct NodeLease: Sendable, Equatable {
         }
     }
 
-    /// Whether a lease that supervisors hold fits the site's timeout; the node confirms the timeout only then.
+    /// Whether the deadline that the containers' supervisors hold is within the site's timeout.
+    ///
+    /// The node confirms a new timeout to the leader only once this is true.
     package func allows(_ lease: Instant, at now: Instant) -> Bool { lease <= now + siteTimeout }
 
     /// Whether containers may run, be started or be restored now.
     ///
-    /// Read `now` after everything that the start depends on, and pass on ``deadline`` to the container's supervisor: a
-    /// pause between this answer and the start must not outlast it.
+    /// Read `now` after everything that the start depends on. Pass ``deadline`` to the container's supervisor, because
+    /// the lease may expire between this check and the start.
     package func mayRun(at now: Instant) -> Bool { deadline.map { now < $0 } ?? false }
 
-    /// Takes a leader's answer.
+    /// Records a leader's reply to a renewal request.
     ///
     /// - Parameters:
     ///   - index: the last index of the leader's log, as the answer says.
@@ -164,7 +167,7 @@ package struct NodeLease: Sendable, Equatable {
 
     /// Ends the lease at once: this node was declared lost, left, or was told to stop.
     ///
-    /// Answers to later requests bring it back.
+    /// A reply to a later request grants a new lease.
     package mutating func withdraw() {
         deadline = nil
         pending = []

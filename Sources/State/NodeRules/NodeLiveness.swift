@@ -17,7 +17,7 @@ package struct NodeLiveness: Sendable, Equatable {
     private var pauses: [NodeID: Duration] = [:]
     private var revisions: [NodeID: UInt64] = [:]
 
-    /// Knows of no contact yet: each node counts as heard from when the term began.
+    /// Starts tracking for a new term, as if every node had last been heard from when the term began.
     ///
     /// - Parameters:
     ///   - configuration: the same as the nodes'.
@@ -47,16 +47,18 @@ package struct NodeLiveness: Sendable, Equatable {
         contacts[node] = max(contacts[node] ?? leadingSince, now)
     }
 
-    /// Whether a node has asked in this term.
+    /// Whether a node has requested a lease in this term.
     package func hasHeard(_ node: NodeID) -> Bool { contacts[node] != nil }
 
     /// The newest revision of the sites' timeouts that a node has confirmed in this term.
     package func revision(of node: NodeID) -> UInt64 { revisions[node] ?? 0 }
 
-    /// Since when a node has not been heard from.
+    /// When a node was last heard from, or the start of the term.
     package func lastContact(with node: NodeID) -> Instant { contacts[node] ?? leadingSince }
 
-    /// How long a node has been silent beyond a pause that it announced; this does not decide its loss.
+    /// How long a node has been silent beyond the pause that it announced.
+    ///
+    /// This is not used to declare the node lost.
     package func silence(of node: NodeID, at now: Instant) -> Duration {
         max(.zero, lastContact(with: node).duration(to: now) - (pauses[node] ?? .zero))
     }

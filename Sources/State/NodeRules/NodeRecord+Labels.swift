@@ -17,7 +17,7 @@ extension NodeRecord {
     /// Whether its agent runs a proxy for the routes of services.
     package var isIngress: Bool { labels.contains(Self.ingressLabel) }
 
-    /// The label of an agent with output of jobs that could not be stored.
+    /// The label of an agent that keeps job output which could not be stored at its destination.
     package static let keptOutputLabel = Label(key: "godwit-output", value: "kept")
     /// The label of an agent that can call a provider.
     package static func label(provider: String) -> Label {
@@ -34,19 +34,19 @@ extension NodeRecord {
         .init(key: diskKey, value: disk.documentText)
     }
 
-    /// The label with the most containers that an agent runs at once.
+    /// The label with the maximum number of containers that an agent runs at once.
     package static func label(containerLimit: Int) -> Label {
         .init(key: containersKey, value: "\(containerLimit)")
     }
 
-    /// The label with the end of a pilot's allocation.
+    /// The label with the end time of a pilot, which is a node that runs in a batch system's allocation.
     package static func label(allocationEnd: Timestamp) -> Label {
         .init(key: allocationKey, value: String(allocationEnd.rawValue))
     }
 
     /// When the allocation of a pilot ends; nil for other nodes.
     package var allocationEnd: Timestamp? {
-        // Bounded, since an owned node may say anything.
+        // The value is clamped, because a user-owned node is not trusted.
         label(Self.allocationKey).flatMap { Int64($0) }.map { Timestamp(rawValue: min(max($0, 0), 1 << 62)) }
     }
 
@@ -55,7 +55,7 @@ extension NodeRecord {
     private static let diskKey = "godwit-disk-size"
     private static let containersKey = "godwit-containers"
 
-    /// How many containers it runs at once; the default of `limits.containers` when it did not say.
+    /// The maximum number of containers on the node; the default of `limits.containers` if it reported none.
     package var containerLimit: Int { label(Self.containersKey).flatMap { Int($0) } ?? 1000 }
 
     /// The allocatable disk space; nil if the node has not reported it.
@@ -64,12 +64,12 @@ extension NodeRecord {
     /// The features that the node reports as missing.
     package var missingFeatures: [NodeFeature] { NodeFeature.missing(by: labels) }
 
-    /// Whether it has said that it signs certificates.
+    /// Whether the node's agent reports that it signs certificates.
     package var isIssuer: Bool { labels.contains(Self.issuerLabel) }
 
-    /// Whether it has said that it can call a provider.
+    /// Whether the node's agent reports that it can call this machine provider.
     package func has(provider: String) -> Bool { labels.contains(Self.label(provider: provider)) }
 
-    /// When it has to run to renew its certificate; nil when it did not say.
+    /// When the node must be running to renew its certificate; nil if it has not reported a time.
     package var renewal: Timestamp? { label(Self.renewalKey).flatMap(Timestamp.init(text:)) }
 }

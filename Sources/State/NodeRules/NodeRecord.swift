@@ -23,9 +23,13 @@ package struct NodeRecord: Sendable, Codable, Equatable {
     package internal(set) var member: UInt64
     package internal(set) var site: SiteID
     package internal(set) var role: NodeRole
-    /// Set only for a node that a user owns; version 10.
+    /// Set only for a node that a user owns.
+    ///
+    /// Stored since state format 10.
     package internal(set) var owner: NodeOwner?
-    /// Where other agents reach it, as `host:port`; of an owned node see ``uplink``.
+    /// The `host:port` at which other agents reach the node.
+    ///
+    /// A user-owned node is reached through its ``uplink`` instead.
     package internal(set) var address: String
     /// vCPUs that jobs may use.
     package internal(set) var vcpus: VCPUCount
@@ -33,37 +37,47 @@ package struct NodeRecord: Sendable, Codable, Equatable {
     package internal(set) var memory: ByteCount
     /// GPU devices that jobs may use.
     package internal(set) var deviceCount: Int
-    /// The model and memory of each GPU; nil without GPUs, and before version 9.
+    /// The model and memory of each GPU; nil without GPUs.
+    ///
+    /// Stored since state format 9.
     package internal(set) var gpus: [GPUKind]?
-    /// The GPUs with their IDs and health; nil before version 10, when the node itself chose among them.
+    /// The GPUs with their IDs and health.
+    ///
+    /// Nil before state format 10, in which case the node assigns GPUs to jobs itself.
     package internal(set) var gpuDevices: [GPUDevice]?
     /// Labels and queues from the administrators' settings, copied here so that placement needs only this record.
     var givenLabels: [Label]?
     var queues: [QueueID]?
     /// The placement order among autoscaled machines, lowest first; nil for a permanent node.
     package internal(set) var machineRank: Int?
-    /// Whether it takes jobs that do not ask for it by node or role (`limits.schedulesJobs`).
+    /// Whether the node also runs jobs that do not select it explicitly by name or role (`limits.schedulesJobs`).
     package internal(set) var takesJobs: Bool
-    /// The network for containers with their own IP address; nil if there is none, and before version 5.
+    /// The network for containers with their own IP address, if the node has one.
+    ///
+    /// Stored since state format 5.
     package internal(set) var network: NodeNetwork?
-    /// The CPU features and kernel that checkpoints depend on; nil before version 6.
+    /// The CPU features and kernel that checkpoints depend on.
+    ///
+    /// Stored since state format 6.
     package internal(set) var platform: NodePlatform?
-    /// Sorted by key.
+    /// The labels that the agent reports, sorted by key.
     package internal(set) var labels: [Label]
-    /// The version of the program, for people.
+    /// The agent's release number, for display.
     package internal(set) var version: String
-    /// The newest version of commands and state that its program knows.
+    /// The newest state format that the node's agent supports.
     package internal(set) var speaks: Int
     package internal(set) var state: State
-    /// Whether it is given no new jobs.
+    /// Whether the node is unschedulable.
     package internal(set) var isCordoned = false
-    /// Whether it is to become empty; a draining node is cordoned as well.
+    /// Whether the node is being drained.
+    ///
+    /// A draining node is also cordoned.
     package internal(set) var isDraining = false
     /// When it first registered.
     package internal(set) var joined: Timestamp
-    /// Since when it is in its state.
+    /// When the node entered its current state.
     package internal(set) var since: Timestamp
-    /// Why it is in its state, for people; empty when there is nothing to say.
+    /// A message that explains the node's state; may be empty.
     package internal(set) var reason = ""
 
     package init(_ registration: NodeRegistration) {
@@ -118,7 +132,7 @@ package struct NodeRecord: Sendable, Codable, Equatable {
     /// The labels from the agent and from `godwit node label`.
     package var allLabels: [Label] { givenLabels.map { $0 + labels } ?? labels }
 
-    /// Whether it has the labels of a queue.
+    /// Whether the node belongs to a queue, because it has all the labels that the queue selects.
     package func serves(_ queue: QueueID) -> Bool { queues?.contains(queue) ?? false }
 
     /// How many of its devices are of a kind.

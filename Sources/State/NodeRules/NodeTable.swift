@@ -8,7 +8,7 @@ package struct NodeTable: Sendable, Equatable {
     /// The greatest member number that a node ever had.
     package private(set) var lastMember: UInt64
 
-    /// Takes the nodes as they were stored.
+    /// Creates the table from stored records.
     package init(_ records: [NodeRecord] = [], lastMember: UInt64 = 0) {
         self.lastMember = lastMember
         for record in records { self[record.node] = record }
@@ -35,7 +35,7 @@ package struct NodeTable: Sendable, Equatable {
     /// The nodes without an owner, by name.
     package var members: [NodeRecord] { all.contains { $0.owner != nil } ? all.filter { $0.owner == nil } : all }
 
-    /// Where a node's record is or would be.
+    /// The index at which a node's record is stored, or would be inserted.
     private func place(of node: NodeID) -> Int { all.firstSortedIndex { $0.node >= node } }
 
     /// Whether a node is being drained.
@@ -43,7 +43,7 @@ package struct NodeTable: Sendable, Equatable {
 }
 
 extension NodeTable {
-    /// Nodes that the state holds at most; those that left do not count.
+    /// The maximum number of nodes, not counting those that have left.
     package static let limit = 1024
 
     /// The node with a Raft member ID; nil if there is none, or it has left.
@@ -180,7 +180,7 @@ extension NodeTable {
         )
     }
 
-    /// Declares a node lost; returns the sentence that says so.
+    /// Declares a node lost, and returns a message about the loss.
     package mutating func lose(
         _ node: NodeID,
         reason: String,
@@ -199,8 +199,9 @@ extension NodeTable {
         return sentence
     }
 
-    /// Sets what a node offers of the cluster's network, unless it has a bridge of its own, and returns whether
-    /// anything changed.
+    /// Sets a node's part of the cluster network, and returns whether anything changed.
+    ///
+    /// A node with a manually configured bridge keeps that bridge.
     package mutating func offer(_ network: NodeNetwork?, on node: NodeID) -> Bool {
         guard let record = self[node], record.network != network,
             record.network == nil || record.network?.isRouted == true
@@ -209,7 +210,7 @@ extension NodeTable {
         return true
     }
 
-    /// Gives a node no new jobs, and returns whether anything changed.
+    /// Marks a node as unschedulable, and returns whether anything changed.
     package mutating func cordon(_ node: NodeID) throws(Refusal) -> Bool { try change(node) { $0.isCordoned = true } }
 
     /// Begins or ends a drain, and with it the cordon, and returns whether anything changed.
@@ -228,7 +229,7 @@ extension NodeTable {
         return true
     }
 
-    /// Records the labels that administrators gave a node, and of its queues, and returns whether anything changed.
+    /// Sets a node's administrator-assigned labels, queues and placement rank, and returns whether anything changed.
     package mutating func bind(_ node: NodeID, labels: [Label], queues: [QueueID], rank: Int?) -> Bool {
         // A node that is unknown or has left needs no update.
         let isChanged = try? change(node) {
@@ -239,7 +240,7 @@ extension NodeTable {
         return isChanged ?? false
     }
 
-    /// Sets whose jobs an owned node takes, and returns whether that changed the record.
+    /// Sets the user and account whose jobs a user-owned node runs, and returns whether anything changed.
     package mutating func bind(_ node: NodeID, to owner: NodeOwner) -> Bool {
         (try? change(node) { $0.owner = owner }) ?? false
     }
@@ -258,7 +259,7 @@ extension NodeTable {
         }
     }
 
-    /// The record of a node, or a refusal that names the closest one.
+    /// The record of a node; throws a refusal that suggests a similar name if there is none.
     package func known(_ node: NodeID) throws(Refusal) -> NodeRecord {
         if let record = self[node] { return record }
         var message = "There is no node \(node)."

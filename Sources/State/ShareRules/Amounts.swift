@@ -1,14 +1,18 @@
 package import JobModel
 
-/// A quantity of each resource; as usage, in resource-seconds.
+/// A quantity of each resource.
+///
+/// When it represents usage, the unit is resource-seconds.
 package struct Amounts: Sendable, Codable, Hashable, AdditiveArithmetic {
-    /// 1.5 is one vCPU and half of another.
+    /// The number of vCPUs, which may be fractional.
     package var vcpus: Double
-    /// Bytes.
+    /// The memory in bytes.
     package var memory: Double
-    /// Devices; a share counts as its fraction of the device's memory.
+    /// The number of GPUs.
+    ///
+    /// A shared GPU counts as the job's fraction of its memory.
     package var gpus: Double
-    /// Each job counts 1.
+    /// The number of jobs.
     package var jobs: Double
 
     /// No resources.
@@ -21,7 +25,9 @@ package struct Amounts: Sendable, Codable, Hashable, AdditiveArithmetic {
         self.jobs = jobs
     }
 
-    /// What one job asks for; a share of a GPU counts as the least fraction until its device is known.
+    /// The resources that one job requests.
+    ///
+    /// A GPU share counts as the smallest possible fraction until its device is known.
     package init(_ resources: JobSpecification.Resources) {
         let memory = Double(resources.memory?.rawValue ?? 0)
         let gpus = resources.gpuShare == nil ? Double(resources.gpus) : 1 / Double(GPURequest.unitsPerDevice)

@@ -10,7 +10,7 @@ package enum ShareCommand: SubsystemCommand {
     case removeQueue(QueueID, by: UserID, time: Timestamp)
     case reserve(Reservation, by: UserID, time: Timestamp)
     case unreserve(ReservationID, by: UserID, time: Timestamp)
-    /// All labels that the node has beside those that its agent gives it, sorted by key.
+    /// Replaces the labels that administrators have given a node; `labels` is sorted by key.
     case labelNode(NodeID, labels: [Label], by: UserID, time: Timestamp)
 
     /// The stored names of the commands.

@@ -2,24 +2,27 @@ package import JobModel
 
 /// A group of users with a common fair share and quota, like an account in Slurm.
 package struct ShareAccount: Sendable, Codable, Equatable {
-    /// The account whose settings hold for each user who is in none.
+    /// The account whose settings apply to every user who belongs to no account.
     package static let standard = AccountID(rawValue: "default")
 
     package var name: AccountID
-    /// Its fair share, against the weights of the others; 0.01...10000.
+    /// The fair-share weight relative to other accounts, from 0.01 to 10,000.
     package var weight: Double
     package var quota: Quota
-    /// Who may use it; sorted.
+    /// The users who may use the account, sorted.
     package var members: [UserID]
     /// The highest priority that members may give their jobs.
     package var highestPriority = 0
-    /// Whether its members see the work that is charged to it, although `privacy` is enforced; nil is no.
+    /// Whether members see each other's jobs in this account even if `privacy` is enforced; nil means false.
     package var sharesWork: Bool?
-    /// Whether it has had members, so that it is not the personal account of the user with its name; version 11.
-    package var isGroup: Bool?
-    /// Who has been removed from it, sorted; version 11.
+    /// Whether the account has ever had members.
     ///
-    /// It distinguishes their work from that of administrators, who need no membership.
+    /// If so, it is not the personal account of a user with the same name. Stored since state format 11.
+    package var isGroup: Bool?
+    /// The users who have been removed from the account, sorted.
+    ///
+    /// The list distinguishes their jobs from those of administrators, who need no membership. Stored since state
+    /// format 11.
     package var formerMembers: [UserID]?
 
     package init(name: AccountID, weight: Double = 1, quota: Quota = Quota(), members: [UserID] = []) {
@@ -29,12 +32,12 @@ package struct ShareAccount: Sendable, Codable, Equatable {
         self.members = members
     }
 
-    /// Whether a user may use it.
+    /// Whether a user may use the account.
     package func hasMember(_ user: UserID) -> Bool {
         members.contains(user) || (isGroup != true && name.rawValue == user.rawValue)
     }
 
-    /// Whether a user's work that is charged to it may not start.
+    /// Whether the user has lost access to the account, so that the user's jobs in it may not start.
     package func excludes(_ user: UserID) -> Bool {
         (formerMembers?.contains(user) == true || name.rawValue == user.rawValue) && !hasMember(user)
     }
@@ -44,7 +47,9 @@ package struct ShareAccount: Sendable, Codable, Equatable {
 package struct Quota: Sendable, Codable, Equatable {
     package var vcpus: VCPUCount?
     package var memory: ByteCount?
-    /// Devices of any kind; fractions from version 10.
+    /// The number of GPUs of any model.
+    ///
+    /// Fractions need state format 10.
     package var gpus: Double?
     /// The number of jobs, not counting queued ones.
     package var jobs: Int?
@@ -88,11 +93,13 @@ package struct JobQueue: Sendable, Codable, Equatable {
     /// Added to the priority of each job.
     package var priority: Int
     package var timeLimit: Duration?
-    /// Who may use it, sorted; empty means all.
+    /// The accounts that may use the queue, sorted; empty means all accounts.
     package var accounts: [AccountID] = []
-    /// The accounts that had work in it when it was closed to them, sorted; version 11.
+    /// The accounts that still had jobs in the queue when they lost access to it, sorted.
+    ///
+    /// Stored since state format 11.
     package var formerAccounts: [AccountID]?
-    /// Whether it gets the jobs that name none.
+    /// Whether jobs that specify no queue go to this queue.
     package var isDefault = false
     /// Whether the queue accepts jobs but starts none.
     package var isStopped = false
@@ -108,10 +115,10 @@ package struct JobQueue: Sendable, Codable, Equatable {
         self.priority = priority
     }
 
-    /// Whether an account may use it.
+    /// Whether an account may use the queue.
     package func admits(_ account: AccountID) -> Bool { accounts.isEmpty || accounts.contains(account) }
 
-    /// Whether a node with these labels is one of its own.
+    /// Whether a node with these labels belongs to the queue.
     package func isServed(by found: [Label]) -> Bool { labels.allSatisfy(found.contains) }
 }
 
@@ -120,11 +127,11 @@ package struct Reservation: Sendable, Codable, Equatable {
     package var name: ReservationID
     package var start: Timestamp
     package var end: Timestamp
-    /// Sorted.
+    /// The reserved nodes, sorted.
     package var nodes: [NodeID]
     /// The resources reserved on each node; nil reserves whole nodes.
     package var each: Amounts?
-    /// Whose jobs may name it, sorted; none for maintenance.
+    /// The accounts whose jobs may use the reservation, sorted; empty for maintenance.
     package var accounts: [AccountID]
 
     package init(

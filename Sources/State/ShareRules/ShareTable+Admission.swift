@@ -33,10 +33,11 @@ extension ShareTable {
             options.queue = options.queue ?? queues.first(where: \.isDefault)?.name
             if let name = options.queue { try requireQueue(name, openTo: isAdministrator ? nil : rules.name) }
         }
-        // An administrator may give one job more time than its account has.
+        // An administrator may give one job a longer time limit than its account allows.
         let isNewRun = before?.timeLimit != options.timeLimit
         if specification.type.servesRequests {
-            // A service never ends: a limit would kill its instances, and to ignore it would let anybody evade it.
+            // A service never ends. Enforcing a time limit would kill its instances, and ignoring the limit would let
+            // anybody evade it, so the service is refused.
             if isNewQueue, !isAdministrator, let (_, whose) = timeLimit(of: options, by: rules) {
                 throw Refusal(
                     .invalid,
@@ -69,7 +70,8 @@ extension ShareTable {
         let usable = accounts.lazy.filter { $0.hasMember(user) }.map(\.name)
         guard let wanted else {
             if usable.contains(own) { return own }
-            // Without an account the job would be charged to the group with the user's name.
+            // If a group account has the user's name, a job without an account would be charged to that group. Check it
+            // like an explicit choice.
             guard usable.isEmpty, account(own) != nil else { return usable.first }
             return try choose(own, for: user, isAdministrator: false)
         }

@@ -3,13 +3,15 @@ package import StateCore
 
 /// Accounts, queues, reservations, and the labels that administrators gave to nodes.
 package struct ShareTable: Sendable, Codable, Equatable {
-    /// Sorted by name.
+    /// The accounts, sorted by name.
     package private(set) var accounts: [ShareAccount] = []
-    /// Sorted by name.
+    /// The queues, sorted by name.
     package private(set) var queues: [JobQueue] = []
-    /// Sorted by name; ended reservations stay until they are pruned.
+    /// The reservations, sorted by name, including ended ones that are not pruned yet.
     package private(set) var reservations: [Reservation] = []
-    /// By the node's name; they outlast its record.
+    /// The labels that administrators have assigned, by node name.
+    ///
+    /// They are kept independently of the node's record.
     private var labels: [String: [Label]] = [:]
 
     package init() {}
@@ -20,7 +22,7 @@ package struct ShareTable: Sendable, Codable, Equatable {
         return place < accounts.count && accounts[place].name == name ? accounts[place] : nil
     }
 
-    /// The accounts of an owner of nodes, and the queues.
+    /// The part of the table that a user's own nodes may see: that user's accounts, and all queues.
     package func restricted(to owner: NodeOwner) -> ShareTable {
         var table = ShareTable()
         table.accounts = accounts.filter {
@@ -37,10 +39,10 @@ package struct ShareTable: Sendable, Codable, Equatable {
         return rules
     }
 
-    /// The queue of a name.
+    /// The queue with this name.
     package func queue(_ name: QueueID) -> JobQueue? { queues.first { $0.name == name } }
 
-    /// The reservation of a name.
+    /// The reservation with this name.
     package func reservation(_ name: ReservationID) -> Reservation? { reservations.first { $0.name == name } }
 
     /// The labels that administrators gave a node, sorted by key.
@@ -73,7 +75,7 @@ package struct ShareTable: Sendable, Codable, Equatable {
         }
     }
 
-    /// Changes accounts in place; their names must stay.
+    /// Changes accounts in place; `body` must not rename them.
     package mutating func updateAccounts(_ body: (inout ShareAccount) -> Void) {
         for index in accounts.indices { body(&accounts[index]) }
     }

@@ -14,7 +14,7 @@ package struct UsageLedger: Sendable, Codable, Equatable {
     private static let logOfTwo = 0.693_147_180_559_945_3
 
     package private(set) var halfLife: Duration
-    /// By the account's name.
+    /// The entries by account name.
     private var entries: [String: Entry] = [:]
 
     package init(halfLife: Duration = .seconds(7 * 86400)) { self.halfLife = halfLife }
@@ -49,7 +49,7 @@ package struct UsageLedger: Sendable, Codable, Equatable {
         halfLife = new
     }
 
-    /// Forgets idle accounts of whose usage less than a millionth is left.
+    /// Removes idle accounts whose usage has decayed to less than a millionth.
     package mutating func prune(at time: Timestamp) {
         entries = entries.filter { $1.held != .zero || time.seconds - $1.time.seconds < 20 * halfLife.inSeconds }
     }

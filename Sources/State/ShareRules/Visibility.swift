@@ -2,7 +2,7 @@ package import JobModel
 
 /// The caller whose view of the cluster is filtered.
 package struct Viewer: Sendable, Equatable {
-    /// Nil for an agent, and for a caller without a certificate.
+    /// The calling user; nil for an agent, and for a caller without a certificate.
     package var user: UserID?
     /// Whether privacy leaves everything visible, as for administrators, auditors and agents.
     package var seesAll: Bool
@@ -18,7 +18,7 @@ package struct Viewer: Sendable, Equatable {
     package static let anonymous = Viewer(user: nil, seesAll: false)
 }
 
-/// Whose work one viewer may see.
+/// The filter that decides which users' jobs a caller may see.
 package struct Visibility: Sendable, Equatable {
     /// The viewer, if that is a user.
     package let user: UserID?
@@ -29,7 +29,7 @@ package struct Visibility: Sendable, Equatable {
     /// The accounts that share their work with the viewer; empty unless ``isRestricted``.
     package let sharedAccounts: Set<AccountID>
 
-    /// What a viewer sees in a cluster with these accounts.
+    /// Creates the filter for a viewer in a cluster with these accounts.
     package init(of viewer: Viewer, shares: ShareTable, isPrivate: Bool) {
         let isRestricted = isPrivate && !viewer.seesAll
         user = viewer.user
@@ -39,7 +39,7 @@ package struct Visibility: Sendable, Equatable {
         sharedAccounts = Set(sharing.filter { viewer.user.map($0.hasMember) == true }.map(\.name))
     }
 
-    /// Whether the viewer sees work of this owner that is charged to this account; nil is the owner's personal one.
+    /// Whether the viewer may see this owner's jobs in this account; nil means the owner's personal account.
     package func includes(owner: UserID, account: AccountID? = nil) -> Bool {
         !isRestricted || owner == user || sharedAccounts.contains(account ?? AccountID(rawValue: owner.rawValue))
     }

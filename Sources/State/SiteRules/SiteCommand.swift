@@ -32,12 +32,12 @@ package enum SiteCommand: SubsystemCommand {
     }
 }
 
-/// New settings of one site; what is nil stays.
+/// New settings of one site; nil leaves a setting unchanged.
 package struct SiteChange: Sendable, Codable, Equatable {
     package var site: SiteID
-    /// Zero is `cluster.partitionTimeout`.
+    /// The site's partition timeout; zero resets it to `cluster.partitionTimeout`.
     package var partitionTimeout: Duration?
-    /// Zero Mbit/s takes the limit away.
+    /// The bandwidth limit to another site; zero Mbit/s removes the limit.
     package var link: LinkLimit?
     package var policy: SitePolicy?
     package var by: UserID

@@ -1,11 +1,14 @@
 package import ClusterModel
 import StateCore
 
-/// A site's settings for placement and data residency; version 10.
+/// A site's settings for placement and data residency.
 ///
-/// In a change nil keeps a value, and in a record it is the default.
+/// In a ``SiteChange``, nil leaves a value unchanged. In a ``SiteRecord``, nil means the default. Stored since state
+/// format 10.
 package struct SitePolicy: Sendable, Codable, Equatable {
-    /// Placement prefers higher ones; -100 to 100.
+    /// The site's placement preference, from -100 to 100.
+    ///
+    /// Sites with higher values are preferred.
     package var preference: Int?
     /// The price of a vCPU hour, in the same currency at all sites.
     package var price: Double?
@@ -18,7 +21,7 @@ package struct SitePolicy: Sendable, Codable, Equatable {
         self.storageNetworks = storageNetworks
     }
 
-    /// Whether it makes placement compare sites.
+    /// Whether a preference or price is set, so that placement must rank the sites.
     package var ranksSites: Bool { preference != nil || price != nil }
 
     func check() throws(Refusal) {

@@ -4,23 +4,27 @@ import StateCore
 /// The settings and reachability of a site.
 package struct SiteRecord: Sendable, Codable, Equatable {
     package let site: SiteID
-    /// How long its jobs keep running without a leader, where that is longer than `cluster.partitionTimeout`.
+    /// How long the site's jobs keep running without a leader, if that is longer than `cluster.partitionTimeout`.
     package internal(set) var partitionTimeout = TwoPhaseTimeout()
     /// The last contact with a partitioned site; nil while the site is reachable.
     package internal(set) var cutOffSince: Timestamp?
-    /// Nil while nothing is set.
+    /// The placement and data residency settings; nil if all have their defaults.
     package internal(set) var policy: SitePolicy?
-    /// Recent outages, oldest first; version 10.
+    /// Recent outages, oldest first.
+    ///
+    /// Stored since state format 10.
     var outages: [SiteOutage]?
 }
 
-/// A timeout that one side obeys and the other relies on, so it changes in two phases: wanted, then settled.
+/// A timeout that changes in two phases, because some nodes obey it while others rely on it.
+///
+/// A new value is first `wanted`, and becomes `settled` once all affected nodes have confirmed it.
 package struct TwoPhaseTimeout: Sendable, Codable, Equatable {
     /// The value that was set last.
     package private(set) var wanted = Duration.zero
     /// The value that all affected nodes have confirmed.
     package private(set) var settled = Duration.zero
-    /// The ``SiteTable/revision`` that brought `wanted`.
+    /// The ``SiteTable/revision`` at which `wanted` was set.
     package private(set) var revision: UInt64 = 0
 
     /// Whether no change is under way.
@@ -43,10 +47,10 @@ package struct TwoPhaseTimeout: Sendable, Codable, Equatable {
 
 /// The bandwidth limit between two sites, in each direction.
 package struct LinkLimit: Sendable, Codable, Equatable {
-    /// The one whose name comes first.
+    /// The site whose name sorts first.
     package let first: SiteID
     package let second: SiteID
-    /// Mbit/s.
+    /// The limit in Mbit/s.
     package let megabits: Int
 
     /// Takes the sites in any order.

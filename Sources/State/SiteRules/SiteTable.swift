@@ -10,16 +10,19 @@ package struct SiteTable: Sendable, Codable, Equatable {
 
     /// The sites that differ from the defaults, sorted by name.
     package private(set) var records: [SiteRecord] = []
-    /// Sorted by the names of their sites.
+    /// The bandwidth limits between sites, sorted by the sites' names.
     package private(set) var links: [LinkLimit] = []
-    /// How long voters wait for a leader, where that is longer than the built-in time.
+    /// The Raft election timeout, if it is longer than the built-in default.
     package private(set) var electionTimeout = TwoPhaseTimeout()
     /// Rises whenever a timeout is set; each node tells the leader which revision it follows.
     package private(set) var revision: UInt64 = 0
 
-    /// When a further site first joined from version 8 on; the jobs since then prefer a copy at another site.
+    /// When an additional site first joined the cluster.
     ///
-    /// Earlier releases kept copies at their site, and did not record whether a job had asked for that.
+    /// Jobs submitted since then prefer to have a checkpoint copy at another site.
+    ///
+    /// Stored since state format 8. Earlier releases kept copies at the job's own site, and did not record whether the
+    /// job had asked for that.
     package private(set) var firstJoined: Timestamp?
 
     package init() {}
@@ -82,12 +85,12 @@ package struct SiteTable: Sendable, Codable, Equatable {
         return Acceptance()
     }
 
-    /// Counts a time in which a site was cut off against its availability.
+    /// Records an outage, which lowers the site's availability.
     package mutating func noteOutage(of site: SiteID, from start: Timestamp, to end: Timestamp) {
         self[site].addOutage(from: start, to: end)
     }
 
-    /// Records that the first node of a further site has joined.
+    /// Records that the first node of an additional site has joined.
     package mutating func noteFurtherSite(at time: Timestamp) { firstJoined = firstJoined ?? time }
 
     /// Forgets the sites whose last node has left, except for their policies: autoscaled machines may come back.

@@ -2,18 +2,20 @@ package import ClusterModel
 
 /// One entry of the audit log.
 package struct AuditEntry: Sendable, Codable, Equatable {
-    /// Rises by one with each entry, from 1.
+    /// The entry's number, counted from 1 without gaps.
     package var sequence: UInt64
     package var time: Timestamp
     /// A user, a node as `node:NAME`, or `leader`.
     package var by: String
-    /// One sentence; never a secret.
+    /// A one-sentence message, which must never contain a secret.
     package var what: String
     /// Where a user's request came from; nil for the cluster's own actions, and for entries before version 8.
     package var origin: RequestOrigin?
     /// The object of a user's request.
     package var subject: AuditSubject?
-    /// What happened, for programs; nil in entries from before state version 10.
+    /// The machine-readable form of the event.
+    ///
+    /// Stored since state format 10.
     @Rare package var reason: Reason?
 
     /// The code by which searches find the entry.
@@ -25,10 +27,12 @@ package struct AuditEntry: Sendable, Codable, Equatable {
 /// Events of the cluster, administrators' requests and requests about jobs have separate limits, so that neither a node
 /// nor a flood of jobs can evict what administrators did.
 package struct AuditLog: Sendable, Codable, Equatable {
-    /// Entries of each kind that are kept; the oldest go first.
+    /// The number of entries of each kind that are kept.
+    ///
+    /// The oldest are dropped first.
     package static let limit = 10_000
 
-    /// What the cluster and its nodes did, and everything before version 8.
+    /// The events of the cluster and its nodes, and all entries from before state format 8.
     private var entries: [AuditEntry] = []
     private var clusterActs: Pages?
     private var jobActs: Pages?
@@ -71,7 +75,9 @@ package struct AuditLog: Sendable, Codable, Equatable {
         keep(entry, of: request, on: subject)
     }
 
-    /// Adds what a user's job did; any number of these cannot push out what administrators did.
+    /// Appends an action of a user's job.
+    ///
+    /// These entries cannot evict administrators' entries.
     package mutating func add(_ what: String, reason: Reason, by user: UserID, at time: Timestamp, in job: AuditSubject)
     {
         last += 1
@@ -79,7 +85,9 @@ package struct AuditLog: Sendable, Codable, Equatable {
         Pages.append(entry, to: &jobActs)
     }
 
-    /// Appends the refused and reading requests that an agent reports; they cannot evict administrators' entries.
+    /// Appends the refused requests and data reads that an agent reports.
+    ///
+    /// These entries cannot evict administrators' entries.
     package mutating func add(_ notes: [RequestNote], from node: NodeID) throws(Refusal) {
         guard notes.count <= RequestNote.batchLimit, notes.allSatisfy(\.isWithinLimits) else {
             throw Refusal(.invalid, "The notes of requests are too many or too long.")
@@ -98,14 +106,14 @@ package struct AuditLog: Sendable, Codable, Equatable {
         }
     }
 
-    /// Removes the reasons of the entries after a sequence number, since the stored form before version 10 has none.
+    /// Removes the reason codes of the entries after a sequence number, for state formats before 10, which lack them.
     package mutating func removeReasons(after sequence: UInt64) {
         for index in entries.firstSortedIndex(where: { $0.sequence > sequence })..<entries.count {
             entries[index].reason = nil
         }
     }
 
-    /// Gives a code to the entries after a sequence number that have only the general one.
+    /// Replaces the generic code `clusterChanged` in the entries after a sequence number.
     package mutating func classify(after sequence: UInt64, as code: Reason.Code) {
         for index in entries.firstSortedIndex(where: { $0.sequence > sequence })..<entries.count
         where entries[index].reason?.code == .clusterChanged {
@@ -150,7 +158,7 @@ package struct AuditLog: Sendable, Codable, Equatable {
     }
 }
 
-// What an audit entry records.
+// The codes of audit entries.
 extension Reason.Code {
     /// A change that has no more specific code.
     package static let clusterChanged = Self(rawValue: "clusterChanged")

@@ -3,7 +3,7 @@ package import ClusterModel
 /// The result of applying a command.
 package enum Outcome: Sendable, Equatable {
     case accepted(Acceptance)
-    /// The state is as before.
+    /// The command was refused, and the state is unchanged.
     case refused(Refusal)
 
     /// The acceptance, or nil.
@@ -12,21 +12,23 @@ package enum Outcome: Sendable, Equatable {
     package var refusal: Refusal? { if case .refused(let refusal) = self { refusal } else { nil } }
 }
 
-/// What a command changed; the decisions are to be made durable together with the command.
+/// The effects of an accepted command.
+///
+/// Its decisions must be persisted together with the command.
 package struct Acceptance: Sendable, Equatable {
-    /// In the order in which they were made.
+    /// The new entries for jobs' histories, oldest first.
     package var decisions: [NumberedDecision] = []
     /// Jobs whose records changed, sorted.
     package var changed: [JobID] = []
     /// Jobs that were purged; their history and folders can be deleted.
     package var pruned: [JobID] = []
-    /// Jobs that left the state and are to be kept by each agent.
+    /// The jobs that were removed from the state, which each agent must add to its archive.
     package var archived: [ArchivedRecord] = []
-    /// What jobs have used, for the agents to keep.
+    /// The new usage records, for the agents to store.
     package var usage: [UsageRecord] = []
     /// The provenance of ended jobs that used data sets, for the agents to store.
     package var provenance: [ProvenanceRecord] = []
-    /// The job that a submission made, or found when it was a repetition.
+    /// The job that a submission created, or the existing job if the submission was a repetition.
     package var submitted: JobID?
     /// Nodes whose records changed, sorted.
     package var changedNodes: [NodeID] = []
@@ -52,7 +54,7 @@ package struct Acceptance: Sendable, Equatable {
 
 /// A record on its way from the state to an agent's archive.
 package struct ArchivedRecord: Sendable, Equatable {
-    /// Counts from 1 without gaps on every agent, so that each can find the records that it lacks.
+    /// The sequence number, counted from 1 without gaps, so that an agent can tell which records it lacks.
     package var number: UInt64
     /// The job's record, whose type is declared in a higher module.
     package var record: any Sendable
@@ -65,9 +67,9 @@ package struct ArchivedRecord: Sendable, Equatable {
     package static func == (left: Self, right: Self) -> Bool { left.number == right.number }
 }
 
-/// Why a command was not accepted: one line for people, with the remedy.
+/// The reason why a command was not accepted.
 package struct Refusal: Error, Sendable, Equatable, CustomStringConvertible {
-    /// What kind of refusal, for programs.
+    /// The machine-readable category of a refusal.
     package enum Code: String, Sendable, Equatable {
         case notFound, conflict, invalid, exhausted
         /// The command refers to an outdated incarnation or generation; nothing needs to be done.
@@ -75,7 +77,7 @@ package struct Refusal: Error, Sendable, Equatable, CustomStringConvertible {
     }
 
     package var code: Code
-    /// One line for people: what was refused, why, and what to do instead.
+    /// A one-line message that says what was refused, why, and what to do instead.
     package var message: String
     /// The specific cause, where programs need more than the code.
     @Rare package var reason: Reason?

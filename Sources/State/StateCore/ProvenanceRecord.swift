@@ -1,8 +1,10 @@
 package import ClusterModel
 
-/// What a job that read or wrote data sets has done; agents keep it for ever.
+/// The command, inputs and outputs of a job that read or wrote data sets.
+///
+/// Agents keep these records permanently.
 package struct ProvenanceRecord: Sendable, Codable, Equatable {
-    /// The most bytes of ``command``.
+    /// The maximum size of ``command`` in bytes.
     package static let commandLimit = 16 << 10
 
     package var job: JobID
@@ -10,17 +12,17 @@ package struct ProvenanceRecord: Sendable, Codable, Equatable {
     package var name: String
     package var user: UserID
     package var account: AccountID
-    /// Where it ran last.
+    /// The node on which the job last ran.
     package var node: NodeID?
     /// The image, as the job file names it.
     package var image = ""
-    /// The digests of the images that its containers had; empty for a root folder.
+    /// The digests of the images that the job's containers used; empty if it ran from a root folder instead.
     package var imageDigests: [String] = []
     /// The command with its arguments; environment variables are not recorded.
     package var command: [String] = []
     package var inputs: [DatasetVersionID] = []
     package var outputs: [DatasetVersionID] = []
-    /// Where it could write besides data sets: its output folder or bucket, and writable mounts.
+    /// The places other than data sets that the job could write to: its output folder or bucket, and writable mounts.
     package var destinations: [String] = []
     package var state = JobState.running
     package var started: Timestamp

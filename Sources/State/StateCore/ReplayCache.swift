@@ -4,10 +4,12 @@ package import ClusterModel
 ///
 /// Part of the replicated state, so that the next leader knows them too.
 package struct ReplayCache: Sendable, Codable, Equatable {
-    /// The most stamps kept per user; once it is reached, a request older than all of them is refused.
+    /// The maximum number of signatures that are kept per user.
+    ///
+    /// At this limit, a request that is older than all of them is refused.
     package static let limit = 4096
 
-    /// By user, then by time.
+    /// The time and nonce of each user's signatures, oldest first.
     private var stamps: [String: [RequestStamp]] = [:]
 
     package init() {}

@@ -2,7 +2,7 @@ package import ClusterModel
 
 /// A request that changed nothing, and that the audit log records all the same.
 package struct RequestNote: Sendable, Codable, Equatable {
-    /// Why it is recorded; the raw value is the code of its audit entry.
+    /// The reason for recording a request; the raw value is the code of its audit entry.
     package enum Kind: String, Sendable, Codable {
         case requestRefused
         /// It asked for the logs, output or checkpoint of another user's job.
@@ -12,16 +12,16 @@ package struct RequestNote: Sendable, Codable, Equatable {
         package var code: Reason.Code { self == .dataRead ? .dataRead : .requestRefused }
     }
 
-    /// The most notes in one command.
+    /// The maximum number of notes in one command.
     package static let batchLimit = 100
-    /// The most bytes of a sentence.
+    /// The maximum size of a message in bytes.
     package static let sentenceLimit = 400
 
     package var kind: Kind
     package var user: UserID
     /// The user's IP address; empty when it is not known.
     package var address: String
-    /// One sentence; never a secret.
+    /// A one-sentence message, which must never contain a secret.
     package var what: String
     package var time: Timestamp
 

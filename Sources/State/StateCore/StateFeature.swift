@@ -1,7 +1,7 @@
 /// A behaviour that may be used only once every node knows the state version that introduced it.
 ///
-/// Code asks for a feature by name, and ``version`` is the only place that has its number. A released number never
-/// changes, because stored logs would then give another state. Commands and job keys need no entry here: they declare
+/// Code checks for a feature by name, and only ``version`` has its number. A released number must never change, because
+/// replaying a stored log would then produce a different state. Commands and job keys need no entry here: they declare
 /// their own versions, as in ``SubsystemCommand/requiredVersion``.
 package enum StateFeature: Sendable {
     /// Checkpoints are replicated to other nodes.
@@ -53,19 +53,21 @@ package enum StateFeature: Sendable {
 
     /// Users' work can be hidden and isolated from other users.
     case privacy
-    /// The private parts of a job are encrypted together with its environment.
+    /// A job's sensitive fields (`privateParts`) are encrypted together with its environment.
     case encryptedJobParts
     /// Job records and audit entries store a reason code beside their message.
     case storedReasons
     /// Jobs have numbers, as in Slurm.
     case jobNumbers
-    /// Dependents are told of starts, told of ends in batches, skipped, and rearmed by a restart.
+    /// A dependent job can wait for another job's start, can be skipped, and waits again if that job is restarted.
+    ///
+    /// Dependents are also updated in batches.
     case extendedDependencies
-    /// Runs of schedules have lasting numbers, a backlog and their own deadlines.
+    /// Scheduled runs have numbers that are never reused, a backlog of missed runs, and their own deadlines.
     case extendedSchedules
     /// A job fails when its starts have failed for too long.
     case startTimeouts
-    /// Usage records are cut at a resize and at midnight.
+    /// Usage records are split at a resize and at midnight.
     case usageIntervals
     /// An assignment checks the node's other tenants and the job's volumes, and allocates GPUs.
     case checkedAssignments
@@ -75,7 +77,7 @@ package enum StateFeature: Sendable {
     case listsInStateSize
     /// The late registration of a node that has left is ignored.
     case finalDepartures
-    /// A node's shutdown is a cause of a container's end.
+    /// A container's exit can be reported as caused by its node's shutdown.
     case shutdownExits
     /// A node registers each GPU, and the leader chooses among them.
     case gpuDevices
@@ -87,7 +89,7 @@ package enum StateFeature: Sendable {
     case compressedEntries
     /// One log entry holds several commands.
     case sharedEntries
-    /// The leader takes unstored output off a machine before it stops.
+    /// Before a machine is stopped, the leader copies the job output that could not be stored at its destination.
     case keptOutputTransfer
 
     /// The work of disabled users, revoked users and former members of accounts is locked.
@@ -104,7 +106,7 @@ package enum StateFeature: Sendable {
     case requestAudit
     /// A volume can be limited to one writer.
     case exclusiveVolumes
-    /// The last node of a storage with volumes leaves only by force.
+    /// Removing the last node of a storage that still has volumes must be forced.
     case volumeDepartureCheck
     /// After a recovery, a job waits for the adoption of its newer checkpoints.
     case checkpointAdoption

@@ -2,9 +2,11 @@ package import ClusterModel
 
 /// The versions of commands and stored state.
 package enum StateVersion {
-    /// The newest that this program knows.
+    /// The newest state format that this program supports.
     package static let newest = 11
-    /// What a single node starts with, so that agents from 0.4.0 on can join it until it uses something newer.
+    /// The state format that a single node starts with.
+    ///
+    /// Agents of release 0.4.0 and later can join that node until it uses a newer feature.
     package static let initial = 9
     /// The first version that supported more than one node.
     package static let oldest = 2
@@ -19,15 +21,16 @@ package protocol SubsystemCommand: Sendable, Codable, Equatable {
     /// The names of the cases, which are unique across all subsystems.
     associatedtype CodingKeys: CodingKey, CaseIterable
 
-    /// The version of the state below which this is refused when it is applied.
+    /// The oldest state format in which this command is applied instead of refused.
     ///
     /// A new case, or a new field that changes the effect, returns the version that introduced it. A released value
-    /// must never change, or stored logs would give another state.
+    /// must never change, or replaying a stored log would produce a different state.
     var requiredVersion: Int { get }
 
-    /// The version from which every program reads all of this and applies it alike; at least ``requiredVersion``.
+    /// The oldest state format in which all agents decode this command completely and apply it identically.
     ///
-    /// It only keeps commands out of the log, so it can make up for a ``requiredVersion`` that is too low.
+    /// It is at least ``requiredVersion``. It is checked only before a command enters the log, so it can correct a
+    /// released ``requiredVersion`` that is too low.
     var safeVersion: Int { get }
 
     /// When the command was created; nil if it has no timestamp.

@@ -1,20 +1,20 @@
 package import ClusterModel
 
-/// What one job held and consumed during an interval, and how it ended if it ended then.
+/// The resources that one job held and consumed during an interval, and its outcome if it ended in that interval.
 package struct UsageRecord: Sendable, Codable, Equatable {
     package var user: UserID
     /// The account's name.
     package var account: String
-    /// Empty for a job that ended without having run.
+    /// The site at which the job ran; empty if it ended without having run.
     package var site = ""
     package var start: Timestamp
-    /// Not before `start`.
+    /// The end of the interval, which is never before `start`.
     package var end: Timestamp
     /// The currency of `amounts.cost`; may be empty.
     package var currency = ""
     package var amounts = UsageAmounts()
 
-    /// An interval in which nothing was used; the rest is filled in afterwards.
+    /// Creates a record with zero usage.
     package init(user: UserID, account: String, start: Timestamp, end: Timestamp) {
         self.user = user
         self.account = account
@@ -22,7 +22,9 @@ package struct UsageRecord: Sendable, Codable, Equatable {
         self.end = max(start, end)
     }
 
-    /// The part inside a period: resources in proportion to time, and the job's end if it lies there.
+    /// The usage that falls within a period.
+    ///
+    /// Resources are prorated by time, and the job's outcome counts only if it ended in the period.
     package func amounts(in period: Range<Timestamp>) -> UsageAmounts {
         let overlap = min(end, period.upperBound).seconds - max(start, period.lowerBound).seconds
         let endsInside = period.contains(end)
@@ -44,18 +46,18 @@ package struct UsageAmounts: Sendable, Codable, Equatable {
     package var gpuHours = 0.0
     /// The job's share of its machine's price.
     package var cost = 0.0
-    /// Jobs that ended.
+    /// The number of jobs that ended.
     package var jobs = 0.0
-    /// Those of them that failed.
+    /// The number of jobs that failed.
     package var failedJobs = 0.0
-    /// Those of them that met their deadline.
+    /// The number of ended jobs that met their deadline.
     package var deadlinesMet = 0.0
-    /// Those of them that missed it.
+    /// The number of ended jobs that missed their deadline.
     package var deadlinesMissed = 0.0
 
     package init() {}
 
-    /// Takes each figure by its position in ``figures``.
+    /// Creates the amounts by calling `figure` with each index of ``figures``.
     package init(figure: (Int32) -> Double) {
         cpuHours = figure(0)
         cpuUsedHours = figure(1)
@@ -79,7 +81,7 @@ package struct UsageAmounts: Sendable, Codable, Equatable {
         return Self { all[Int($0)] * ($0 < 5 ? resources : outcomes) }
     }
 
-    /// Adds each figure by name, which is fast enough for the hundreds of thousands of rows of a report.
+    /// Adds the fields directly instead of through ``figures``, because a report sums hundreds of thousands of rows.
     package static func += (left: inout Self, right: Self) {
         left.cpuHours += right.cpuHours
         left.cpuUsedHours += right.cpuUsedHours

@@ -19,7 +19,7 @@ package struct UserRequest: Sendable, Codable, Equatable {
 
 /// The agent and address from which a request came.
 package struct RequestOrigin: Sendable, Codable, Equatable {
-    /// The agent that the user asked.
+    /// The agent that received the user's request.
     package var agent: NodeID
     /// The user's IP address as that agent reports it; empty if unknown.
     package var address: String

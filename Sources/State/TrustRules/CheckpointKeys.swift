@@ -3,9 +3,11 @@ import StateCore
 
 /// A key that encrypts checkpoints.
 package struct CheckpointKey: Sendable, Codable, Equatable {
-    /// Rises by one with each key, from 1.
+    /// The key's number, counted from 1 without gaps.
     package var number: UInt64
-    /// 32 random bytes; none in the state once it has ``shares``.
+    /// The 32 random bytes of the key.
+    ///
+    /// The replicated state stores an empty value once the key has ``shares``.
     package var secret: SecretBytes
     /// The gossip key that was active when this key was created; both rotate together.
     package var gossipKey: UInt16
@@ -26,7 +28,7 @@ package struct CheckpointKey: Sendable, Codable, Equatable {
 
 /// The checkpoint keys: the newest encrypts, and an older one stays while a checkpoint needs it.
 package struct CheckpointKeys: Sendable, Equatable {
-    /// The bytes of a checkpoint key.
+    /// The length of a checkpoint key in bytes.
     package static let byteCount = 32
     /// The minimum time for which a replaced key is kept, because a checkpoint in progress may use it.
     package static let retention: Duration = .seconds(86400)
@@ -34,10 +36,10 @@ package struct CheckpointKeys: Sendable, Equatable {
     /// Every checkpoint key, by number.
     package internal(set) var all: [CheckpointKey]
 
-    /// Takes the keys as they were stored.
+    /// Creates the list from stored keys.
     package init(_ all: [CheckpointKey] = []) { self.all = all }
 
-    /// The number of the next key if there is none yet, or the gossip key was rotated; otherwise nil.
+    /// The number for a new key; nil unless one is needed, because no key exists or the gossip key was rotated.
     package func nextNumber(gossipKey: UInt16) -> UInt64? {
         guard let newest = all.last else { return 1 }
         return newest.gossipKey == gossipKey ? nil : newest.number + 1

@@ -1,11 +1,16 @@
 package import JobModel
 package import StateCore
 
-/// Creates, redeems and revokes invitations; version 10.
+/// Creates, redeems and revokes invitations.
+///
+/// Needs state format 10.
 package enum InvitationCommand: SubsystemCommand {
-    /// Does nothing when an invitation with this key exists, so that a request can be repeated.
+    /// Creates an invitation, unless one with this key exists, so that the request can be repeated.
     case createInvitation(Invitation)
-    /// Does nothing when this name has redeemed it with this key before, so that a lost answer costs no use.
+    /// Redeems an invitation.
+    ///
+    /// Repeating this with the same name and key does nothing, so a retry after a lost reply does not count as another
+    /// use.
     case redeemInvitation(id: InvitationID, use: Invitation.Use)
     case revokeInvitation(id: InvitationID, by: UserID, time: Timestamp)
 
@@ -31,11 +36,11 @@ package enum InvitationCommand: SubsystemCommand {
 package struct Invitation: Sendable, Codable, Equatable {
     /// The identity that the issued certificates get.
     package enum Grant: Sendable, Codable, Equatable {
-        /// Each machine chooses its own name.
+        /// Node certificates, for which each machine chooses its own name.
         case nodes(site: SiteID, role: NodeRole)
         /// Nodes that belong to the user who invites them.
         case ownedNodes(site: SiteID)
-        /// `role` is `read`, `submit` or `admin`.
+        /// A user certificate, whose `role` is `read`, `submit` or `admin`.
         case user(name: UserID, role: String)
     }
 
@@ -45,7 +50,7 @@ package struct Invitation: Sendable, Codable, Equatable {
         package var name: String
         /// A hash of the public key that is certified.
         package var key: String
-        /// The IP address from which it was asked for; empty when that is not known.
+        /// The IP address from which the certificate was requested; empty if unknown.
         package var address: String
         package var time: Timestamp
 
@@ -71,7 +76,9 @@ package struct Invitation: Sendable, Codable, Equatable {
     package fileprivate(set) var uses: [Use] = []
     /// A revoked invitation grants no more certificates.
     package fileprivate(set) var isRevoked = false
-    /// The names of the tokens, certificate and CA that it was made with, whose revocation ends it; version 11.
+    /// The names of the tokens, certificate and CA with which the invitation was created.
+    ///
+    /// Revoking any of them revokes the invitation. Stored since state format 11.
     package var origins: [String]?
 
     /// Does not validate the values; the table does.
@@ -104,11 +111,11 @@ package struct Invitation: Sendable, Codable, Equatable {
 
 /// The invitations of a cluster, oldest first.
 package struct InvitationTable: Sendable, Codable, Equatable {
-    /// The most invitations that are stored, and the most uses of one.
+    /// The maximum number of stored invitations, and of uses per invitation.
     package static let limit = 1024
-    /// The same for one user's invitations of owned nodes.
+    /// For user-owned nodes, the maximum number of invitations per user, and of uses per invitation.
     package static let ownedLimit = 32
-    /// The longest that an invitation is valid.
+    /// The maximum lifetime of an invitation.
     package static let lifetimeLimit = Duration.seconds(30 * 86_400)
     /// How long an expired invitation is kept, so that its holder is told why it fails and can repeat a request.
     package static let retention = Duration.seconds(86_400)
@@ -155,7 +162,7 @@ package struct InvitationTable: Sendable, Codable, Equatable {
         )
     }
 
-    /// Returns whom a valid invitation is for.
+    /// Validates an invitation, and returns a description of its recipients for the audit log.
     private static func check(_ invitation: Invitation) throws(Refusal) -> String {
         func require(_ holds: Bool, _ message: String) throws(Refusal) {
             guard holds else { throw Refusal(.invalid, message) }
@@ -212,7 +219,7 @@ package struct InvitationTable: Sendable, Codable, Equatable {
         audit.add("Revoked invitation \(id).", by: user.rawValue, at: time)
     }
 
-    /// Revokes the invitations with uses left that were made with a credential.
+    /// Revokes all invitations that were created with this credential and still have uses left.
     package mutating func revoke(madeWith origin: String) {
         for (index, invitation) in all.enumerated() where invitation.origins?.contains(origin) == true {
             if invitation.uses.count < invitation.useLimit { all[index].isRevoked = true }

@@ -3,7 +3,7 @@ package import StateCore
 
 /// The secret of a checkpoint key, encrypted for one node.
 package struct KeyShare: Sendable, Codable, Equatable {
-    /// The public half of that node's sealing key, in base64.
+    /// That node's public encryption key, in base64.
     package var recipient: String
     /// The ciphertext in base64.
     package var box: String
@@ -20,7 +20,9 @@ extension CheckpointKey {
 }
 
 extension CheckpointKeys {
-    /// Whether the newest key is encrypted for the voters; all later ones are, then.
+    /// Whether the newest key is encrypted for the voters.
+    ///
+    /// Once one key is encrypted, all later keys must be too.
     package var areSealed: Bool { all.last?.shares != nil }
 
     /// Adds a key whose secret never appears in the log in plaintext.
@@ -42,7 +44,7 @@ extension CheckpointKeys {
         audit.add("New checkpoints are sealed under checkpoint key \(number).", by: "leader", at: time)
     }
 
-    /// Replaces the shares of a key, or its plain secret; returns the key as it was.
+    /// Replaces a key's encrypted shares or its plaintext secret with new shares, and returns the key as it was before.
     package mutating func share(_ number: UInt64, as shares: [KeyShare]) throws(Refusal) -> CheckpointKey {
         guard areSealed, let index = all.firstIndex(where: { $0.number == number }) else {
             throw Refusal(.stale, "Checkpoint key \(number) is not there, or no encrypted one follows it.")

@@ -4,14 +4,14 @@
 package struct SecretBytes: Sendable, Codable, Equatable, CustomStringConvertible, CustomDebugStringConvertible,
     CustomReflectable
 {
-    /// The secret itself: only for whoever uses it, never for a message.
+    /// The secret itself, which must never appear in a message.
     package var bytes: [UInt8]
 
     package init(_ bytes: [UInt8]) { self.bytes = bytes }
 
     package var description: String { "<\(bytes.count) secret bytes>" }
     package var debugDescription: String { description }
-    /// Shows no children.
+    /// An empty mirror, which hides the bytes from reflection.
     package var customMirror: Mirror { Mirror(self, children: []) }
 
     package init(from decoder: any Decoder) throws {

@@ -4,9 +4,9 @@ package import StateCore
 /// A user's secret for jobs, which only voters can decrypt.
 package struct StoredSecret: Sendable, Codable, Equatable {
     package var owner: UserID
-    /// Unique among the owner's secrets.
+    /// The name, which is unique among the owner's secrets.
     package var name: String
-    /// The number of the checkpoint key that its key is derived from.
+    /// The number of the checkpoint key from which the encryption key is derived.
     package var key: UInt64
     /// The ciphertext in base64.
     package var box: String
@@ -51,7 +51,7 @@ package struct SecretTable: Sendable, Codable, Equatable {
     /// Limits on the count and encrypted size per user and per cluster, because every snapshot holds all secrets.
     private static let limits = (ofUser: (count: 500, bytes: 2 << 20), all: (count: 20_000, bytes: 32 << 20))
 
-    /// Sorted by owner, then by name.
+    /// All secrets, sorted by owner and then by name.
     package private(set) var all: [StoredSecret] = []
 
     package init() {}

@@ -1,20 +1,26 @@
 package import JobModel
 import StateCore
 
-/// Changes who is trusted, and the secrets of the cluster.
+/// Changes the cluster's trusted certificate authorities, revocations and keys.
 package enum TrustCommand: SubsystemCommand {
     /// Gives the cluster its name, once.
     case nameCluster(ClusterID, time: Timestamp)
     case revoke(Revocation)
     /// Replaces the keyring; its version must be the next one, so that one of two concurrent rotations is refused.
     case setKeyring(StoredKeyring)
-    /// Adds the key that encrypts new checkpoints; its number must be the next one. Version 4.
+    /// Adds the key that encrypts new checkpoints, which must have the next key number.
+    ///
+    /// Needs state format 4.
     case addCheckpointKey(CheckpointKey)
-    /// Destroys keys that no checkpoint needs. Version 4.
+    /// Destroys keys that no checkpoint needs.
+    ///
+    /// Needs state format 4.
     case dropCheckpointKeys(numbers: [UInt64], time: Timestamp)
     case trust(TrustedAuthority)
     case distrust(fingerprint: String, by: UserID, time: Timestamp)
-    /// Records an event outside the state in the audit log, in at most 512 characters. Version 3.
+    /// Adds an audit entry of at most 512 characters for an event outside the replicated state.
+    ///
+    /// Needs state format 3.
     case auditEntry(by: String, what: String, time: Timestamp, reason: Reason? = nil)
 
     /// The stored names of the commands.
@@ -43,9 +49,9 @@ package enum TrustCommand: SubsystemCommand {
     }
 }
 
-/// The gossip keyring as the cluster agreed on it; only the gossip's own code reads the bytes.
+/// The replicated gossip keyring, whose bytes only the gossip code interprets.
 package struct StoredKeyring: Sendable, Codable, Equatable {
-    /// Rises by one with each change, from 1.
+    /// The keyring's version, which starts at 1 and increases by one with each change.
     package var version: UInt64
     package var secret: SecretBytes
     package var by: UserID?
@@ -61,7 +67,7 @@ package struct StoredKeyring: Sendable, Codable, Equatable {
 
 /// Certificates that are not to be trusted any more.
 package struct Revocation: Sendable, Codable, Equatable {
-    /// What is revoked.
+    /// The certificate or identity that is revoked.
     package enum Subject: Sendable, Codable, Hashable, CustomStringConvertible {
         /// One certificate, by its serial number in lower-case hexadecimal digits and the fingerprint of its issuer.
         case certificate(serial: String, issuer: String)
@@ -86,9 +92,9 @@ package struct Revocation: Sendable, Codable, Equatable {
     package var subject: Subject
     package var by: UserID
     package var time: Timestamp
-    /// Why, in the words of whoever revoked it; nil when nothing was said.
+    /// The reason that the revoking user gave, if any.
     package var reason: String?
-    /// When the last certificate that this is about expires, and it can be forgotten; nil keeps it for ever.
+    /// When the last affected certificate expires, so that the revocation can be deleted; nil keeps it permanently.
     package var expires: Timestamp?
 
     package init(
@@ -106,7 +112,7 @@ package struct Revocation: Sendable, Codable, Equatable {
     }
 }
 
-/// A certificate authority that the cluster trusts beside the one it began with.
+/// A certificate authority that the cluster trusts in addition to its original CA.
 package struct TrustedAuthority: Sendable, Codable, Equatable {
     /// The site whose nodes it may certify; nil allows every site.
     package var site: SiteID?

@@ -9,7 +9,7 @@ package struct CheckpointCopies: Sendable, Codable, Equatable {
     package internal(set) var wanted: [NodeID] = []
     /// The nodes that could not store a copy, sorted.
     package internal(set) var declined: [NodeID] = []
-    /// When and how often each of ``declined`` did so; nil in older states.
+    /// When and how often each node in ``declined`` refused; nil in state that an older release wrote.
     package internal(set) var declines: [CopyDecline]?
 
     init(holders: [NodeID]) { self.holders = holders }

@@ -97,7 +97,9 @@ extension JobChange {
         }
     }
 
-    /// Stops waiting for a lost node to delete its retiring copies, which it does unasked if it returns.
+    /// Stops waiting for a lost node to delete its copies of retired checkpoints.
+    ///
+    /// If the node returns, it deletes them without being asked.
     mutating func forgetRetiringFiles(of node: NodeID) {
         for index in record.catalog.indices.reversed() where record.catalog[index].state == .retiring {
             let entry = record.catalog[index]

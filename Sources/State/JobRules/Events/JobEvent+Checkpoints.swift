@@ -8,7 +8,7 @@ struct LostWork {
     /// Whether the event's message mentions the loss.
     var isReported: Bool
 
-    /// A sentence with a leading space; empty for less than a second.
+    /// A sentence about the loss, with a leading space; empty if less than a second is lost.
     fileprivate var text: String {
         guard isReported else { return "" }
         if cpuTime >= .seconds(1) { return " \(cpuTime.text) of CPU time is lost." }
@@ -128,7 +128,7 @@ extension JobEvent {
     }
 
     static func restorePostponed(_ job: JobRecord, _ from: Resumption, _ code: Reason.Code, _ problem: String) -> Self {
-        // Without a number the newest would be taken.
+        // Without `--generation`, the command would restore the newest checkpoint.
         let command = job.restoreCommand(from.origin == .named ? "--generation \(from.generation)" : nil)
         return Self(
             .warned,

@@ -67,7 +67,9 @@ extension JobEvent {
         case due(Timestamp, late: Duration?, coversAll: Bool = false)
     }
 
-    /// A schedule starts a run: `admitted` for the run and its jobs, `queued` for the schedule.
+    /// A schedule starts a run.
+    ///
+    /// `kind` is `admitted` in the history of the run and its jobs, and `queued` in the schedule's own history.
     static func runStarted(_ kind: Decision.Kind, _ name: String, _ cause: RunCause, replaces: Bool) -> Self {
         let what =
             switch cause {
@@ -101,7 +103,7 @@ extension JobEvent {
 extension DependencyStatus {
     fileprivate var noun: String { on == .ready ? "readiness" : on.rawValue }
 
-    /// What a job needed of this broken dependency, and what happened instead.
+    /// A message that says which outcome the job needed from this dependency, and what happened instead.
     fileprivate var need: String {
         let how =
             isSkipped == true

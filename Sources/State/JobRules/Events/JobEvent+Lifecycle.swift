@@ -2,7 +2,7 @@ import JobModel
 
 // A job's submission, starts, retries and end.
 extension JobEvent {
-    /// An event whose sentence came in a command, from the leader or the job's node.
+    /// An event whose message the leader or the job's node sent in a command.
     static func reported(_ kind: Decision.Kind, _ sentence: String, reason: Reason? = nil) -> Self {
         Self(kind, reason: reason, sentence)
     }
@@ -42,7 +42,7 @@ extension JobEvent {
         )
     }
 
-    /// What an isolated job has in place of a network, with the remedy.
+    /// The text that tells a user why an isolated job has no network, and how to get one.
     package static let onlyLoopbackText =
         "only a loopback interface, since `privacy` is enforced and the cluster network was disabled at submission; "
         + "an administrator gives new jobs a network with `godwit network enable`"
@@ -82,7 +82,9 @@ extension JobEvent {
         )
     }
 
-    /// The deadline was met or missed; `cpuTime` is the CPU time that was due, or nil if the job's end was due.
+    /// The deadline was met or missed.
+    ///
+    /// `cpuTime` is the CPU time that the job had to receive by the deadline, or nil if the job had to finish by then.
     static func deadlineSettled(slack: Duration, cpuTime: Duration?) -> Self {
         let what = cpuTime.map { "It got all its \($0.text) of CPU time" } ?? "The job was done"
         let when = slack >= .zero ? "\(slack.text) before" : "\((.zero - slack).text) after"

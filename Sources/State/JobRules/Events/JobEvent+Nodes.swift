@@ -1,6 +1,6 @@
 import JobModel
 
-// Which node has a job, and its migrations.
+// Events about a job's placement and migrations.
 extension JobEvent {
     static func assigned(to node: NodeID, _ sentence: String) -> Self {
         Self(.placed, reason: Reason(.assigned, node: node), sentence)

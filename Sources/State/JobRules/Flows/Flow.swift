@@ -9,7 +9,7 @@ package struct Flow: Sendable, Codable, Equatable {
     package var parent: JobID?
     /// The job's number within its parent, such as a task's index or a run's number.
     package var index: Int?
-    /// Set while the parent keeps this child out of the queue, as at its limit of concurrent children.
+    /// Set while the parent keeps this child out of the queue, for example to limit concurrent children.
     var isThrottled: Bool?
     /// The environment variables that tell the container which task or run it is.
     package var variables: [JobSpecification.EnvironmentVariable]?
@@ -17,7 +17,9 @@ package struct Flow: Sendable, Codable, Equatable {
     package var awaited: [DependencyStatus]?
     /// The status of an array's tasks.
     @Rare package var tasks: TaskTable?
-    /// The block that a task is or was in; version 10.
+    /// The batch of short tasks in which this task was leased to a node.
+    ///
+    /// Stored since state format 10.
     @Rare package var block: TaskBlock?
     /// Set for a schedule.
     @Rare package var schedule: ScheduleStatus?
@@ -67,7 +69,7 @@ package struct DependencyStatus: Sendable, Codable, Equatable {
     package internal(set) var owner: UserID?
     /// Set if the target was skipped.
     var isSkipped: Bool?
-    /// Set once the service has been ready, or the job has started.
+    /// Set once a target service has been ready, or a target job has started.
     var wasReady: Bool?
 
     package init(job: JobID, name: String, index: Int? = nil, on: JobSpecification.Dependency.Condition) {
@@ -105,6 +107,8 @@ package struct DependencyStatus: Sendable, Codable, Equatable {
 }
 
 extension JobSpecification.Dependency.Condition {
+    /// Whether a target's final state meets this condition.
+    ///
     /// A skipped job has ended, but has neither succeeded nor failed.
     func holds(for end: JobState, isSkipped: Bool) -> Bool {
         switch self {
@@ -122,7 +126,9 @@ package struct WorkflowStep: Sendable, Codable, Equatable {
     /// The name `WORKFLOW.JOB`, which a restarted job keeps.
     package var name: String
     package var end: JobState?
-    /// Whether it was cancelled because its condition did not hold, which is no failure of the workflow.
+    /// Whether the job was cancelled because its condition did not hold.
+    ///
+    /// This does not fail the workflow.
     package var isSkipped = false
     /// The name of the job whose failure caused the skip.
     var cause: String?
@@ -200,7 +206,7 @@ extension JobRecord {
         throw Refusal(.conflict, "'\(name)' has no container of its own. Name one of its jobs, such as '\(example)'.")
     }
 
-    /// The groups that a live job is in because of its relations to other jobs.
+    /// The job table's indexes that list this live job because of its relations to other jobs.
     var flowGroups: [JobGroup] {
         guard let flow else { return [] }
         var groups: [JobGroup] = flow.schedule?.due == nil ? [] : [.scheduled]

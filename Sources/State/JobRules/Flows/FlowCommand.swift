@@ -13,11 +13,13 @@ package enum FlowCommand: SubsystemCommand {
     case expire(job: JobID, time: Timestamp)
     /// Starts a run of a schedule now.
     case trigger(job: JobID, by: UserID, time: Timestamp)
-    /// Changes nothing but the version of a single node, which marks in its log where newer rules begin.
+    /// Raises the state format of a single node to 10, and changes nothing else.
+    ///
+    /// The entry marks the point in the log from which the newer rules apply.
     case raiseVersion
-    /// Does the same for version 11.
+    /// Like `raiseVersion`, for state format 11.
     case raiseToVersion11
-    /// Starts or skips the run that is `due`, unless another leader has.
+    /// Starts or skips the run that is `due`, unless an earlier leader has already done so.
     ///
     /// Only the leader evaluates calendars, so the command carries the time of the `next` run.
     case processDueRun(job: JobID, due: Timestamp, next: Timestamp?, time: Timestamp)
@@ -25,7 +27,9 @@ package enum FlowCommand: SubsystemCommand {
     case settleNotification(JobNotification, isSent: Bool, sentence: String, time: Timestamp)
     /// The output of a container that has ended could not be stored or lacks a required path, so the job fails.
     case keepOutput(job: JobID, incarnation: Incarnation, sentence: String, time: Timestamp)
-    /// The output of a container that has ended is incomplete; the job's end carries the warning.
+    /// The output of an exited container is incomplete.
+    ///
+    /// The warning is added to the job's final message.
     case warnOfOutput(job: JobID, incarnation: Incarnation, sentence: String, time: Timestamp)
     /// Records the batch system's status of a mirrored job.
     case mirror(job: JobID, incarnation: Incarnation, status: MirrorStatus, time: Timestamp)
@@ -78,7 +82,7 @@ package enum FlowCommand: SubsystemCommand {
 }
 
 extension Submission {
-    /// The state version that its job, its place in a workflow and its encrypted values need.
+    /// The oldest state format that can store this submission.
     var requiredVersion: Int {
         let sealing = sealedEnvironment.map { $0.hasParts ? 10 : 8 } ?? StateVersion.oldest
         return max(specification.requiredVersion, sealing, flow == nil ? 0 : 9, token == nil ? 0 : 10)
@@ -92,7 +96,7 @@ extension JobTable {
         case .submitTogether(let first, let others):
             var table = self
             var acceptance = try table.submit(first, in: cluster)
-            // A repeated submission has found the jobs that it created the first time.
+            // If nothing changed, this is a repeated submission whose jobs already exist.
             guard !acceptance.changed.isEmpty else { return acceptance }
             for submission in others {
                 let more = try table.submit(submission, in: cluster)

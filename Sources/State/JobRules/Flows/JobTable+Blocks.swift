@@ -25,7 +25,7 @@ extension JobTable {
         let waiting = self.count(of: .queuedChildren(of: array.id))
         let placed = self.count(of: .children(of: array.id)) - self.count(of: .throttled(by: array.id)) - waiting
         let share = (waiting + (array.tasks?.implicitCount ?? 0)) / max(2, placed)
-        // Half of the state's limit stays free for submissions.
+        // Half of the limit on live jobs is kept free for new submissions.
         let freeRecords = isFull ? 0 : limits.liveJobs / 2 - liveJobCount
         let followers = leasableTasks(of: array, limit: max(0, min(count, TaskBlock.followerLimit, share, freeRecords)))
         var acceptance = Acceptance()
@@ -87,7 +87,7 @@ extension JobTable {
             if !blocks.contains(where: { $0.first == block.first }) { blocks.append(block) }
             var change = JobChange(task, at: min(run.started ?? run.end?.time ?? time, time), in: cluster)
             change.beginLeased()
-            // A start or exit that is refused was recorded from an earlier report.
+            // A refusal is ignored: it means that an earlier report has already recorded the start or exit.
             if run.started != nil { try? change.started(run.incarnation) }
             if let end = run.end {
                 // Storing a record is most of a short task's cost, so its start and its end are stored as one.

@@ -136,7 +136,7 @@ extension JobTable {
 extension JobRecord {
     /// Whether this job needed the success of a job that failed outside its workflow.
     ///
-    /// A failure inside the workflow is counted at the job that failed.
+    /// A failure inside the workflow is excluded, because the workflow already counts the job that failed.
     fileprivate func inheritsFailure(from awaited: DependencyStatus) -> Bool {
         let isSibling = parent != nil && awaited.name.hasPrefix(specification.name.prefix { $0 != "." } + ".")
         return awaited.isBroken && awaited.on == .success && awaited.isSkipped != true && !isSibling

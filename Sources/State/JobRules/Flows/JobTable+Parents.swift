@@ -18,7 +18,8 @@ extension JobTable {
         var position = 0
         var hasRelatedJobs = false
         var pending = PendingDependents()
-        // How much of the work list each gang has seen, so that it is not reconciled once for each member.
+        // For each gang, the length of the work list when the gang was last reconciled. This avoids reconciling it once
+        // for each member.
         var reconciled: [JobID: Int] = [:]
         // The list grows during the loop, so a long chain of dependencies needs no recursion.
         while position < acceptance.changed.count || updateNext(of: &pending, at: time, in: cluster, into: &acceptance)
@@ -88,7 +89,7 @@ extension JobTable {
         reconcile(parent.id, at: time, in: cluster, into: &acceptance)
     }
 
-    /// Puts a parent's next children into the queue, and ends the parent after the last.
+    /// Puts a parent's next children into the queue, and ends the parent once its last child has ended.
     private mutating func reconcile(
         _ id: JobID,
         at time: Timestamp,
@@ -99,7 +100,7 @@ extension JobTable {
         guard !parent.state.isFinal else {
             endTemplates(of: parent, at: time, in: cluster, into: &acceptance)
             guard parent.tasks != nil else { return }
-            // The array ended because its dependency broke, but a command had already given some tasks records.
+            // The array ended because its dependency failed. Any tasks that already have records must end too.
             return cancelChildren(of: id, grace: .zero, by: parent.submitter, at: time, in: cluster, into: &acceptance)
         }
         if parent.service != nil { return reconcileService(parent, at: time, in: cluster, into: &acceptance) }
@@ -204,8 +205,8 @@ extension JobRecord {
             outputWarning = child.role.isRunnable ? "\(child.specification.name): \(warning)" : warning
         }
         if tasks != nil, let position = child.index.flatMap({ try? self.position(ofTask: $0) }) {
-            // The record of a task from before a restart still changes when its checkpoints are deleted, and is
-            // ignored.
+            // Ignore the record that the task had before a restart, which still changes when its checkpoints are
+            // deleted.
             if identity(ofTaskAt: position)?.id == child.id { flow?.tasks?[position].update(from: child) }
         } else if child.state.isFinal, let position = flow?.schedule?.live.firstIndex(where: { $0 == child.index }) {
             flow?.schedule?.live.remove(at: position)
@@ -215,7 +216,8 @@ extension JobRecord {
             guard flow?.steps?[position].end == nil else { return }
             flow?.steps?[position].cause = child.flow?.awaited?.first { $0.isBroken && $0.on == .success }?.name
             flow?.steps?[position].end = child.state
-            // A failure inside the workflow is counted at the job that failed. One outside is counted at this step.
+            // A step counts as failed, not as skipped, if it needed a job outside the workflow that failed. A failed
+            // job inside the workflow is already counted as a step of its own.
             let broken = child.flow?.awaited?.filter(\.isBroken) ?? []
             let own = flow?.steps?.map(\.name) ?? []
             flow?.steps?[position].isSkipped =
@@ -225,7 +227,9 @@ extension JobRecord {
 }
 
 extension JobChange {
-    /// Stops creating children; the parent ends when its existing children have.
+    /// Stops creating children.
+    ///
+    /// The parent ends once its existing children have ended.
     mutating func cancelParent(grace: Duration, by user: UserID) {
         if record.service != nil, record.request == nil { enter(.queued, .serviceRemoving(by: user)) }
         record.request = .cancel(grace: grace, requested: time, by: user)

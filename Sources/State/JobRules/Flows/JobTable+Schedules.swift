@@ -7,7 +7,9 @@ package struct ScheduleStatus: Sendable, Codable, Equatable {
     package internal(set) var due: Timestamp?
     /// The time zone's rules at submission, for a leader that lacks the zone's file.
     package var zone: ZoneRules?
-    /// The number of the newest run; a schedule continues the numbers of an earlier one with its name.
+    /// The number of the newest run.
+    ///
+    /// Numbering continues from an earlier schedule of the same name.
     package var last = 0
     /// The numbers of the runs that have not ended.
     var live: [Int] = []
@@ -55,8 +57,8 @@ extension JobTable {
 
     /// Whether a due run can be processed now.
     ///
-    /// At most one run waits for another. Later runs stay due meanwhile, as do all while the cluster is at its job
-    /// limit.
+    /// At most one run may wait for its predecessor, so later runs stay due until it begins. All runs stay due while
+    /// the cluster is at its job limit.
     private func acceptsDueRuns(_ job: JobRecord, in cluster: JobContext) -> Bool {
         let replacesWaiting = job.hasBacklog(in: cluster) && job.specification.schedule?.overlap == .replace
         return job.mayQueueChildren && !isFull && (replacesWaiting || count(of: .throttled(by: job.id)) == 0)
@@ -192,7 +194,8 @@ extension JobTable {
         status.live.append(status.last)
         status.counts.left += 1
         var run = JobChange(job.newRun(status.last, due: due, at: time), at: time, in: cluster)
-        // A single agent of version 9 recorded a deadline outcome in the schedule itself, which runs must not inherit.
+        // In state format 9, a single agent recorded a deadline outcome in the schedule itself. Runs must not inherit
+        // it.
         if cluster.has(.extendedSchedules) { run.record.metDeadline = nil }
         let steps = job.flow?.templates == nil ? [] : steps(of: run.record, from: templates, at: time)
         if !steps.isEmpty {
@@ -214,9 +217,9 @@ extension JobTable {
 }
 
 extension JobRecord {
-    /// Whether the next run of a schedule will need capacity beside its live runs, as things stand.
+    /// Whether the next run of a schedule will need capacity in addition to that of its current runs.
     ///
-    /// It does not when it will be skipped, or will wait for or replace a run whose capacity it then gets.
+    /// A run needs no extra capacity if it will be skipped, or will wait for or replace another run.
     package var nextRunNeedsCapacity: Bool {
         guard mayQueueChildren, let live = flow?.schedule?.live else { return false }
         return live.count < (specification.schedule?.overlap == .allow ? ScheduleStatus.atOnceLimit : 1)
@@ -230,7 +233,9 @@ extension JobRecord {
         return schedule.overlap == .skip || schedule.overlap == .replace
     }
 
-    /// The name of a run of this schedule or template; nil for other jobs, and a refusal for an unknown run.
+    /// The name of a run of this schedule or template; nil for other jobs.
+    ///
+    /// Throws if the run does not exist.
     package func name(ofRun number: Int) throws(Refusal) -> String? {
         guard role.isTemplate || flow?.schedule != nil else { return nil }
         if let last = flow?.schedule?.last, number < 1 || number > last {

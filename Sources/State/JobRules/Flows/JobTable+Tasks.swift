@@ -50,7 +50,7 @@ extension JobRecord {
     /// The deadline of an array's tasks; the array itself has none.
     package var deadlineOfTasks: Timestamp? { tasks == nil ? nil : endOfObjective }
 
-    /// Whether it is an array whose deadline was admitted, or a task of one.
+    /// Whether this job is an array whose deadline was admitted, or a task of such an array.
     package var sharesAdmittedArrayDeadline: Bool { hasAdmittedDeadline && (role.isTask || role == .array) }
 }
 

@@ -3,9 +3,9 @@ import StateCore
 
 /// The dependents that have yet to be updated for the jobs that a command has ended.
 ///
-/// Updating a dependent takes time for each of its dependencies, and one command may end them all. So ends are
-/// collected, and the job with the fewest dependencies is updated first. A job with many is then updated once for a
-/// whole cascade.
+/// Each update of a dependent visits all of its dependencies, and one command may end all of them. To avoid quadratic
+/// time, the ended jobs are collected, and the dependent with the fewest dependencies is updated first. A job with many
+/// dependencies is then updated only once.
 struct PendingDependents {
     private struct Key: Comparable {
         let width: Int
@@ -31,7 +31,7 @@ struct PendingDependents {
 }
 
 extension JobTable {
-    /// Notes the end of a job, or of its task of that name, for the jobs that wait for it.
+    /// Queues an update of the dependents of a job that has ended, or of its task with the name `task`.
     mutating func noteEnd(
         of job: JobRecord,
         task: String? = nil,
@@ -40,7 +40,7 @@ extension JobTable {
         in cluster: JobContext,
         into acceptance: inout Acceptance
     ) {
-        // Earlier releases record a decision for each end, and all members must number decisions alike.
+        // Earlier releases record one history entry for each ended job, and all replicas must number the entries alike.
         guard cluster.has(.extendedDependencies) else {
             return updateDependents(of: job, task: task, at: time, in: cluster, into: &acceptance)
         }

@@ -2,8 +2,8 @@ import JobModel
 
 /// The highest run number that each output destination has had.
 ///
-/// A run stores its output below its number. The numbers outlast the records of schedules, so that no later schedule
-/// overwrites that output, whatever its name or owner.
+/// A run stores its output in a folder named after its number. The numbers are kept after a schedule is deleted, so
+/// that no later schedule overwrites that output, whatever its name or owner.
 package struct RunNumbers: Sendable, Codable, Equatable {
     private struct Entry: Sendable, Codable, Equatable {
         var number: Int

@@ -1,22 +1,26 @@
 package import JobModel
 
-/// A task's place in a block: tasks of one array that a node runs one after another, in the capacity of one task.
+/// A task's membership in a block.
+///
+/// A block is a batch of tasks of one array that a node runs one after another, using the capacity of a single task.
 package struct TaskBlock: Sendable, Codable, Equatable {
     /// The maximum number of tasks after the first.
     package static let followerLimit = 128
 
-    /// The task that the scheduler placed, which names the block.
+    /// The task that the scheduler placed, whose ID identifies the block.
     package var first: JobID
     package var node: NodeID
     /// When the lease began, by the node's clock.
     package var leased: Timestamp
-    /// The incarnation that this task has within the block; a retry is placed anew.
+    /// The incarnation under which this task runs in the block.
+    ///
+    /// A retry goes through the scheduler again.
     package var incarnation: Incarnation
     /// The GPUs that the block's tasks use one after another.
     @Rare var gpus: GPUAllocation?
 }
 
-/// What a node reports of one task of a block.
+/// A node's report about one task of a block.
 package struct TaskRun: Sendable, Codable, Equatable {
     /// How a task ended.
     package struct End: Sendable, Codable, Equatable {
@@ -58,8 +62,8 @@ extension JobRecord {
 
     /// Whether this is a task that a node may start before the start is committed to the log.
     ///
-    /// A task with a deadline needs the scheduler, and an address is assigned through the log. A task that must never
-    /// run twice needs its start on record.
+    /// Tasks with a deadline are excluded because they need the scheduler, and tasks with their own IP address because
+    /// addresses are assigned through the log. A task that must never run twice needs its start committed first.
     package var fitsBlock: Bool {
         role == .task && flow?.block == nil && specification.hasContainer && specification.objective == nil
             && specification.network == nil && specification.checkpoint.recovery != .fail && !isOnHold

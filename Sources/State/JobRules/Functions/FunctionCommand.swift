@@ -13,16 +13,21 @@ package enum FunctionCommand: SubsystemCommand {
 
     /// Creates the submitter's function of that name, or replaces its file.
     ///
-    /// `skipped` is what counts as handled if the trigger's source is new. It is stale unless `replacing` is still the
-    /// version, or 0 for no function.
+    /// `skipped` lists the objects to treat as handled if the trigger's source is new. The command is refused as stale
+    /// unless `replacing` is the function's current version, or 0 if the function does not exist yet.
     indirect case applyFunction(Submission, skipped: HandledObjects?, replacing: Int? = nil)
-    /// A user's direct call; a repetition with the same idempotency key finds the first.
-    indirect case callFunction(function: JobID, call: Submission)
-    /// Marks failed calls for a retry, or takes them off the list; nil means all of them.
-    case settleCalls(function: JobID, calls: [JobID]?, retries: Bool, by: UserID, time: Timestamp)
-    /// The leader's call, made from that version of the function; the submission's time is that of the arrival.
+    /// A user's direct call.
     ///
-    /// It is stale if one of its objects has been handled, so a repeated or late proposal makes no second job.
+    /// Repeating it with the same idempotency key returns the first call.
+    indirect case callFunction(function: JobID, call: Submission)
+    /// Marks failed calls for a retry, or discards them.
+    ///
+    /// If `calls` is nil, this applies to all failed calls.
+    case settleCalls(function: JobID, calls: [JobID]?, retries: Bool, by: UserID, time: Timestamp)
+    /// A call that the leader creates from the given version of the function.
+    ///
+    /// The submission's time is when the input arrived. The command is refused as stale if one of its objects has been
+    /// handled, so a repeated or late proposal cannot create a second job.
     indirect case addCall(function: JobID, version: Int, call: Submission, origin: Origin, time: Timestamp)
 
     /// The commands' names in the replicated log, which must never change.

@@ -2,11 +2,11 @@ package import JobModel
 
 /// The status of a function; the specification of its record is the template of its calls.
 package struct FunctionStatus: Sendable, Codable, Equatable {
-    /// The most functions in a cluster.
+    /// The maximum number of functions in a cluster.
     package static let countLimit = 1000
-    /// The number of failed triggered calls at which a function takes no further files.
+    /// A function stops processing new files once this many of its triggered calls have failed.
     package static let failureLimit = 1000
-    /// The most direct calls of one user that may wait or run in one function.
+    /// The maximum number of waiting or running direct calls per user and function.
     package static let callerLimit = 200
 
     /// Increases with each `function apply`.
@@ -15,9 +15,13 @@ package struct FunctionStatus: Sendable, Codable, Equatable {
     package var lastCall = 0
     /// How many calls have completed.
     package var completed = 0
-    /// The calls that were still to be made after the trigger's newest one; autoscaling counts them as demand.
+    /// The number of calls that the trigger had yet to create after its newest call.
+    ///
+    /// Autoscaling counts them as demand.
     package var backlog = 0
-    /// When the trigger got its present source; no deadline counts from an earlier time.
+    /// When the trigger's source was last set.
+    ///
+    /// The deadline of a call never counts from an earlier time.
     package var triggerSince: Timestamp
 }
 
@@ -28,7 +32,7 @@ package struct CallStatus: Sendable, Codable, Equatable {
         case live
         /// It failed or was cancelled, and `function retry` would run it again.
         case failed
-        /// The leader is to replace it by a new call.
+        /// The call waits for the leader to retry it as a new call.
         case due
         /// It has completed, or was replaced or discarded.
         case closed
@@ -44,16 +48,16 @@ extension JobRecord {
     package var function: FunctionStatus? { flow?.function }
     /// Set for a call of a function.
     package var call: CallStatus? { flow?.call }
-    /// Who made this direct call.
+    /// The user who made this direct call.
     package var caller: UserID? { specification.files.call?.caller }
 
     /// Whether it is a call whose state, input and result a user without the admin role may see.
     package func isCall(visibleTo user: UserID) -> Bool { call != nil && (submitter == user || caller == user) }
 
-    /// Whether a retry needs its record: the archive does not keep the names of its files.
+    /// Whether the record must stay in the state for a retry, because the archive omits the names of input files.
     var isKeptForRetry: Bool { call?.phase == .due || call?.phase == .failed && caller == nil }
 
-    /// The groups that an ended job is in for being a call.
+    /// The job table's indexes that list this job if it is an ended call.
     var endedCallGroups: [JobGroup] {
         guard let call, let parent else { return [] }
         guard isKeptForRetry else { return [.endedCalls(of: parent)] }

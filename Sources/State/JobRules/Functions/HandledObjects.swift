@@ -3,8 +3,8 @@ package import JobModel
 /// The object versions for which a function's trigger has made calls, in bounded space.
 ///
 /// The set holds a fingerprint of each recent version, and a watermark that covers all older ones, so no version gets a
-/// second call. The leader makes calls in the order of ``Key``. An object can still appear late, so listings report the
-/// objects that only the watermark covers.
+/// second call. The leader makes calls in the order of ``Key``. An object that appears late can fall below the
+/// watermark without ever getting a call, so such objects are reported as `forgotten` rather than `handled`.
 package struct HandledObjects: Sendable, Equatable {
     /// One version of one object, without its name.
     package struct Key: Sendable, Codable, Hashable, Comparable {
@@ -18,9 +18,9 @@ package struct HandledObjects: Sendable, Equatable {
         }
     }
 
-    /// The most fingerprints of one function.
+    /// The maximum number of fingerprints per function.
     package static let limit = 250_000
-    /// The most fingerprints of all functions together.
+    /// The maximum number of fingerprints of all functions together.
     static let clusterLimit = 1_000_000
 
     /// The time of arrival, by fingerprint.
@@ -40,7 +40,7 @@ package struct HandledObjects: Sendable, Equatable {
         watermark.map { key <= $0 } == true || arrivals[key.fingerprint] != nil
     }
 
-    /// What is known of an object in a listing.
+    /// Whether an object in a listing has been handled.
     package enum Verdict: Sendable, Equatable {
         /// It needs a call, which records this key.
         case new(Key)
@@ -51,10 +51,13 @@ package struct HandledObjects: Sendable, Equatable {
         case forgotten
     }
 
-    /// Looks an object up; a file that was created after its version had been handled is another file.
+    /// Looks an object up.
+    ///
+    /// A file that was created again after it was handled counts as new, even with the same version.
     package func verdict(on object: SourceObject) -> Verdict {
         var key = Key(object)
-        // Files with the same version are numbered, because listings may differ in what they know of their creation.
+        // Recreated files get sequence numbers. Their creation time cannot be part of the key, because listings may
+        // report it differently.
         var successor = object
         for number in 2... {
             guard let arrived = arrivals[key.fingerprint] else { break }
@@ -74,7 +77,9 @@ package struct HandledObjects: Sendable, Equatable {
         if count > limit { fold() }
     }
 
-    /// Replaces the oldest tenth by the watermark; a tenth at once, so that few commands pay for the sorting.
+    /// Drops the oldest tenth of the fingerprints, and advances the watermark to cover them.
+    ///
+    /// Dropping many at once makes the sorting rare.
     mutating func fold() {
         let oldest = arrivals.map { Key(arrived: $0.value, fingerprint: $0.key) }.sorted().prefix(count / 10 + 1)
         for key in oldest { arrivals[key.fingerprint] = nil }

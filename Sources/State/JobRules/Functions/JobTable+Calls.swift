@@ -79,7 +79,7 @@ extension JobTable {
         boundHandledObjects()
     }
 
-    /// Folds the largest sets of fingerprints until all of them fit the cluster's limit.
+    /// Drops old fingerprints from the largest sets until the total is within the cluster's limit.
     mutating func boundHandledObjects() {
         while handled.values.reduce(0, { $0 + $1.count }) > HandledObjects.clusterLimit,
             let largest = handled.max(by: { ($0.value.count, $0.key) < ($1.value.count, $1.key) })?.key
@@ -106,7 +106,7 @@ extension JobTable {
         record.idempotencyKey = call.idempotencyKey
         record.admission = nil
         record.sealedEnvironment?.job = call.id
-        // The result of a warm call derives from its service's data, so it is restricted to the same sites.
+        // A call that a service answers returns that service's data, so it is restricted to the same sites.
         if let called = record.specification.function?.service.flatMap({
             holder(ofName: $0, for: function.submitter, in: cluster)
         }) {

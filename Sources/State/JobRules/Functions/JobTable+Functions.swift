@@ -71,7 +71,7 @@ extension JobTable {
             handled[known.id] = skipped
             boundHandledObjects()
             change.record.flow?.function?.triggerSince = time
-            // A retry would look for their files in the new source.
+            // Failed triggered calls are discarded, because a retry would look for their files in the new source.
             let outdated = callsForRetry(of: known.id).filter { $0.caller == nil }
             setPhase(.closed, of: outdated, at: time, in: cluster, into: &acceptance)
         }

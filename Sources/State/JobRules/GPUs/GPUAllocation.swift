@@ -1,7 +1,9 @@
 package import JobModel
 package import NodeRules
 
-/// The devices that a job has on one node; version 10.
+/// The GPUs that a job holds on one node.
+///
+/// Stored since state format 10.
 package struct GPUAllocation: Sendable, Codable, Equatable {
     /// The IDs of the devices.
     package let ids: [String]
@@ -9,11 +11,11 @@ package struct GPUAllocation: Sendable, Codable, Equatable {
     package let indexes: [Int]
     /// The devices' product names.
     package let models: [String]
-    /// The share, or the memory of all the devices.
+    /// The job's share of a GPU's memory or, for whole GPUs, their total memory.
     package let memory: ByteCount
     /// How many GPUs the allocation counts as in quotas and usage.
     package let fraction: Double
-    /// The failure of a device for which the job is being stopped, as a sentence.
+    /// A message about the device failure for which the job is being stopped.
     var failure: String?
 
     init(_ devices: [GPUDevice], for request: GPURequest) {
@@ -25,7 +27,7 @@ package struct GPUAllocation: Sendable, Codable, Equatable {
         fraction = Double(request.units(of: total)) / Double(GPURequest.unitsPerDevice)
     }
 
-    /// Whether the node still has all the devices under these numbers, and they are healthy.
+    /// Whether the node still has all the devices at the same indexes, and they are healthy.
     package func isUsable(on node: NodeRecord?) -> Bool {
         let devices = node?.gpuDevices ?? []
         return zip(ids, indexes).allSatisfy { id, index in

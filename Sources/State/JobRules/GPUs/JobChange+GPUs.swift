@@ -24,7 +24,9 @@ extension JobChange {
         }
     }
 
-    /// The failure that makes the end of the container a loss, whatever its exit code; nil if there is none.
+    /// Clears and returns the GPU failure for which the job was stopped, if any.
+    ///
+    /// The container then counts as lost, whatever its exit code.
     mutating func takeGPUFailure(_ exit: ContainerExit) -> String? {
         guard let failure = record.assignment?.gpus?.failure else { return nil }
         record.assignment?.gpus?.failure = nil

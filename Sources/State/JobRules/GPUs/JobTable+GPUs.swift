@@ -2,14 +2,16 @@ package import JobModel
 import NodeRules
 package import StateCore
 
-// Which job has which GPU. These rules refuse to overcommit a device, whoever proposes it.
+// Allocation of GPUs to jobs. Any command that would overcommit a device is refused.
 extension JobTable {
     /// The claims of all jobs on the GPUs of a node.
     package func gpuClaims(on node: NodeID, except job: JobID? = nil) -> [GPUClaim] {
         jobs(in: .on(node)).filter { $0.id != job }.flatMap { $0.gpuClaims(on: node) }
     }
 
-    /// The devices that the leader has chosen, or else the best; nil if the job needs none or the node lists none.
+    /// Allocates the devices that the leader has chosen or, without a choice, the best free ones.
+    ///
+    /// Returns nil if the job needs no GPU or the node has no device list.
     func allocateGPUs(
         _ chosen: [String]?,
         to job: JobRecord?,
@@ -44,7 +46,7 @@ extension JobTable {
 
     /// Takes back the assignments and migrations that wait for a device which has failed or is gone.
     ///
-    /// Storing a running job stops it: see `stopIfGPUFailed()`.
+    /// Running jobs on a failed device are stopped too, because storing their records calls `stopIfGPUFailed()`.
     package mutating func gpusChanged(
         on node: NodeID,
         at time: Timestamp,

@@ -1,7 +1,7 @@
 import JobModel
 import StateCore
 
-/// Where the members of a gang wait for each other before they are dumped or restored.
+/// The barrier at which the members of a multi-node job (a gang) wait before they are dumped or restored.
 ///
 /// Before a dump, each member locks its network against incoming frames. No image can then contain a message that was
 /// sent after its sender's dump. Before a restore, each member fetches its files, so that all resume at about the same
@@ -20,7 +20,7 @@ extension JobChange {
         guard current == generation else {
             throw Refusal(.stale, "Checkpoint \(generation) of job \(record.id) is not being taken or restored.")
         }
-        // A lock ends with the agent that made it, so a restarted agent must not join the same checkpoint.
+        // A network lock is lost when its agent exits, so a restarted agent must not rejoin the same checkpoint.
         guard record.barrier == nil || record.state == .restoring else {
             throw Refusal(.stale, "The network of job \(record.id) was locked for checkpoint \(generation) before.")
         }

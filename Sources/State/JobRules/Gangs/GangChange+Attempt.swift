@@ -5,7 +5,7 @@ import JobModel
 // When one member fails or loses its node, all are stopped. The cause is chosen only after the last container is gone,
 // because the nodes' reports arrive in any order. That cause decides between completion, failure and another attempt.
 extension GangChange {
-    /// Whether the commands that end the job have succeeded.
+    /// Whether all members have succeeded or, for an MPI job, member 0 has.
     var hasSucceeded: Bool {
         members.prefix(settings.launch == .mpi ? 1 : members.count).allSatisfy {
             $0.record.member?.end?.isSuccess == true
@@ -14,7 +14,8 @@ extension GangChange {
 
     /// The member whose failure ended the attempt.
     ///
-    /// A loss outranks an earlier exit, because programs notice a dead peer before the cluster does.
+    /// A lost member is chosen even if another exited earlier, because programs notice a dead peer before the cluster
+    /// does.
     var failure: (member: JobRecord, end: MemberEnd)? {
         let failed = members.compactMap { change in
             change.record.member?.end.flatMap { $0.isFailure ? (member: change.record, end: $0) : nil }
@@ -48,7 +49,7 @@ extension GangChange {
         for number in members.indices { members[number].stopMember(grace: grace) }
     }
 
-    /// Completes, fails or requeues the gang by the rules of any job.
+    /// Completes, fails or requeues the gang by the same rules as a single job.
     mutating func concludeAttempt() {
         let first = members[0].record
         gang.record.outputWarning = members.compactMap(\.record.outputWarning).first
@@ -85,7 +86,7 @@ extension PendingRequest {
 }
 
 extension JobRecord {
-    /// The start of a sentence about a member.
+    /// The prefix of a message about a member, such as "Member 2 on node n1".
     var memberTitle: String { "Member \(member?.number ?? 0)" + (node.map { " on node \($0)" } ?? "") }
 
     func diagnosis(of end: MemberEnd) -> String {

@@ -2,7 +2,9 @@ package import JobModel
 import NodeRules
 package import StateCore
 
-// A gang's checkpoint catalog.
+// The checkpoint catalog of a multi-node job (a gang). Each member's catalog lists that member's own files, its *part*
+// of a generation. The gang has an entry without files for each generation of which all parts exist. Retention applies
+// to the gang's entries, and deleting an entry deletes its parts.
 //
 // Each member's catalog has that member's *part* of a generation, with its files. The gang has an entry without files
 // for each generation of which all parts exist. Retention applies to the gang's entries, and the parts follow.
@@ -33,7 +35,7 @@ extension GangChange {
         func strength(_ part: CatalogEntry) -> (Int, Int) { (nodes.liveHolders(of: part).count, part.holders.count) }
         guard let parts = parts(of: entry.generation), let weakest = parts.min(by: { strength($0) < strength($1) })
         else { return gang.retire(index) }
-        // The whole is as safe and as available as the part with the fewest copies.
+        // The checkpoint is only as durable and available as the part with the fewest copies.
         gang.record.catalog[index].node = weakest.holders[0]
         gang.record.catalog[index].changeCopies {
             $0.holders = weakest.holders
@@ -74,7 +76,9 @@ extension JobRecord {
 }
 
 extension CatalogEntry {
-    /// The entry of a gang, with the total sizes and the longest times of its parts; there is at least one.
+    /// Creates a gang's entry with the total sizes and the longest times of its parts.
+    ///
+    /// `parts` must not be empty.
     init(whole parts: [CatalogEntry], attempt: Incarnation) {
         self = parts[0]
         incarnation = attempt
@@ -91,7 +95,9 @@ extension CatalogEntry {
 }
 
 extension JobTable {
-    /// The checkpoints of a job as users see them; the holders of a gang's are all nodes that have a part.
+    /// The checkpoints of a job as users see them.
+    ///
+    /// For a gang, every node that has a part is listed as a holder.
     package func listedCheckpoints(of job: JobRecord) -> [CatalogEntry] {
         let entries = job.catalog.filter { $0.state == .complete || $0.state == .damaged }
         guard job.role.isGang else { return entries }
@@ -104,7 +110,9 @@ extension JobTable {
         }
     }
 
-    /// Updates the gangs with parts on a node that was lost or has returned, which changes no member's record.
+    /// Reconciles the gangs that have checkpoint parts on a node that was lost or has returned.
+    ///
+    /// Such an event changes no member's record, so nothing else would reconcile them.
     mutating func reconcileGangs(
         withPartsOn node: NodeID,
         at time: Timestamp,

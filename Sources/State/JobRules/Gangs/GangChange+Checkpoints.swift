@@ -62,7 +62,7 @@ extension GangChange {
         }
         // A gang that is stopping keeps its open checkpoint, which `concludeAttempt` closes.
         if open.stops { stop(grace: .zero, "Is being stopped with checkpoint \(open.generation).") }
-        // This refuses only a generation that was never begun or is recorded already, and the open one is neither.
+        // This cannot be refused, because the open generation has been begun and is not yet recorded.
         try? gang.recordCheckpoint(CatalogEntry(whole: parts, attempt: gang.record.incarnation))
         closeMembers(dropsRequests: false)
     }

@@ -4,7 +4,7 @@ import StateCore
 
 // The gang chooses the checkpoint for its next attempt, and all members follow, so generations are never mixed.
 extension GangChange {
-    /// Between attempts, keeps the gang's choice valid and hands it to the members.
+    /// Between attempts, checks that the chosen checkpoint is still usable, and passes the choice to the members.
     mutating func reconcileResumption() {
         guard gang.record.state == .queued || gang.record.state == .suspended else { return }
         gang.reviewResumption()
@@ -34,7 +34,9 @@ extension GangChange {
 }
 
 extension JobChange {
-    /// Ends a member's attempt; its obstacle has a code only if the cause is outside the checkpoint.
+    /// Ends a member's attempt after a failed restore.
+    ///
+    /// The recorded obstacle has a reason code only if the checkpoint itself is not at fault.
     mutating func memberRestoreFailed(_ failure: RestoreFailure) {
         let exit = ContainerExit.notStarted(reason: failure.reason)
         let isCause = record.state == .restoring
@@ -49,8 +51,9 @@ extension JobChange {
 
     /// Retries a gang from a checkpoint; false if it has none to resume from.
     ///
-    /// A killed rank looks like a failure of the program, so a retry keeps the work. A checkpoint may already contain
-    /// the fault, so each further retry drops one that the failed attempt was restored from.
+    /// A killed rank looks like a failure of the program, so a retry resumes instead of starting over. The checkpoint
+    /// may already contain the fault, so from the second retry on, the checkpoint that the failed attempt was restored
+    /// from is dropped.
     mutating func retryFromCheckpoint(after diagnosis: String, ran: Duration?, in delay: Duration) -> Bool {
         guard record.role.isGang, record.specification.checkpoint.recovery == .restore else { return false }
         if record.retriesUsed > 1, let used = newestRestorable(before: nil), used.incarnation < record.incarnation,

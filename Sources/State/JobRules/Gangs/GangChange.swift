@@ -1,7 +1,7 @@
 import JobModel
 import StateCore
 
-/// One transition of a gang and its members, which are stored together.
+/// One transition of a multi-node job (a gang) and its members, whose records are stored together.
 struct GangChange {
     var gang: JobChange
     /// The members, ordered by number.
@@ -52,7 +52,7 @@ struct GangChange {
         )
     }
 
-    /// Lets the programs start when all members are ready, and the gang run when all have started.
+    /// Lets the programs start once all members are ready, and marks the gang as running once all have started.
     private mutating func release() {
         for number in members.indices where members[number].record.state == .restoring {
             members[number].record.flow?.member?.isReady = true
@@ -84,7 +84,7 @@ struct GangChange {
         let end = MemberEnd(exit: .notStarted(reason: reason), time: time, wasStopped: false)
         members[late].record.flow?.member?.end = end
         guard gang.record.state == .restoring else { return }
-        // Failed starts end the job after a while, which would delete its checkpoints.
+        // Count this as a blocked restore. Repeated failed starts would end the job and delete its checkpoints.
         members[late].record.restoreObstacle = RestoreObstacle(reason: reason, tries: 1, code: .restoreBlocked)
     }
 

@@ -5,7 +5,9 @@ package import StateCore
 package enum GangCommand: SubsystemCommand {
     /// Begins an attempt by assigning all members atomically; `nodes` is ordered by member number.
     case assignGang(job: JobID, nodes: [NodeID], reason: String, time: Timestamp, gpus: [[String]]? = nil)
-    /// A member's node has all that the program needs; a restored member is ready without this.
+    /// A member's node has prepared everything that the program needs.
+    ///
+    /// A restored member does not need this command.
     case memberReady(job: JobID, incarnation: Incarnation, listener: MemberListener?, time: Timestamp)
     /// Fails an attempt whose members were not all ready within the start timeout.
     case expireStart(job: JobID, attempt: Incarnation, time: Timestamp)
@@ -47,7 +49,7 @@ extension JobTable {
         return acceptance
     }
 
-    /// The start of a transition of a gang with all its members.
+    /// Begins a transition of a gang and all its members.
     func gangChange(_ id: JobID, at time: Timestamp, in cluster: JobContext) throws(Refusal) -> GangChange {
         guard let gang = records[id] ?? implicitTask(id), gang.role.isGang else {
             throw Refusal(.notFound, "There is no job \(id) with `nodes`.")
@@ -63,7 +65,7 @@ extension JobTable {
         store(change.gang, into: &acceptance)
     }
 
-    /// Whether a member has only taken a step of a start or stop that another has still to take.
+    /// Whether this member has merely finished a step of starting or stopping that other members have yet to finish.
     ///
     /// The gang need not be reconciled then. Doing so at each such step would take quadratic time.
     func awaitsOtherMembers(_ job: JobRecord) -> Bool {

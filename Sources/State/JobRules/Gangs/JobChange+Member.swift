@@ -1,7 +1,8 @@
 import JobModel
 import StateCore
 
-// One member of a gang. It keeps its record, address and checkpoints until the gang ends.
+// Transitions of one member of a multi-node job (a gang). A member keeps its record, address and checkpoints until the
+// gang ends.
 extension JobChange {
     mutating func memberReady(_ incarnation: Incarnation, listener: MemberListener?) throws(Refusal) {
         try require(incarnation)
@@ -33,7 +34,8 @@ extension JobChange {
         // A start that is broken off is reported as a kill, or as lost if there was no container yet.
         if ExitDiagnosis.isLoss(exit), record.incarnationStarted == nil { return true }
         if exit.isInterruption { return false }
-        // A container that had started is killed only after its grace; half of that allows for clocks that differ.
+        // A started container is killed only after its grace period, so an earlier kill had another cause. Only half of
+        // the period is required here, to allow for clock skew.
         let delay = ExitDiagnosis.isLoss(exit) ? (record.request?.grace ?? .zero) / 2 : .zero
         return time >= record.stateSince + delay
     }
@@ -56,7 +58,7 @@ extension JobChange {
     mutating func follow(gang: JobRecord) {
         guard !record.state.isFinal else { return }
         record.specification.scheduling = gang.specification.scheduling
-        // A member that is frozen before all run would keep the others from starting.
+        // Freezing a member before all members are running would keep the others from starting.
         let mayFreeze = gang.incarnationStarted != nil && record.state.mayHaveContainer
         record.pause = mayFreeze ? gang.pause : nil
         record.lock = mayFreeze ? gang.lock : nil

@@ -1,13 +1,13 @@
 package import JobModel
 package import StateCore
 
-/// The status that a member of a gang has in addition to its job's state.
+/// The additional status of one member of a multi-node job (a gang).
 package struct MemberStatus: Sendable, Codable, Equatable {
     /// The member's number, from 0; the same in every attempt.
     package let number: Int
     /// The incarnation of its gang in which it was last placed.
     package let attempt: Incarnation
-    /// Whether its node has all that the program needs.
+    /// Whether the member's node has prepared everything that the program needs.
     package internal(set) var isReady = false
     /// Where the member accepts requests to start processes, if it has no address of its own.
     package internal(set) var listener: MemberListener?
@@ -29,11 +29,13 @@ package struct MemberListener: Sendable, Codable, Equatable {
     }
 }
 
-/// The end of a member's container; what follows is decided for the whole gang.
+/// How a member's container ended.
+///
+/// The next step is decided for the whole gang.
 package struct MemberEnd: Sendable, Codable, Equatable {
     package var exit: ContainerExit
     package var time: Timestamp
-    /// What happened to its node, if that is the reason.
+    /// A message about the member's node, if a problem there ended the container.
     package var cause: String?
     /// Whether it ended only because it was told to stop.
     package var wasStopped: Bool
@@ -53,7 +55,9 @@ extension JobRecord {
         role.isGang && incarnation.rawValue > 0 ? (0..<specification.memberCount).map { id.child($0) } : []
     }
 
-    /// The ID of a member; refuses a number that the gang does not have, or not yet.
+    /// The ID of a member.
+    ///
+    /// Throws if the number is out of range, or the gang has never been placed.
     package func id(ofMember number: Int) throws(Refusal) -> JobID {
         let name = specification.name
         let count = specification.memberCount
@@ -64,12 +68,14 @@ extension JobRecord {
         return id.child(number)
     }
 
-    /// What is left of the running time that a gang or a GPU job has declared for its deadline.
+    /// The remainder of the run time that a gang or a GPU job has declared for its deadline.
     package func declaredRunTimeLeft(at time: Timestamp) -> Duration? {
         specification.declaredRunTime.map { max(.zero, $0 - runTime(at: time)) }
     }
 
-    /// The CPU time that counts towards the objective; for a gang or a declared run time, run time times vCPUs.
+    /// The CPU time that counts towards the objective.
+    ///
+    /// For a gang, or a job with a declared run time, this is the elapsed run time multiplied by its vCPUs.
     package func progress(at time: Timestamp) -> Duration {
         role.isGang || specification.declaredRunTime != nil
             ? runTime(at: time) * (heldAllocation?.rawValue ?? 0) : ledger.total
@@ -78,7 +84,7 @@ extension JobRecord {
     /// Whether the job has a container, or is assigned to a node.
     var isPlaced: Bool { state.mayHaveContainer || assignment != nil }
 
-    /// Refuses for a member what can only be done to its gang.
+    /// Refuses the operation if this job is a member, because it applies only to a whole gang.
     package func requireNoMember(_ action: String) throws(Refusal) {
         guard role == .member, let gang = splitIndex(specification.name)?.parent else { return }
         throw Refusal(
@@ -110,7 +116,7 @@ extension JobRecord {
     package func newMember(_ number: Int) -> JobRecord {
         var member = child(number, id: id.child(number), variables: [])
         member.flow?.member = MemberStatus(number: number, attempt: incarnation)
-        // The deadline and the notifications are the gang's.
+        // Only the gang has a deadline and sends notifications.
         member.specification.objective = nil
         member.specification.notify = nil
         member.admission = nil

@@ -3,27 +3,28 @@ package import StateCore
 
 /// Why a job's owner may not run it now.
 ///
-/// It is kept apart from holds and pauses, so that those stay as they were when it ends.
+/// The lock is stored separately from holds and pauses, so that removing it leaves those unchanged.
 package enum AccessLock: String, Sendable, Codable {
     case ownerDisabled
     /// The job was submitted before its owner's identity was revoked.
     case ownerRevoked
     /// The owner is no longer a member of the job's account.
     case membershipEnded
-    /// The job's queue is no longer for its account.
+    /// The job's account may no longer use the job's queue.
     case queueClosed
 }
 
 extension JobRecord {
     /// Whether the lock also freezes the job's container.
     ///
-    /// A running job of an account's former member may finish. A service instance never would, so it is frozen.
+    /// A running job of an account's former member is allowed to finish. A service instance never finishes, so it is
+    /// frozen.
     var isPausedByLock: Bool {
         guard let lock, state.mayHaveContainer, !specification.execution.isExternallyManaged else { return false }
         return lock == .ownerDisabled || lock == .ownerRevoked || role.runsUntilStopped
     }
 
-    /// Explains its lock, with the remedy; nil without one.
+    /// A message that explains the job's lock and how to lift it; nil if the job is not locked.
     package var lockMessage: String? {
         let enable = "An administrator lets it continue with `godwit user enable \(submitter)`."
         let isApplied = specification.type.isApplied

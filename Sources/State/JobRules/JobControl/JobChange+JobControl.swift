@@ -28,7 +28,7 @@ extension JobChange {
             }
             halt(\.pause, control)
         case .release where record.lock == .ownerRevoked && control.isAdministrator:
-            // The review of access at the end of this log entry removes the lock.
+            // The lock itself is removed when access is checked again, at the end of this log entry.
             record.readmitted = time
             record.hold = nil
             emitAndUnassign(.released(control))

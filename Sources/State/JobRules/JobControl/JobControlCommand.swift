@@ -4,7 +4,9 @@ package import StateCore
 
 /// Holds, pauses and updates jobs.
 package enum JobControlCommand: SubsystemCommand {
-    /// Applies an operation to several jobs; skips those that refuse it, and is refused only if all do.
+    /// Applies an operation to several jobs.
+    ///
+    /// Jobs that refuse it are skipped, and the command fails only if all of them refuse.
     case steer(JobControl, jobs: [JobID])
     /// The node has frozen the container of a paused job, or thawed it.
     case frozen(job: JobID, incarnation: Incarnation, isFrozen: Bool, time: Timestamp)
@@ -74,12 +76,14 @@ package struct JobControl: Sendable, Codable, Equatable {
     }
 }
 
-/// Who has held or paused a job.
+/// A hold or pause of a job, with the user who requested it.
 package struct JobHalt: Sendable, Codable, Equatable {
     package var by: UserID
     /// Whether an administrator did so, in which case only an administrator may undo it.
     package var isAdministrator: Bool
-    /// Set if the job is held because this node's agent crashed on it; version 11.
+    /// Set if the job is held because this node's agent crashed on it.
+    ///
+    /// Stored since state format 11.
     package var crashedNode: NodeID?
 }
 
@@ -150,7 +154,9 @@ extension JobTable {
         return all
     }
 
-    /// Applies an operation to all descendants with a record; later children inherit it as copies of their parent.
+    /// Applies an operation to all descendants that have a record.
+    ///
+    /// Later children inherit the change, because they are copied from their parent.
     mutating func applyToChildren(
         of parent: JobID,
         _ control: JobControl,

@@ -29,8 +29,9 @@ extension JobRecord {
 
     /// The fixed vCPUs that the node allocates before it serves any deadline; nil if the policy sets the allocation.
     ///
-    /// A user can pin them. A task of an array with an admitted deadline gets all that it can use, since pacing it to
-    /// the deadline would leave no time for later tasks. So does a gang's member, since all ranks wait for the slowest.
+    /// A user can pin the allocation. A task of an array with an admitted deadline gets all the vCPUs that it can use,
+    /// since pacing it to the deadline would leave no time for later tasks. So does a gang's member, since all ranks
+    /// wait for the slowest.
     package var heldAllocation: VCPUCount? {
         guard pinnedAllocation == nil, sharesAdmittedArrayDeadline || specification.hasFixedCPUs else {
             return pinnedAllocation
@@ -56,14 +57,14 @@ extension JobRecord {
 extension JobChange {
     /// Updates the job's run time and its account's usage; this runs after every transition.
     mutating func count(in usage: inout UsageLedger) {
-        // Some commands have no time; they start and end nothing.
+        // A command without a timestamp never starts or ends a container.
         guard countsUsage, time != .epoch else { return }
         if !record.state.mayHaveContainer || record.frozen != record.incarnation { record.frozen = nil }
         if record.state.isFinal {
             record.hold = nil
             record.pause = nil
         }
-        // The members of a gang hold its resources, and give it their run time.
+        // A gang is not charged itself: its members hold the resources and measure the run time.
         guard record.role.runsOnNode else { return }
         setClock()
         // Jobs on a user's own nodes take no shared capacity, so they are not charged.

@@ -263,7 +263,9 @@ extension JobRecord {
         return incarnation
     }
 
-    /// The message of the running job; the CLI of 0.4.0 recognises the plain one by its text.
+    /// The status message of a running job.
+    ///
+    /// The CLI of release 0.4.0 matches the exact text "Runs.".
     var runningMessage: String {
         totalIterations > 1 ? "Iteration \(completedIterations + 1) of \(totalIterations) runs." : "Runs."
     }

@@ -70,12 +70,16 @@ package struct Migration: Sendable, Codable, Equatable {
     package internal(set) var next: Incarnation?
     /// Whether the source was lost after the handover, together with the pages that were not fetched yet.
     package internal(set) var isSourceLost = false
-    /// Set when the source may kill its container to release the job's file locks; version 11.
+    /// Set when the source may kill its container to release the job's file locks.
+    ///
+    /// Stored since state format 11.
     package internal(set) var releasesLocks: Bool?
     /// The two parts of the CPU ledger at the handover, which are restored if the job returns to the source.
     var settled: Duration = .zero
     var current: Duration = .zero
-    /// The job's devices on both nodes; version 10.
+    /// The job's GPUs on the source and on the destination.
+    ///
+    /// Stored since state format 10.
     var sourceGPUs: GPUAllocation?
     var destinationGPUs: GPUAllocation?
 
@@ -214,7 +218,7 @@ package enum MigrationVerdict: Sendable, Equatable {
 }
 
 extension JobRecord {
-    /// Who owns a node's container after one migration.
+    /// Whether a node still owns its container, given the progress of the migration with this number.
     ///
     /// An agent that may have proposed a handover can trust the result only after a later proposal of its own has been
     /// applied.

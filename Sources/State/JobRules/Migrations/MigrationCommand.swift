@@ -2,26 +2,28 @@ package import JobModel
 package import StateCore
 
 /// The commands that move a job off its node, by live migration or with a final checkpoint.
+///
+/// ``requiredVersion`` lists the state format that each command needs.
 package enum MigrationCommand: SubsystemCommand {
-    /// Evicts a job from a draining node with a final checkpoint, from which it resumes elsewhere; version 4.
+    /// Evicts a job from a draining node with a final checkpoint, from which it resumes elsewhere.
     case moveAway(job: JobID, time: Timestamp)
-    /// Preempts a job with a final checkpoint, from which it resumes when capacity is free; version 6.
+    /// Preempts a job with a final checkpoint, from which it resumes when capacity is free.
     case preempt(job: JobID, yieldsTo: JobID, reason: String, time: Timestamp)
-    /// Preempts a job whose capacity a reservation needs, with or without a final checkpoint; version 9.
+    /// Preempts a job whose capacity a reservation needs, with or without a final checkpoint.
     case preemptForReservation(job: JobID, checkpoints: Bool, reason: String, time: Timestamp)
-    /// Begins the live migration of a running job; version 6.
+    /// Begins the live migration of a running job.
     case beginMigration(MigrationOrder)
-    /// The destination is ready for the job; version 6.
+    /// The destination is ready for the job.
     case migrationPrepared(job: JobID, number: UInt64, time: Timestamp)
-    /// Aborts a migration before the handover; `declinedBy` is a destination that cannot run the job; version 6.
+    /// Aborts a migration before the handover; `declinedBy` is a destination that cannot run the job.
     case abortMigration(job: JobID, number: UInt64, reason: String, declinedBy: NodeID?, time: Timestamp)
-    /// The source's container is frozen and dumped, and only the destination may now run the job; version 6.
+    /// The source's container is frozen and dumped, and only the destination may now run the job.
     case handOver(job: JobID, number: UInt64, handover: Migration.Handover, time: Timestamp)
-    /// The destination could not resume the job, and has cleaned up; version 6.
+    /// The destination could not resume the job, and has cleaned up.
     case migrationFailed(job: JobID, number: UInt64, reason: String, time: Timestamp)
-    /// The destination has all pages, and `sent` bytes were transferred; version 6, and 11 with `pageWait`.
+    /// The destination has all pages, and `sent` bytes were transferred.
     case migrationDrained(job: JobID, number: UInt64, sent: ByteCount, pageWait: Duration? = nil, time: Timestamp)
-    /// The source is about to kill its frozen container, whose file locks the destination needs. Version 11.
+    /// The source is about to kill its frozen container, whose file locks the destination needs.
     case releaseLocks(job: JobID, number: UInt64, time: Timestamp)
 
     /// The commands' names in the replicated log, which must never change.

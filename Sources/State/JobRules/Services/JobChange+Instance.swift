@@ -115,7 +115,7 @@ extension JobChange {
         emit((has(.detailedServiceEvents) ? cause : nil).map(JobEvent.replaced) ?? .retired(to: purpose))
     }
 
-    /// Retires an instance that may have requests, in place of stopping it; false for any other job.
+    /// Drains a service instance that may have open requests instead of stopping it; returns false for any other job.
     mutating func drainInstance() -> Bool {
         guard record.isReplaceable, let instance = record.instance, instance.wasReady, !instance.isStopping,
             hasRunningContainer || needsStopSignal && record.state == .restoring
@@ -201,7 +201,7 @@ extension JobChange {
         retireAll()
     }
 
-    /// Lets a work space whose container is lost just before its sleep continue from its previous checkpoint.
+    /// Cancels the sleep of a work space whose container was lost, so that it resumes from its previous checkpoint.
     mutating func keepWorkspaceThatWasToSleep() {
         guard !record.isReplaceable, record.instance?.retirement?.purpose == .sleep, record.request == nil else {
             return

@@ -3,12 +3,14 @@ package import StateCore
 
 // Transitions of a service's parent record: its updates and its scale.
 extension JobChange {
-    /// Records an event, which also becomes the service's message unless that says what it waits for.
+    /// Records an event, and makes it the service's message unless the service is waiting for a dependency.
     mutating func announce(_ event: JobEvent) {
         if record.awaitsOthers { emit(event) } else { enter(.queued, event) }
     }
 
-    /// Begins the update to a version; the parent takes its specification, but keeps its name and dependencies.
+    /// Begins the update to a version.
+    ///
+    /// The service's record takes that version's specification, but keeps its own name and dependencies.
     mutating func setTarget(_ version: Int, _ template: JobRecord, isRollback: Bool) {
         guard var status = record.service else { return }
         let own = record.specification
@@ -21,7 +23,8 @@ extension JobChange {
         record.sealedEnvironment?.job = template.sealedEnvironment?.job ?? template.id
 
         if record.specification.hasExclusiveVolume, status.scaledTo?.allowsSeveral == true { status.scaledTo = nil }
-        // No canary could start beside the only writer of a volume.
+        // Canaries are skipped with an exclusive volume, because they could not start while the old instance writes to
+        // it.
         let hasCanaries =
             !isRollback && !own.hasExclusiveVolume && status.stable != nil
             && record.specification.service?.update.canaries ?? 0 > 0

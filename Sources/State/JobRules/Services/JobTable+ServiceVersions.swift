@@ -90,7 +90,7 @@ extension JobTable {
         try requireCapacity()
         try requireFreeRoutes(of: source, in: id, cluster)
         let number = (status.versions.last?.number ?? 0) + 1
-        // The round keeps its ID apart from that of the instance with the same number.
+        // `round: 1` makes the template's ID differ from that of the instance with the same number.
         var template = source.child(number, id: id.child(number, round: 1), variables: [])
         template.specification.name = "\(service.specification.name)@\(number)"
         template.submitted = time
@@ -149,7 +149,7 @@ extension ServiceRoute {
         switch (self, other) {
         case (.tcp(let port, _), .tcp(let taken, _)) where port == taken: "Port \(port)"
         case (.http(let host, let path, _), .http(let taken, let takenPath, _)) where host == taken:
-            // A path of another user's host would get that host's cookies.
+            // Users may not share a host, because a service on one path would receive the cookies of the whole host.
             !hasSameOwner ? "The host \(host)" : path == takenPath ? "The route \(host)\(path)" : nil
         default: nil
         }

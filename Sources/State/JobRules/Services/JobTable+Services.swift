@@ -6,7 +6,7 @@ extension JobTable {
     /// The live services, oldest first.
     package var services: [ServiceView] { jobs(in: .services).compactMap(view) }
 
-    /// The live service that a record is the parent of.
+    /// The service and its instances; nil unless the record is the parent record of a live service.
     package func view(_ record: JobRecord) -> ServiceView? {
         guard !record.state.isFinal, let status = record.service, let settings = record.specification.service else {
             return nil
@@ -157,7 +157,7 @@ extension JobTable {
             return store(change, into: &acceptance)
         }
         if instances.contains(where: { $0.instance?.sleepFailed == time }) { change.record.flow?.service?.desired = 1 }
-        // A sleeping service answers its next request, which a dependent could never send if it had to wait.
+        // A sleeping service counts as ready. It wakes at the next request, which a waiting dependent would never send.
         let isReady = status.desired == 0 && status.stable != nil || instances.contains(where: \.isServing)
         change.record.flow?.service?.isReady = isReady
         if status.versions.count > ServiceStatus.versionLimit {

@@ -7,7 +7,9 @@ package enum ServiceCommand: SubsystemCommand {
     package enum Health: Sendable, Codable, Equatable {
         case ready
         case notReady(String)
-        /// Its node stops the container, and the exit that follows restarts the instance.
+        /// The liveness check failed.
+        ///
+        /// The node stops the container, and the exit that follows restarts the instance.
         case notAlive(String)
     }
 
@@ -23,11 +25,14 @@ package enum ServiceCommand: SubsystemCommand {
 
     /// Creates the service of the submission's name, or adds a version to it; the submission becomes the template.
     ///
-    /// It is stale unless `replacing` is still the target version, or 0 for no service.
+    /// The command is refused as stale unless `replacing` is the current target version, or 0 if the service does not
+    /// exist yet.
     indirect case applyService(Submission, replacing: Int? = nil)
     /// Adds a copy of the target version; the leader does so when `secret` has changed.
     case restartService(service: JobID, secret: String?, by: UserID, time: Timestamp)
-    /// Makes an earlier version the target; nil is the stable one, or the one before it.
+    /// Rolls back to an earlier version.
+    ///
+    /// With a nil `to`, that is the stable version or, if that is already the target, the last good version before it.
     case rollBackService(service: JobID, to: Int?, by: UserID, time: Timestamp)
     /// Ends the canary phase; `by` is nil when the leader does so after `promoteAfter`.
     case promoteService(service: JobID, version: Int, by: UserID?, time: Timestamp)
@@ -47,15 +52,20 @@ package enum ServiceCommand: SubsystemCommand {
         cause: ScalingCause,
         time: Timestamp
     )
-    /// Queues an instance; stale unless `index` is the next one. `node` binds it to a node, for `everyNode`.
+    /// Queues a new instance.
+    ///
+    /// The command is refused as stale unless `index` is the next unused index. `node` pins the instance of an
+    /// `everyNode` service.
     case addInstance(service: JobID, index: Int, version: Int, node: NodeID?, time: Timestamp)
-    /// Takes an instance out of the proxies; nil puts it back. `cause` is only for its history.
+    /// Stops routing requests to an instance or, with a nil `purpose`, routes them to it again.
+    ///
+    /// `cause` is a message for the instance's history.
     case retireInstance(job: JobID, purpose: InstanceStatus.Retirement.Purpose?, time: Timestamp, cause: String? = nil)
     /// Stops a retired instance, with a checkpoint if it is to sleep.
     case stopInstance(job: JobID, time: Timestamp)
     /// Restores a sleeping instance, or starts it cold if that fails.
     case wakeInstance(job: JobID, time: Timestamp)
-    /// Makes the target stable.
+    /// Completes the update, which makes the target version the stable version.
     case finishUpdate(service: JobID, version: Int, time: Timestamp)
     /// Rolls the update back, or pauses it.
     case failUpdate(service: JobID, version: Int, failure: UpdateFailure, time: Timestamp)

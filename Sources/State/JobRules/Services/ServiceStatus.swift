@@ -18,7 +18,7 @@ package struct ServiceStatus: Sendable, Codable, Equatable {
         package var cause: Cause
         package var by: UserID
         package var created: Timestamp
-        /// Why its update failed; nil unless it did.
+        /// Why the update to this version failed; nil if it did not fail.
         package var failure: UpdateFailure?
     }
 
@@ -50,7 +50,7 @@ package struct ServiceStatus: Sendable, Codable, Equatable {
     package var versions: [Version] = []
     /// The version that new instances get; the parent has its specification.
     package var target = 0
-    /// The last version whose update has finished; nil before the first has.
+    /// The last version whose update has finished; nil until the first rollout finishes.
     package var stable: Int?
     package var update: Update?
     /// The number of instances that should be ready; 0 while it sleeps, and unused with `everyNode`.
@@ -59,11 +59,13 @@ package struct ServiceStatus: Sendable, Codable, Equatable {
     package var scaledTo: ServiceSettings.Instances?
     /// The CPU that each instance is guaranteed beside jobs without a deadline.
     package var guarantee = VCPUCount.zero
-    /// Why its objective is not met although it is scaled as far as it helps.
+    /// The reason why further scaling would not help the service to meet its objective.
     package var limit: ScalingLimit?
     /// The index of the newest instance.
     package var lastInstance = 0
-    /// Whether an instance is ready, or the service sleeps; what `on: ready` waits for.
+    /// Whether an instance is ready or the service is asleep.
+    ///
+    /// Dependencies with `on: ready` wait for this.
     package var isReady = false
 
     package init() {}
@@ -71,7 +73,7 @@ package struct ServiceStatus: Sendable, Codable, Equatable {
 
 /// Why the update to a version failed.
 package enum UpdateFailure: Sendable, Codable, Equatable {
-    /// No further instance became ready; `cause` is the message of one that did not.
+    /// No further instance became ready in time; `cause` is the message of an instance that is not ready.
     case noProgress(after: Duration, cause: String)
     /// An instance was restarted again and again.
     case restarts(Int, cause: String)
@@ -83,7 +85,7 @@ package enum UpdateFailure: Sendable, Codable, Equatable {
 package enum ScalingLimit: String, Sendable, Codable {
     /// One thread uses a whole CPU.
     case singleThread
-    /// The instances wait for something else than CPU, such as a database.
+    /// The instances wait for something other than CPU, such as a database.
     case notCPUBound
     case maximumInstances
     /// The nodes have no CPU left beside the admitted deadlines.
@@ -94,7 +96,7 @@ package enum ScalingLimit: String, Sendable, Codable {
 package struct InstanceStatus: Sendable, Codable, Equatable {
     /// The draining of an instance: it gets no new requests, and is stopped when it has finished the open ones.
     package struct Retirement: Sendable, Codable, Equatable {
-        /// What follows when its requests have finished.
+        /// The step that follows once the instance's open requests have finished.
         package enum Purpose: String, Sendable, Codable { case stop, sleep }
 
         package var purpose: Purpose
@@ -103,7 +105,9 @@ package struct InstanceStatus: Sendable, Codable, Equatable {
 
     /// The version of its service that it runs.
     package var version: Int
-    /// Since when its readiness check passes; a migration keeps this, and any other new container resets it.
+    /// When the readiness check began to pass.
+    ///
+    /// A migration keeps this time, and any other new container resets it.
     package var readySince: Timestamp?
     /// When it was ready for the first time.
     package var firstReady: Timestamp?
@@ -116,7 +120,7 @@ package struct InstanceStatus: Sendable, Codable, Equatable {
     package var restarts = 0
     /// The last failure of a check or of its program.
     package var lastFailure: String?
-    /// When the checkpoint for the sleep of a work space failed last, so that it kept running.
+    /// When a work space last failed to take its sleep checkpoint, and therefore kept running.
     package var sleepFailed: Timestamp?
 
     /// Whether it has ever been ready.
@@ -147,13 +151,15 @@ extension JobRecord {
     package var service: ServiceStatus? { flow?.service }
     /// Set for an instance of a service.
     package var instance: InstanceStatus? { flow?.instance }
-    /// Whether it is an instance whose memory may be given up; that of a work space is kept like that of a job.
+    /// Whether this is a service instance whose memory may be discarded.
+    ///
+    /// A work space is not replaceable, because its memory is preserved like a job's.
     package var isReplaceable: Bool { instance != nil && !specification.isWorkspace }
     /// Whether it is an instance that should get requests.
     package var isServing: Bool { instance?.readySince != nil && instance?.retirement == nil && lock == nil }
     /// Whether it is an instance that waits with a checkpoint for the next request.
     package var isAsleep: Bool { instance != nil && state == .suspended }
-    /// Whether it is an instance that sleeps or wakes, and that may write data from its memory when it is stopped.
+    /// Whether this sleeping or waking instance must run again before it stops, because it may have unwritten data.
     package var needsWakeToStop: Bool {
         isReplaceable && specification.hasWritableStorage && datasets?.denial == nil
             && (isAsleep || resumption?.origin == .newest)
