@@ -23,9 +23,9 @@ extension FileService {
         return spaceCheck(of: job.submitter)
     }
 
-    /// A check to repeat while something arrives or is unpacked.
+    /// Returns a check of the user's disk share, to repeat during a transfer or an unpacking.
     ///
-    /// It measures once, since it could not count what is half written.
+    /// The share is measured only once, because a later measurement could not count half-written files.
     func spaceCheck(of user: UserID) -> @Sendable () async throws -> Void {
         let known = Shared<StorageShare?>(nil)
         return { [self] in
@@ -60,7 +60,7 @@ extension FileService {
         return try? await measuring.run {
             if let share = current() { return share }
             var share = await measure(user, including: folder)
-            // The user cannot delete cached files, so they must not keep the user out.
+            // Users cannot delete cached files, so evict those before they use up the user's share.
             if let free = store.space?.free, share.map({ (free / 2).covers($0.floor) }) == false {
                 await collect(in: replica.state, of: user)
                 share = await measure(user, including: folder)

@@ -8,13 +8,13 @@ import Replication
 import Secrets
 import Synchronization
 
-// Inputs from the node's folders and from prefixes in storage, and the entries of `stageOut`.
+// Stages inputs in from host paths and S3 prefixes, and stages the entries of `stageOut` out.
 extension FileService {
     private static let objectLimit = 100_000
 
     // MARK: Inputs
 
-    /// Copies a path of the node as the job's user, for the container to take over.
+    /// Copies a host path with the permissions of the job's user, so that the copy can be moved into the container.
     func stageIn(
         _ path: String,
         at target: String,
@@ -65,7 +65,7 @@ extension FileService {
 
     // MARK: Output
 
-    /// Tries each folder and bucket of `stageOut` once, before hours of work whose result could not be stored.
+    /// Checks that each folder and bucket of `stageOut` is writable, so that the job does not fail after hours of work.
     func probeStageOut(of job: JobRecord) async throws {
         var seen: Set<String> = []
         for output in job.specification.files.stageOut ?? [] {
@@ -113,7 +113,7 @@ extension FileService {
                     &report
                 )
             } catch let error where !(error is CancellationError) {
-                // The message of a restricted job is cut at its first path.
+                // Name the entry by number, because messages of site-restricted jobs are truncated at their first path.
                 if job.specification.allowedSites != nil {
                     throw FileProblem("entry \(match.entry + 1) of `stageOut` cannot be copied: \(error)")
                 }

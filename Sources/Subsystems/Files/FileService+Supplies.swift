@@ -63,7 +63,8 @@ extension FileService: JobSupplier {
             }
             environment.append(.init(name: name, value: text))
         }
-        // Check the bucket now rather than after hours of work. A function call is too short for two more requests.
+        // Check the bucket now rather than after hours of work. Function calls are too short to justify the two extra
+        // requests.
         if !job.role.returnsResult, let output = job.specification.files.output,
             case .storage(let bucket) = output.destination
         {
@@ -110,7 +111,7 @@ extension FileService: JobSupplier {
         return try await upload(folder, to: place, in: ObjectStorage(secret: login, named: name), for: job)
     }
 
-    /// Repeats a request while no leader answers it: an election is no reason to fail hours of work.
+    /// Retries a request while no leader answers, so that an election does not fail a long job.
     package func retryingDuringElections<Value>(_ request: () async throws -> Value) async throws -> Value {
         try await retries.run {
             do { return try await request() } catch let failure as RPCFailure {
@@ -131,7 +132,7 @@ extension FileService: JobSupplier {
         let all = try await tryOnThread { try FileSystem.tree(at: folder) }
         let files = all.filter { $0.status.kind == .file }
         let total = files.reduce(0) { min($0 + min($1.status.size.rawValue, 1 << 60), 1 << 60) }
-        // The place of a call's result has the name of its input.
+        // For a function call show only the bucket, because the path contains the input's name, which is private.
         let shown = job.role.returnsResult ? "s3://\(place.bucket)" : "\(place)"
         try await Progress.reporting({ await self.recordEvent(id, .storingOutput(in: shown, progress: $0)) }) {
             progress in
@@ -151,7 +152,7 @@ extension FileService: JobSupplier {
         return all.filter { $0.status.kind == .symbolicLink }.map { String($0.path.dropFirst()) }
     }
 
-    /// Returns a job's inputs, with their encrypted texts and URL queries if this node lacks the content.
+    /// Returns a job's inputs, decrypting their inline texts and URL queries only if some content is not cached.
     private func inputs(of job: JobRecord, where isWanted: (InputFile) -> Bool) async throws -> [InputFile] {
         let stored = (job.specification.files.inputs ?? []).filter(isWanted)
         let lacksSome = stored.contains { input in

@@ -55,7 +55,7 @@ extension FileService {
         try await replies.send(reply)
     }
 
-    /// Stores a user's upload as another user's too, and returns its size; nil if this node lacks it.
+    /// Adds one user's upload to another user's uploads, and returns its size; nil if this node lacks the file.
     package func shareUpload(_ digest: String, of user: UserID, with other: UserID) async throws -> ByteCount? {
         await recover(digest, of: user)
         let size = try await mappingErrors { try await store.share(digest, of: user, with: other) }
@@ -99,7 +99,7 @@ extension FileService {
         return store.entry(request.sha256, of: job.submitter)
     }
 
-    /// The job that a node asks for, if that node needs its files or votes.
+    /// Returns the requested job, or throws unless the calling node is a voter or needs the job's files.
     func suppliedJob(_ id: String, _ call: RPCCall) async throws -> JobRecord {
         let caller = try call.request.callingNode()
         // The caller may have applied more of the log than this node.
@@ -165,7 +165,7 @@ extension FileService {
         return try await fetch(request, of: job.submitter, progress, tries: tries, holder: holder)
     }
 
-    /// Fetches the file that a request names, with the same retries.
+    /// Fetches the requested file unless this node has it, resuming from `holder` after each failure.
     func fetch(
         _ file: WireFileFetchRequest,
         of owner: UserID,

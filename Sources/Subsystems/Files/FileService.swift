@@ -27,9 +27,11 @@ package final class FileService: Service {
     let nodeFiles: NodeFiles?
     let caller: ServiceCaller
     let now: @Sendable () -> Timestamp
-    /// The time limit allows for terabytes; a stalled transfer ends much sooner.
+    /// The HTTP client without a network policy.
+    ///
+    /// Its time limit allows for terabytes, but a stalled transfer fails much sooner.
     let unrestrictedHTTP: any HTTPClient = CurlClient(timeLimit: .seconds(86400), answerLimitBytes: 1 << 20)
-    /// The client for warm calls, with its own threads so that slow calls delay no download.
+    /// The client for function calls to services, with its own threads so that slow calls do not delay downloads.
     let serviceHTTP: any HTTPClient = CurlClient(
         timeLimit: .seconds(86400),
         answerLimitBytes: 1 << 20,
@@ -40,7 +42,7 @@ package final class FileService: Service {
     let logger: Logger
     /// The kept output that a command is storing or discarding.
     let busyOutputs = Mutex<Set<String>>([])
-    /// Lets one user's files be measured at a time.
+    /// Serializes the measuring of users' disk usage.
     let measuring = AsyncMutex()
 
     package init(
@@ -74,7 +76,7 @@ package final class FileService: Service {
                 let state = await replica.state
                 let isDue = nextCollection <= .now
                 let votes = await replica.votes(node) || state.isSingleNode
-                // Starting over also finds a file that was deleted from the store.
+                // Resetting the watch rechecks all jobs, which also detects files deleted from the store.
                 if isDue || !votes { watch = UploadWatch() }
                 if votes { watch.retry(await copyUploads(of: watch.jobsToCheck(in: state, now: .now)), now: .now) }
                 guard isDue else { continue }
@@ -144,7 +146,7 @@ package final class FileService: Service {
         return record
     }
 
-    /// Adds an event to a job's history, if a leader takes it.
+    /// Adds an event to a job's history, on a best-effort basis.
     func recordEvent(_ job: JobID, _ event: JobEvent) async {
         await bestEffort("record a transfer", of: job) {
             try await replica.propose(.job(.note([event.decision(for: job, at: now())])))
@@ -178,7 +180,9 @@ extension Subsystem {
 }
 
 extension Method<WireFileFetchRequest, WireFileFetchReply> {
-    /// Whether a node has a file of a job; a voter can be asked to copy it first.
+    /// Asks whether a node has a job's file.
+    ///
+    /// With `replicate`, a voter first copies the file.
     static let fileFind = Self(
         .fileFind,
         place: .here,

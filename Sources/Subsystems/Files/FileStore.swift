@@ -63,7 +63,7 @@ package final class FileStore: Sendable {
         self.reserve = reserve
     }
 
-    /// `name` is a digest, or a word and a digest.
+    /// The entry for `name`, which is a digest with an optional prefix such as `image-`.
     func entry(_ name: String, of owner: UserID) -> Entry { Entry(path: "\(folder(of: owner))/\(name)", owner: owner) }
 
     func folder(of owner: UserID) -> String { "\(folder)/\(owner)" }
@@ -213,7 +213,7 @@ package final class FileStore: Sendable {
 
     /// Deletes entries that were unused for a week, and the least recently used beyond the limit; blocks its thread.
     ///
-    /// With a `user`, it looks only at their files, and the limit is zero.
+    /// With a `user`, only that user's files are considered, and the size limit is zero.
     func collect(keeping needed: Set<Entry>, of user: UserID? = nil, now: Timestamp) {
         let limit = user == nil ? limit : .zero
         var unneeded: [(entry: Entry, used: Timestamp, size: ByteCount)] = []

@@ -25,7 +25,7 @@ struct ObjectStorage: Sendable {
     /// The answer that named the bucket's real region, so that later requests go there at once.
     private let redirection = Shared<HTTPAnswer?>(nil)
 
-    /// Reads lines `NAME=text` with the variables of AWS's programs.
+    /// Parses a secret with `NAME=value` lines that use the environment variable names of the AWS CLI.
     init(secret: [UInt8], named name: String) throws {
         var values: [String: String] = [:]
         for line in ((try? SavedText.read(secret)) ?? "").split(separator: "\n") {
@@ -47,7 +47,9 @@ struct ObjectStorage: Sendable {
         self.endpoint = endpoint
     }
 
-    /// `query` is sorted and escaped: libcurl before 8.3 signs it as it stands.
+    /// Builds a signed request.
+    ///
+    /// `query` must be sorted and escaped, because libcurl before 8.3 signs it unchanged.
     func request(_ method: String, _ place: StoragePlace, query: String = "") -> HTTPRequest {
         let path = "\(place.bucket)/\(place.key)".utf8.split(separator: UInt8(ascii: "/"))
             .map { percentEncoded(String(decoding: $0, as: UTF8.self)) }.joined(separator: "/")
@@ -62,9 +64,9 @@ struct ObjectStorage: Sendable {
         "https://s3.\(region).amazonaws.com\(region.hasPrefix("cn-") ? ".cn" : "")"
     }
 
-    /// A request to S3, signed anew for the region that a refusal names; nil if that names no other.
+    /// Adapts a request to the region that an error response names; nil if it names no different region.
     ///
-    /// Only AWS's own endpoint changes with the region. An answer never chooses the host.
+    /// Only AWS's own endpoints change with the region. A response can never redirect to an arbitrary host.
     static func redirect(_ request: HTTPRequest, after answer: HTTPAnswer) -> HTTPRequest? {
         guard [301, 302, 307, 400].contains(answer.status),
             let old = request.signature?.scope.split(separator: ":").first,
@@ -109,7 +111,7 @@ struct ObjectStorage: Sendable {
             redirection.value.withLock { [answer] in $0 = answer }
             answer = try await ask(make())
         }
-        // The end of an upload can fail with status 200.
+        // Completing a multipart upload can fail with status 200 and an error in the body.
         guard answer.isSuccess && answer.element("Code") == nil || statuses.contains(answer.status) else {
             throw FileProblem(answer)
         }
@@ -192,7 +194,9 @@ struct ObjectStorage: Sendable {
         }
     }
 
-    /// `Content-MD5` is the one checksum that all S3-compatible servers know, and it satisfies Object Lock.
+    /// Computes `Content-MD5`, the only checksum that all S3-compatible servers support.
+    ///
+    /// It also satisfies Object Lock.
     private static func checksum(_ path: String, _ part: Range<Int64>) throws -> String {
         let reader = try PartReader(path, part)
         let digest = try RunningDigest(.md5)
@@ -208,7 +212,7 @@ struct ObjectStorage: Sendable {
         let permit = WritePermit.current
         @Sendable func read(_ count: Int) throws -> [UInt8] {
             let bytes = try reader.read(upTo: count)
-            // The object appears with its last bytes, which may be long after the request began.
+            // Recheck the permit before the last bytes, which publish the object long after the request began.
             if !bytes.isEmpty, reader.isAtEnd { try permit?.requireBlocking() }
             return bytes
         }

@@ -50,7 +50,7 @@ struct RegistryProbe: Sendable {
     }
 
     private static func verdict(on answer: HTTPAnswer) -> ImageAccess.DigestAnswer {
-        // 501 is a registry that does not know HEAD.
+        // Status 501 only means that the registry does not support HEAD.
         answer.status == 429 || answer.status >= 500 && answer.status != 501 ? .unavailable : .unknown
     }
 
@@ -62,7 +62,7 @@ struct RegistryProbe: Sendable {
         }
     }
 
-    /// Whether the node may mirror, rename or block this registry; then only skopeo knows whom to ask.
+    /// Whether the node's configuration may mirror, rename or block this registry, which only skopeo can handle.
     private func isConfigured(_ domain: String) -> Bool {
         let paths = folders.map { $0 + "/registries.conf" } + files(in: "registries.conf.d")
         let named = ["CONTAINERS_REGISTRIES_CONF", "REGISTRIES_CONFIG_PATH"].compactMap(
@@ -86,7 +86,9 @@ struct RegistryProbe: Sendable {
         ]
     }
 
-    /// For a challenge such as `Bearer realm="https://auth.docker.io/token",service="registry.docker.io"`.
+    /// Builds the token request for a Bearer challenge.
+    ///
+    /// An example is `Bearer realm="https://auth.docker.io/token",service="registry.docker.io"`.
     private static func tokenRequest(for challenge: String, repository: String) -> HTTPRequest? {
         func value(_ key: String) -> String? {
             challenge.firstRange(of: "\(key)=\"").map { String(challenge[$0.upperBound...].prefix { $0 != "\"" }) }

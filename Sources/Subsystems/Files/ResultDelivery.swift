@@ -6,11 +6,11 @@ import Jobs
 import LinuxSystem
 import Replication
 
-/// Stores the result of a trigger's call in place of the result of its input's earlier version.
+/// Stores the result of a triggered function call, replacing any result of an earlier version of the same input.
 ///
 /// It deletes nothing that may belong to another input or function, and warns instead. No warning names a file.
 struct ResultDelivery {
-    /// Paths below a result's folder, each with its slash, and when they were stored.
+    /// The modification times of a result's files, by relative path with a leading slash.
     private typealias Content = [String: Timestamp]
 
     let files: FileService
@@ -22,7 +22,7 @@ struct ResultDelivery {
 
     private var name: String { specification.resultFolder }
 
-    /// Returns the warnings for the call.
+    /// Stores the result, and returns warnings for the call.
     func store(at destination: JobOutput.Destination, modified: Timestamp?) async throws -> [String] {
         let own = try await tryOnThread { [folder] in
             // The program has removed or replaced its output folder.
@@ -48,7 +48,7 @@ struct ResultDelivery {
             name.isEmpty ? [:] : try? await Self.content(userFiles.content(of: name, in: path, under: context))
         let others = earlier?.filter { own[$0.key] == nil }
         let obstacle = await obstacle(toDeleting: others)
-        // New files would start the next function of a chain again.
+        // A repeated delivery keeps the files, because new ones would trigger a downstream function again.
         let isRepeated = others?.isEmpty == true && earlier?.values.contains { $0 == modified } == true
         let overwritten = try await userFiles.deliver(
             folder,
@@ -74,7 +74,7 @@ struct ResultDelivery {
         }
         var earlier: Content? = [:]
         if name.isEmpty {
-            // All results share this prefix, so a listing would be long.
+            // Check each file with HEAD, because all results share this prefix and a listing would be long.
             for path in own.keys where try await send("HEAD", path, accepting: [400, 403, 404, 405, 501]) {
                 earlier?[path] = .epoch
             }
@@ -91,7 +91,9 @@ struct ResultDelivery {
             + (links.isEmpty ? [] : ["Storage cannot hold links; \(links.count) are left out."])
     }
 
-    /// Why the result's folder is not this input's alone; `others` are its files that the new result lacks.
+    /// The reason that old files must not be deleted from the result's folder; nil if only this input uses the folder.
+    ///
+    /// `others` are the files in the folder that the new result lacks.
     private func obstacle(toDeleting others: Content?) async -> String? {
         guard !name.isEmpty else { return "with `results: flat`, all inputs share one folder" }
         guard specification.function?.batchFiles == 1 else { return "batches with the same first file share a folder" }
@@ -112,7 +114,7 @@ struct ResultDelivery {
         return nil
     }
 
-    /// In a bucket, `a` and `a/b` can both be inputs.
+    /// Whether other inputs have this input's name as a prefix, as `a/b` can exist beside `a` in a bucket.
     private func hasInputsBelow() async throws -> Bool {
         guard let trigger = specification.files.trigger, case .storage(let place) = trigger.source else { return false }
         let login = trigger.login ?? ""

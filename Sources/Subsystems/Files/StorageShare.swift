@@ -1,17 +1,17 @@
 import JobModel
 import LinuxSystem
 
-/// What one user may store on a node's disk: three quarters of what the reserve and everything else leave.
+/// One user's disk quota on a node: three quarters of the space not taken by the reserve or by other data.
 ///
-/// It is kept as the amount that must stay free. The user's own writes do not change that, so parallel transfers need
-/// no common count, and the user's files are seldom measured.
+/// The quota is stored as the amount that must stay free. The user's own writes do not change that amount, so parallel
+/// transfers need no shared counter, and the user's files rarely need measuring.
 struct StorageShare: Sendable {
-    /// How long a measurement is used; other users' writes and deletions change the share.
+    /// How long a measurement stays valid, since other users' writes and deletions change the share.
     private static let lifetime = Duration.seconds(300)
 
     /// The space and inodes that must stay free.
     let floor: DiskUse
-    /// What the user could add when it was measured.
+    /// The space that the user could still use at the time of the measurement.
     private let headroom: DiskUse
     private let measured: ContinuousClock.Instant
 
@@ -26,7 +26,7 @@ struct StorageShare: Sendable {
         time - measured < Self.lifetime && headroom.covers(.zero) && (free - floor).covers(headroom / 2)
     }
 
-    /// Why the user cannot add so many bytes; nil if they can.
+    /// The error message if the user may not store `byteCount` more bytes; otherwise nil.
     func refusal(of byteCount: Int64, by user: UserID, free: DiskUse) -> String? {
         let left = free - floor
         guard byteCount > left.bytes || left.files < 0 else { return nil }

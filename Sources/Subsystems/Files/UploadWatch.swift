@@ -9,7 +9,10 @@ struct UploadWatch {
     private var failed: Set<JobID> = []
     private var nextRetry: ContinuousClock.Instant?
 
-    /// All jobs with files at the first call; later the new ones, and after a pause those that failed.
+    /// Returns the jobs whose uploads must be checked.
+    ///
+    /// The first call returns all jobs with files. Later calls return new jobs, and failed ones that are due for a
+    /// retry.
     mutating func jobsToCheck(in state: ClusterState, now: ContinuousClock.Instant) -> [JobRecord] {
         defer { seen = state }
         guard let seen else { return Array(state.jobs(in: .needingFiles)) }

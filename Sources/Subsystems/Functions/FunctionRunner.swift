@@ -6,26 +6,28 @@ import Raft
 import Replication
 import Secrets
 
-/// What the leader knows of a function's trigger.
+/// The status of a function's trigger, kept on the leader.
 package struct TriggerReport: Sendable, Equatable {
-    /// The last listing that succeeded.
+    /// The time of the last successful listing.
     package var lastListing: Timestamp?
     package var lastEvent: Timestamp?
     /// Why the newest listing failed.
     package var listingError: String?
     /// Why the newest attempt to make calls failed.
     package var callError: String?
-    /// Objects that need a call and have none.
+    /// The number of objects that are waiting for a call.
     package var backlog = 0
-    /// What the last listing left out.
+    /// The files that the last listing left out.
     package var summary = ListingSummary()
 }
 
-/// Makes the calls of one version of one function, during one term of this leader.
+/// Lists a function's trigger source, and creates a call (a job) for its new files.
+///
+/// A runner lasts for one version of the function and one term of this leader.
 actor FunctionRunner {
     /// The wait after a failure, unless the trigger's interval is shorter.
     private static let failurePause = Duration.seconds(2)
-    /// The longest wait for the next listing after a failed one, since its event will not come again.
+    /// The longest delay after a failed listing, since the event that prompted it will not be sent again.
     private static let outageInterval = Duration.seconds(10)
 
     private(set) var report = TriggerReport()
@@ -47,7 +49,7 @@ actor FunctionRunner {
         self.dependencies = dependencies
     }
 
-    /// Returns when the task is cancelled.
+    /// Watches the source and creates calls until the task is cancelled.
     func run(_ function: JobRecord) async {
         let events = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
         await withDiscardingTaskGroup { group in
@@ -63,7 +65,7 @@ actor FunctionRunner {
         }
     }
 
-    /// Takes note that the source may have something new.
+    /// Records an event which suggests that the source has new files.
     func hint() {
         hasEvent = true
         report.lastEvent = dependencies.now()
@@ -96,7 +98,7 @@ actor FunctionRunner {
         let duration = began.duration(to: .now)
         let hasFailed = report.listingError != nil
         if hasFailed != (before != nil) { await note(report.listingError, of: trigger) }
-        // However many events arrive, listing takes at most half of the time; without events it pauses for longer.
+        // Pause so that listing takes at most half of the time, however many events arrive.
         try? await Task.sleep(for: hasFailed ? min(trigger.interval, Self.failurePause) : min(duration, .seconds(10)))
         isListing = false
         calls.wake()
@@ -122,11 +124,11 @@ actor FunctionRunner {
     private func makeCalls(of listed: JobRecord) async -> Duration? {
         let state = await dependencies.replica.state
         let now = dependencies.now()
-        // The backlog is of this version's source, and a newer version gets a runner of its own.
+        // Stop if the function was updated: the backlog belongs to this version, and the new one gets its own runner.
         guard let function = state.job(id), function.function?.version == listed.function?.version,
             let settings = function.specification.function
         else { return nil }
-        // Users pause a function to take files out of its source, so the old backlog must not make calls.
+        // Drop the backlog after a pause, since users pause a function to remove files from its source.
         if wasPaused, !function.isOnHold {
             planner = CallPlanner()
             hasEvent = true
@@ -177,7 +179,7 @@ actor FunctionRunner {
 }
 
 extension FunctionDependencies {
-    /// Lists away from the runner's actor, which makes calls meanwhile.
+    /// Lists the source outside the runner's actor, so that the runner can keep creating calls.
     @concurrent
     fileprivate func listing(
         of function: JobRecord,

@@ -34,7 +34,7 @@ package actor FunctionService: Service {
         let task: Task<Void, Never>
     }
 
-    /// The most fingerprints of existing files that go into the entry which creates a trigger.
+    /// The most fingerprints of existing files in the log entry that creates a trigger.
     private static let skippedLimit = 10_000
 
     private let dependencies: FunctionDependencies
@@ -63,7 +63,7 @@ package actor FunctionService: Service {
         await stopRunners()
     }
 
-    /// What this leader knows of a function's trigger; nil on other agents.
+    /// The status of a function's trigger; nil unless this agent is the leader.
     package func report(of function: JobID) async -> TriggerReport? { await slots[function]?.runner.report }
 
     /// Asks for an early listing of a function's source.
@@ -92,7 +92,8 @@ package actor FunctionService: Service {
         guard state.count(of: .functions) > 0 || !slots.isEmpty else { return }
         for id in changed {
             let job = state.job(id)
-            // Only the end of a call frees a slot or the name of a file.
+            // Wake the runner only when a call ends, which frees a concurrency slot and lets its files be processed
+            // again.
             if job?.state.isFinal == true, let parent = job?.parent { slots[parent]?.runner.calls.wake() }
             if slots[id]?.version != job.flatMap(Self.version) { passes.wake() }
             slots[id]?.runner.calls.wake()
@@ -138,7 +139,7 @@ package actor FunctionService: Service {
 }
 
 extension ClusterState {
-    /// Why files of a function get no result; nil when all do.
+    /// The problem that keeps some of a function's files from being processed; nil if there is none.
     package func problem(of function: JobRecord, _ report: TriggerReport?) -> Problem? {
         let name = function.specification.name
         if isStalled(function) {
@@ -178,7 +179,7 @@ extension Reason.Code {
     static let functionStalled = Self(rawValue: "functionStalled")
     /// Calls of a function's trigger have failed, and were neither retried nor discarded.
     static let callsFailed = Self(rawValue: "callsFailed")
-    /// A trigger skips files that its owner probably meant.
+    /// A trigger skips files that its owner probably wanted processed.
     static let filesSkipped = Self(rawValue: "filesSkipped")
 }
 

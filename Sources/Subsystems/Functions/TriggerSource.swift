@@ -2,7 +2,7 @@ package import ClusterState
 package import ControlMessages
 package import JobModel
 
-/// Lists the folders, buckets and DICOM servers that trigger functions; only the leader asks.
+/// Lists the folders, buckets and DICOM servers that trigger functions; used only on the leader.
 package protocol TriggerSource: Sendable {
     /// Hands every finished object of a function's trigger to `page`, in any order, whatever its suffix.
     ///
@@ -16,21 +16,21 @@ package protocol TriggerSource: Sendable {
     func watch(_ function: JobRecord, hint: @escaping @Sendable () -> Void) async
 }
 
-/// What a listing left out.
+/// The files that a listing left out.
 package struct ListingSummary: Sendable, Equatable {
-    /// Files that are still being written, and studies that are not stable.
+    /// The number of files that are still being written, and of DICOM studies that are not yet stable.
     package var unfinished = 0
     /// Entries that get no call.
     package var skipped = SkippedFiles()
-    /// When the first unfinished one may count; the next listing is no later.
+    /// The time until the first unfinished file may be ready, by which the next listing must run.
     package var settlesIn: Duration?
 
-    /// Nothing was left out.
+    /// Creates a summary in which nothing is left out.
     package init() {}
 }
 
 extension SkippedFiles {
-    /// For the leader and for the function's owner, since it has names.
+    /// The wire form, which contains file names and so is only for the leader and the function's owner.
     package var wire: [WireSkippedFiles] {
         groups.map { group in
             var wire = WireSkippedFiles()

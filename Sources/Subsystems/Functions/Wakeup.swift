@@ -1,11 +1,13 @@
-/// Runs a pass at once, and again whenever it is woken or the time that it asked for has passed.
+/// A loop that runs a pass at once, and again when it is woken or its timer fires.
 struct Wakeup: Sendable {
     private let signal = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
 
     /// Asks for a pass; several requests during one pass cause one more.
     func wake() { signal.continuation.yield() }
 
-    /// Returns when the task is cancelled; `pass` says after how long it wants to run again.
+    /// Runs until the task is cancelled.
+    ///
+    /// `pass` returns the delay until its next run, or nil to wait for `wake`.
     func run(_ pass: @Sendable () async -> Duration?) async {
         var timer: Task<Void, any Error>?
         defer { timer?.cancel() }

@@ -7,41 +7,41 @@ import Transport
 
 /// The transport of encrypted datagrams: a UDP port, or an in-memory one in tests.
 protocol GossipLink: Sendable {
-    /// Starts delivering incoming datagrams on the shell's event loop; called once.
+    /// Starts delivering incoming datagrams on the event loop of the ``MembershipShell``; called once.
     func start(_ receive: @escaping @Sendable (_ bytes: [UInt8], _ source: MemberEndpoint) -> Void)
 
     /// Sends one datagram; it may get lost. Never waits.
     func send(_ bytes: [UInt8], to destination: MemberEndpoint)
 
-    /// Receives no more.
+    /// Stops receiving.
     func close() async
 }
 
 /// The reliable transport for probes and state exchanges: calls over mutual TLS, or in-memory ones in tests.
 ///
-/// A failure of any kind is thrown. The shell gives up and cancels the task when the time that the pool allows is over.
+/// Any failure is thrown. ``MembershipShell`` cancels the task when the pool's timeout expires.
 protocol GossipStreams: Sendable {
-    /// Asks for any authenticated round trip to this node; returns when it came back.
+    /// Makes one authenticated round trip to a node.
     @concurrent func probe(node: NodeID, endpoint: MemberEndpoint) async throws
 
-    /// Brings a request to the shell of the agent there, whose `answerExchange` gives the answer.
+    /// Sends a state exchange request to another agent, and returns the reply of its `answerExchange`.
     ///
-    /// `node` is nil for an address from which nobody was heard yet: then any agent of the cluster will do.
+    /// `node` is nil if the node at that address is not known yet. Any agent of the cluster may then answer.
     @concurrent func exchange(request: [UInt8], node: NodeID?, endpoint: MemberEndpoint) async throws -> [UInt8]
 }
 
-/// The UDP port of an agent, which its pools share.
+/// The UDP port that all gossip pools of an agent share.
 ///
-/// As a link it is that of the common pool; the others have lanes.
+/// The port itself is the link of the common pool. Each other pool gets a link from `lane(for:)`.
 final class GossipPort: GossipLink {
-    /// Where it listens, with the port that it got.
+    /// The listening address, with the port that was actually bound.
     let endpoint: MemberEndpoint
     private let socket: GossipSocket
     private let receiver: Receiver
 
     /// The receive callbacks; datagrams that arrive before a shell has started are dropped.
     private final class Receiver: Sendable {
-        /// By the tag of the pool.
+        /// The callbacks by pool tag.
         let receive = Mutex<[UInt32: @Sendable ([UInt8], MemberEndpoint) -> Void]>([:])
     }
 
@@ -100,7 +100,9 @@ final class GossipPort: GossipLink {
     /// The socket's counters.
     var statistics: GossipSocket.Statistics { socket.statistics }
 
-    /// The port for one pool; closing the link leaves the port to the others.
+    /// Returns a link for one pool.
+    ///
+    /// Closing that link leaves the port open for the other pools.
     func lane(for pool: PoolName) -> any GossipLink { Lane(self, tag: pool.tag) }
 
     func start(_ receive: @escaping @Sendable ([UInt8], MemberEndpoint) -> Void) {
@@ -118,13 +120,13 @@ final class GossipPort: GossipLink {
 }
 
 extension MemberEndpoint {
-    /// The same address, as Transport holds it.
+    /// Converts an address of the Transport module.
     init(_ address: DatagramAddress) {
         self.init(ipv6High: address.high, low: address.low, port: address.port)
     }
 }
 
 extension DatagramAddress {
-    /// The same address, as the membership holds it.
+    /// Converts an address of the SWIM module.
     init(_ endpoint: MemberEndpoint) { self.init(high: endpoint.high, low: endpoint.low, port: endpoint.port) }
 }

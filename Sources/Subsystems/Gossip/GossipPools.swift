@@ -5,28 +5,28 @@ import SWIM
 import Telemetry
 import Transport
 
-/// A node of the cluster as the replicated state lists it, for the plan of the pools.
+/// A node from the replicated state, as input for assigning nodes to gossip pools.
 struct GossipNode: Sendable, Hashable {
     var plan: PoolPlan.Node
-    /// Where it is reached; nil while its name cannot be resolved.
+    /// The node's address; nil while its host name cannot be resolved.
     var endpoint: MemberEndpoint?
 }
 
 /// The gossip pools that an agent belongs to, and the bridge between them.
 ///
-/// Each pool has a shell, and all share one event loop and one port. The agent joins the pools that the plan assigns to
-/// it. It leaves other pools only after a grace period, in which the other nodes learn of the new plan.
+/// A pool is one SWIM group. A site can have its own pool, which its gateways bridge to the common pool. Each pool has
+/// a ``MembershipShell``, and all share one event loop and one port. The agent joins the pools that `PoolPlan` assigns
+/// to it. It leaves other pools only after a grace period, in which the other nodes learn of the new plan.
 actor GossipPools {
     nonisolated let eventLoop: any EventLoop
     nonisolated private let executor: any SerialExecutor
     nonisolated var unownedExecutor: UnownedSerialExecutor { unsafe executor.asUnownedSerialExecutor() }
 
-    /// How long a node stays in a pool that it is to leave, and how long a site must be without a gateway before
-    /// another stands in.
+    /// The delay before a node leaves a pool, and before it takes over from its site's missing gateway.
     static let gracePeriod: Duration = .seconds(5)
-    /// How often the list of nodes is looked through for members that the pool does not know.
+    /// The interval between searches for cluster nodes that are missing from a pool.
     private static let seekPeriod: Duration = .seconds(60)
-    /// How often what changed in one pool is carried into the other.
+    /// The interval at which changes are copied between pools.
     private static let carryPeriod: TimeAmount = .milliseconds(100)
 
     /// The settings that all pools share.
@@ -41,7 +41,9 @@ actor GossipPools {
         var relayed: RelayedGossip?
     }
 
-    /// Settings by name; `auto` takes those for wide-area networks where a pool spans sites.
+    /// A preset of SWIM timings.
+    ///
+    /// `auto` uses the WAN preset for a pool that spans sites.
     enum GossipProfile: Sendable { case lan, wan, auto }
 
     private struct Pool {

@@ -41,7 +41,7 @@ package final class GossipService: Service, GossipStreams {
         var hasLeft = false
         /// Numeric addresses of the nodes' names, so that a name is looked up once.
         var resolved: [String: MemberEndpoint] = [:]
-        /// The nodes that the pools follow, and the records from which they were made.
+        /// The node list last given to the pools, cached with the records that it was built from.
         var followed: (records: [NodeRecord], nodes: [GossipNode], isComplete: Bool)?
     }
 
@@ -76,7 +76,7 @@ package final class GossipService: Service, GossipStreams {
 
     private var pools: GossipPools? { state.withLock { $0.pools } }
 
-    /// Every node that gossip knows, at this site and at others, with its facts; empty while this agent takes no part.
+    /// Every node that gossip knows at any site, with its facts; empty while gossip is not running.
     func view() async -> [SeenMember] { await pools?.view() ?? [] }
 
     /// Nodes that are suspect or dead, have left, or are at a partitioned site.
@@ -84,7 +84,7 @@ package final class GossipService: Service, GossipStreams {
         Set(await view().filter { $0.isDoubted || $0.member.status == .left }.map(\.member.node))
     }
 
-    /// Nodes that gossip hears, without dead and departed ones; empty while gossip is not running.
+    /// The nodes that gossip considers alive and not suspect; empty while gossip is not running.
     package func heard() async -> Set<NodeID> {
         Set(await view().filter { $0.member.status == .alive && !$0.isDoubted }.map(\.member.node))
     }
@@ -118,7 +118,8 @@ package final class GossipService: Service, GossipStreams {
             var oneSite = Derived<NodeRecord, Bool>()
             while !Task.isCancelled {
                 if let stale = self.state.withLock({ $0.opened == $0.address ? nil : $0.pools.take() }) {
-                    // The socket is bound to the old address. The pause raises the incarnation, which counts seconds.
+                    // The socket is bound to the old address. Wait a second, so that the new incarnation (the time in
+                    // seconds) is higher.
                     await stale.close()
                     try? await Task.sleep(for: .seconds(1))
                     version = 0
@@ -130,7 +131,7 @@ package final class GossipService: Service, GossipStreams {
                     await self.follow(pools)
                     await pools.setFacts(await self.ownFacts())
                 }
-                // Among several sites, gossip itself says when a node must stand in for a gateway.
+                // With several sites, keep polling even when idle, since only gossip shows that a gateway is missing.
                 let records = await self.replica.state.members
                 let isOneSite = oneSite.value(of: records) { $0.allSatisfy { $0.site == self.facts.site } }
                 try? await self.replica.idleBackoff.wait(.milliseconds(500), minding: isOneSite ? .jobs : nil)
@@ -173,7 +174,7 @@ package final class GossipService: Service, GossipStreams {
     private func entries(_ records: [NodeRecord]) async -> [RelayedGossip.Entry] {
         var entries: [RelayedGossip.Entry] = []
         for record in records.sorted(by: { ($0.joined, $0.node) < ($1.joined, $1.node) }) where record.state != .left {
-            // This node's record may still have its address of before a restart.
+            // This node's record may still have the address from before a restart.
             let own = record.node == facts.node ? state.withLock { $0.endpoint } : nil
             let endpoint = own == nil ? await endpoint(of: record) : own
             entries.append(RelayedGossip.Entry(node: record.node, site: record.site, endpoint: endpoint))
@@ -181,7 +182,7 @@ package final class GossipService: Service, GossipStreams {
         return entries
     }
 
-    /// Seals with these keys from now on; false when that has to be tried again.
+    /// Switches to this keyring, starting gossip if necessary; false if that failed and must be retried.
     private func use(_ stored: StoredKeyring) async -> Bool {
         do {
             let keyring = try GossipKeyring.decode(stored.secret.bytes.span)
@@ -237,7 +238,7 @@ package final class GossipService: Service, GossipStreams {
         if hasLeft { await made.close() }
     }
 
-    /// Where a node is reached; nil while its name cannot be resolved.
+    /// A node's numeric address; nil while its host name cannot be resolved.
     private func endpoint(of record: NodeRecord) async -> MemberEndpoint? {
         if let known = state.withLock({ $0.resolved[record.address] }) { return known }
         guard let address = try? PeerAddress(record.address), let port = address.port,
@@ -264,7 +265,7 @@ package final class GossipService: Service, GossipStreams {
     }
 
     @concurrent func exchange(request: [UInt8], node: NodeID?, endpoint: MemberEndpoint) async throws -> [UInt8] {
-        // A seed's name is not known to the membership yet; the cluster's list of nodes has it.
+        // SWIM knows only the address of a seed, so look up its name in the cluster's node list.
         let isCommon = PoolName.opening(request).tag == 0
         var asked = node ?? (isCommon ? relayed?.node(at: endpoint) : nil)
         if asked == nil {

@@ -11,10 +11,11 @@ import Transport
 /// next step, so a new leader continues a rotation. A revoked node is excluded by rotating to a key that it never gets.
 struct KeyringController: LeaderController {
     let name = "keyring"
-    /// Between two steps of a rotation: every agent has the keyring by then, or is out of touch and gets it before it
-    /// takes part again.
+    /// The delay between two steps of a rotation.
+    ///
+    /// By then every agent has the keyring, or is disconnected and will get it before it gossips again.
     private let keyringPause: Duration = .seconds(10)
-    /// Until so long after its revocation a node may still be sent the log, and with it a new key.
+    /// How long a revoked node may still receive log entries, which could contain a new key.
     private let revocationDelay: Duration = .seconds(3)
 
     func steps(_ view: LeaderView) throws -> [LeaderStep] {
@@ -59,7 +60,9 @@ struct KeyringController: LeaderController {
         return keyring
     }
 
-    /// A serial number does not say whose it is: a user's, a node's or an intermediate CA's.
+    /// Whether a revocation may concern a node.
+    ///
+    /// A serial number counts, because it may belong to a user, a node or an intermediate CA.
     private static func mayBeOfNode(_ subject: ClusterState::Revocation.Subject) -> Bool {
         guard case .identity(let uri) = subject else { return true }
         return PeerIdentity.node(inURI: uri) != nil || subject.authority != nil

@@ -18,7 +18,7 @@ final class MembershipEvents: Sendable {
 
     init(dropped: Counter) { self.dropped = dropped }
 
-    /// Every event from now on; ends when the shell is closed.
+    /// Returns a stream of all future events, which ends when the ``MembershipShell`` is closed.
     func subscribe(limit: Int) -> AsyncStream<MembershipEvent> {
         let (stream, continuation) = AsyncStream.makeStream(
             of: MembershipEvent.self,
@@ -39,7 +39,7 @@ final class MembershipEvents: Sendable {
     }
 
     func publish(_ event: MembershipEvent) {
-        // Outside the lock: a reader that just ended takes it.
+        // Yield outside the lock, because a subscriber's termination handler takes it.
         for reader in state.withLock({ Array($0.readers.values) }) {
             if case .dropped = reader.yield(event) { dropped.increment() }
         }

@@ -3,7 +3,7 @@ import Logging
 import SWIM
 import Transport
 
-/// Logs the events of a pool; frequent ones at most once in ten seconds.
+/// Logs the events of a gossip pool, and limits frequent ones to one line in ten seconds.
 struct MembershipLog {
     private let logger: Logger
     private let pool: PoolName
@@ -15,7 +15,7 @@ struct MembershipLog {
         self.pool = pool
     }
 
-    /// Says that a datagram was dropped.
+    /// Logs a dropped datagram.
     mutating func refused(
         _ reason: String,
         from source: MemberEndpoint,
@@ -29,7 +29,7 @@ struct MembershipLog {
         )
     }
 
-    /// `seeds` are those of the last join.
+    /// Logs an event; `seeds` are the addresses used in the last join.
     mutating func write(
         _ event: MembershipEvent,
         seeds: [MemberEndpoint],
@@ -113,7 +113,7 @@ private struct RateLimitedLine {
 
     init(period: Duration) { self.period = period }
 
-    /// How often it happened since the line was written last; nil while it must not be written.
+    /// Counts an occurrence, and returns the count since the last log line; nil while the line is suppressed.
     mutating func count(at now: ContinuousClock.Instant) -> Int? {
         unreportedCount += 1
         if let lastReport, now - lastReport < period { return nil }
@@ -126,7 +126,7 @@ private struct RateLimitedLine {
 }
 
 extension GossipRefusal {
-    /// What an administrator can do about it.
+    /// The likely cause and its fix, for the log.
     var remedy: String {
         switch self {
         case .tooShort, .tooLong: "a program other than an agent sends to this port"

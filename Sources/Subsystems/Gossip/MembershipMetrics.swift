@@ -62,7 +62,7 @@ struct MembershipMetrics: Sendable {
         for (status, meter) in members { meter.set(Double(count(status))) }
     }
 
-    /// Adds what the membership has counted since the last time.
+    /// Increments the counters by the difference between two SWIM statistics.
     func add(_ now: MembershipStatistics, since last: MembershipStatistics) {
         for (counter, difference) in [
             (probesFailed, now.probesFailed - last.probesFailed), (suspicions, now.suspicions - last.suspicions),

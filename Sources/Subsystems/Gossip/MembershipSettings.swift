@@ -2,21 +2,23 @@ import ClusterModel
 import SWIM
 import Transport
 
-/// What a node needs to take part in a pool.
+/// The settings with which a node joins a gossip pool.
 struct MembershipSettings: Sendable {
     var cluster: ClusterID
     var pool = PoolName.common
     var node: NodeID
-    /// Where the others reach this node, for datagrams and streams.
+    /// This node's advertised address, for datagrams and streams.
     var endpoint: MemberEndpoint
-    /// Seconds of wall time, so that it is higher than in earlier runs.
+    /// The wall time in seconds, so that the incarnation is higher than in earlier runs of the agent.
     var incarnation: MemberIncarnation
     var configuration = MembershipConfiguration.lan
     var keyring: GossipKeyring
     var session: GossipSeal.Session
     /// The seed for the protocol's random choices.
     var seed: UInt64
-    /// The limit on concurrent probes and exchanges over streams; beyond it an exchange fails and a probe is skipped.
+    /// The most concurrent probes and exchanges over streams.
+    ///
+    /// At the limit, a new exchange fails and a new probe is skipped.
     var streamLimit = 64
 
     init(

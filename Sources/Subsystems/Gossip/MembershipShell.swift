@@ -7,11 +7,11 @@ import Telemetry
 import Transport
 import WireFormat
 
-/// Why a node is not in a pool; the text says what to do.
+/// The reason that this node is not in a gossip pool, described with its remedy.
 enum MembershipShellError: Error, Equatable, CustomStringConvertible {
     /// No seed answered.
     case joinFailed(seeds: [MemberEndpoint], attempts: Int)
-    /// It left, or was closed.
+    /// This node has left the pool, or the shell was closed.
     case ended
     /// This node is not in the pool that a request is for.
     case otherPool
@@ -29,8 +29,8 @@ enum MembershipShellError: Error, Equatable, CustomStringConvertible {
 
 /// Drives one `SWIM.Membership`: encrypts and sends its datagrams, runs its streams and timers, and reports its events.
 ///
-/// Runs on an event loop, where the datagrams arrive and the timers fire: nothing waits for a thread of the pool that
-/// all tasks share, so a tick is late only when the loop itself is. Give it a loop that does nothing slow.
+/// The actor runs on the event loop that receives the datagrams and fires the timers, so a busy global thread pool
+/// cannot delay a tick. Give it an event loop that does no slow work.
 actor MembershipShell {
     nonisolated let eventLoop: any EventLoop
     nonisolated private let executor: any SerialExecutor
@@ -104,7 +104,9 @@ actor MembershipShell {
         )
     }
 
-    /// The event loop's time as the membership counts it; only differences mean anything.
+    /// Converts event loop time to an instant for SWIM.
+    ///
+    /// Only differences between such instants are meaningful.
     private static func instant(_ deadline: NIODeadline) -> ContinuousClock.Instant {
         origin + .nanoseconds(Int64(clamping: deadline.uptimeNanoseconds))
     }
@@ -118,7 +120,7 @@ actor MembershipShell {
 
     // MARK: From begin to end
 
-    /// Begins to answer others.
+    /// Starts receiving and answering datagrams.
     func start() {
         guard !isOpen, !isClosed else { return }
         isOpen = true
@@ -128,8 +130,9 @@ actor MembershipShell {
         carryOut()
     }
 
-    /// Looks for the pool at these addresses, for as long as the configuration says; without any it is a pool of one at
-    /// once.
+    /// Joins the pool through these seed addresses, retrying as configured.
+    ///
+    /// Without seeds, the node forms a pool by itself at once.
     ///
     /// - Returns: how many members live, this node included.
     /// - Throws: `MembershipShellError`; `CancellationError` when the task is cancelled, while the search goes on.
@@ -194,7 +197,7 @@ actor MembershipShell {
 
     // MARK: For the agent
 
-    /// All members that are known, in the order of their keys, the dead and those who left included.
+    /// All known members, including dead and departed ones, sorted by key.
     var members: [Member] { membership.allMembers() }
 
     /// The member of this name.
@@ -218,7 +221,7 @@ actor MembershipShell {
     /// Probes and exchanges over streams that are under way.
     var openStreamCount: Int { openStreams.count }
 
-    /// Every event from now on, up to `limit` of them waiting; of more the oldest are dropped.
+    /// Returns a stream of all future events, which drops the oldest when more than `limit` are buffered.
     ///
     /// Ends when the shell is closed.
     nonisolated func subscribe(limit: Int = 1_024) -> AsyncStream<MembershipEvent> { events.subscribe(limit: limit) }
@@ -254,7 +257,7 @@ actor MembershipShell {
 
     // MARK: Between the pools of one agent
 
-    /// Whether what is known here is carried into the agent's other pool.
+    /// Sets whether this pool's changes are copied to the agent's other pool.
     func setBridging(_ isBridging: Bool) { membership.setBridging(isBridging) }
 
     /// The changes since the last call, with facts shortened for other pools.
@@ -273,7 +276,7 @@ actor MembershipShell {
         carryOut()
     }
 
-    /// Forgets what is known of all other pools but these.
+    /// Forgets the members of other pools, except for those of `pools`.
     func keep(pools: Set<PoolName>) { membership.keep(pools: pools) }
 
     /// Seals and opens with these keys from now on.
@@ -329,11 +332,11 @@ actor MembershipShell {
             if timer.at <= at { return }
             timer.task.cancel()
         }
-        // Fails only on a loop that has ended.
+        // Scheduling fails only if the event loop has shut down.
         timer = try? (eventLoop.scheduleCallback(at: at, handler: Ticker(shell: self)), at)
     }
 
-    /// A scheduled task would bring a promise and a future that nobody looks at.
+    /// A timer callback, which avoids the promise and future that a scheduled task would allocate.
     private struct Ticker: NIOScheduledCallbackHandler, Sendable {
         weak let shell: MembershipShell?
 
@@ -368,7 +371,7 @@ actor MembershipShell {
     }
 
     private func probe(_ number: UInt32, _ node: NodeID, _ endpoint: MemberEndpoint) {
-        // Without an answer the membership gives up by itself.
+        // A failure needs no report, because SWIM times the probe out.
         run { shell in
             do { try await shell.streams.probe(node: node, endpoint: endpoint) } catch { return }
             shell.membership.streamProbeSucceeded(number, now: shell.now)
@@ -398,7 +401,7 @@ actor MembershipShell {
         if !isRunning { membership.exchangeFailed(number, now: now) }
     }
 
-    /// Runs what may take long in a task of its own, which is cancelled when the time for an exchange is over.
+    /// Runs `body` in a task that is cancelled at the exchange timeout; false if too many streams are open.
     @discardableResult
     private func run(_ body: @escaping @Sendable (isolated MembershipShell) async -> Void) -> Bool {
         guard openStreams.count < streamLimit else { return false }
@@ -454,7 +457,7 @@ extension PoolName {
         return [2] + [24, 16, 8, 0].map { UInt8(truncatingIfNeeded: tag >> UInt32($0)) }
     }
 
-    /// Which pool a request is for, by its tag, and the request without its envelope.
+    /// Splits a request into its pool's tag and its payload.
     static func opening(_ request: [UInt8]) -> (tag: UInt32, request: [UInt8]) {
         guard request.first == 2, request.count > 5 else { return (0, request) }
         return (request[1..<5].reduce(0) { $0 << 8 | UInt32($1) }, Array(request[5...]))

@@ -1,10 +1,11 @@
 import ClusterModel
 
-/// Decides when a node gossips its facts again.
+/// Rate-limits the gossip of a node's facts (its address, capabilities and load).
 ///
 /// Each update costs every member about ten sends. If 200 nodes each sent their load every ten seconds, gossip would
-/// take 20 kB/s per node. So changes other than load are sent at once, a load change of a fifth of the capacity once it
-/// has lasted, and a smaller one once an hour. Current loads are in the reports that the leader gets.
+/// take 20 kB/s per node. So only changes other than load are sent at once. A load change of a fifth of the capacity is
+/// sent once it has persisted, and a smaller change at most once an hour. The leader gets current loads from the nodes'
+/// reports instead.
 struct NodeFactsPace: Sendable {
     /// How long a load change must last before it is sent.
     static let holding: Duration = .seconds(5)
@@ -12,7 +13,7 @@ struct NodeFactsPace: Sendable {
     static let loadPeriod: Duration = .seconds(20)
     /// The minimum interval for load changes of less than a fifth.
     static let smallMovePeriod: Duration = .seconds(3_600)
-    /// Smaller load changes are never sent.
+    /// The smallest load change that is ever sent, as a fraction of the capacity.
     static let leastMove = 0.05
 
     private var published: NodeFactsSummary?

@@ -23,11 +23,11 @@ package struct NodeFactsSummary: Sendable, Equatable {
     /// One GPU.
     package struct Device: Sendable, Equatable {
         package var vendor: DeviceSample.Vendor
-        /// 0...1 in hundredths; nil when the driver does not tell.
+        /// The utilization from 0 to 1, in steps of 0.01; nil if the driver does not report it.
         package var utilization: Double?
         package var memoryTotal: ByteCount
         package var memoryUsed: ByteCount
-        /// Whether jobs must not get it.
+        /// Whether the GPU has a fault and must not be given to jobs.
         package var hasProblem = false
 
         package init(
@@ -51,12 +51,12 @@ package struct NodeFactsSummary: Sendable, Equatable {
     package var role: NodeRole?
     /// The agent's release.
     package var version = ""
-    /// Names of the capability reports that say "present", of those in `capabilityNames`.
+    /// The capabilities from `capabilityNames` that this node has.
     package var capabilities: Set<String> = []
     package var load = Load()
     /// The product name of the first GPU.
     package var deviceModel = ""
-    /// At most 16 are told.
+    /// The node's GPUs, of which at most 16 are sent.
     package var devices: [Device] = []
     /// When the agent started, in seconds since 1970; 0 if unknown.
     package var startedAt: UInt32 = 0
@@ -67,10 +67,11 @@ package struct NodeFactsSummary: Sendable, Equatable {
 
     package init() {}
 
-    /// Capabilities that have a number, which is their place here; new ones are added at the end and none is ever
-    /// moved.
+    /// The capabilities that can be gossiped.
     ///
-    /// `criu.memoryTracking` is told by earlier agents only.
+    /// A name's index is its bit number on the wire, so append new names and never reorder them.
+    ///
+    /// Only older agents send `criu.memoryTracking`.
     static let capabilityNames = [
         "cgroup", "cgroup.write", "cgroup.swap", "psi", "tar", "criu", "criu.memoryTracking", "criu.lazyPages",
         "pipeSize", "overlayfs", "tmpfs", "stateSpace", "tun", "userfaultfd", "systemd", "clock", "openFiles", "gpu",
@@ -103,7 +104,7 @@ package struct NodeFactsSummary: Sendable, Equatable {
         static let kernel: UInt8 = 11
     }
 
-    /// The facts as bytes; texts that are too long and devices that are too many are cut.
+    /// Encodes the facts, truncating texts and the device list to their limits.
     func encoded() -> [UInt8] {
         var bytes: [UInt8] = []
         func add(_ tag: UInt8, _ value: [UInt8]) {

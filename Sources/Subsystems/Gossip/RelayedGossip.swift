@@ -4,7 +4,7 @@ import Peers
 import SWIM
 import Synchronization
 
-/// Sends the common pool's datagrams over the links between sites, or by UDP where there is no route.
+/// Sends the datagrams of the cross-site gossip pool over the links between sites, or by UDP if there is no route.
 final class RelayedGossip: Sendable {
     /// A member of the cluster, and its own address.
     struct Entry: Sendable {
@@ -37,7 +37,7 @@ final class RelayedGossip: Sendable {
         MemberEndpoint(ipv6High: 0x0100 << 48, low: MemberKey(node).rawValue, port: 1)
     }
 
-    /// Takes the members, in the order in which they joined.
+    /// Rebuilds the address table from the members, which must be in the order in which they joined.
     func follow(_ entries: [Entry]) {
         var new = Table(local: Set(entries.filter { $0.site == site }.compactMap(\.endpoint)))
         for entry in entries {
@@ -76,7 +76,7 @@ final class RelayedGossip: Sendable {
             guard let entry = gossip.table.withLock({ $0.nodes[destination] }) else {
                 return port.send(bytes, to: destination)
             }
-            // By UDP the datagram, or its answer, would go to the other owner of the address.
+            // With an alias, UDP would deliver the datagram or its reply to the other node that has this address.
             let isAliased = destination == alias(entry.node) || gossip.endpoint(of: gossip.own) == alias(gossip.own)
             if isAliased || entry.site != gossip.site, gossip.ways.send(bytes, to: entry.node) { return }
             guard let endpoint = entry.endpoint,

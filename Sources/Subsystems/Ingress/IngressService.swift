@@ -20,7 +20,7 @@ package actor IngressService: Service, ProxyTrafficSource {
     private let logger: Logger
     private let proxy: ProxyProcess
     private let signals: Signals
-    /// What the proxy was last told to serve, or is being told now.
+    /// The configuration that was last sent to the proxy, or is being sent now.
     private var configuration = ProxyConfiguration()
     private var problemLines: [String] = []
     /// Whether to apply the configuration even if it has not changed.
@@ -64,7 +64,7 @@ package actor IngressService: Service, ProxyTrafficSource {
 
     package func run() async {
         guard isEnabled else {
-            // An earlier configuration may have had ingress.
+            // Stop a proxy left over from when ingress was enabled.
             await proxy.stop()
             try? await gracefulShutdown()
             return
@@ -110,7 +110,9 @@ package actor IngressService: Service, ProxyTrafficSource {
         } + (await unreachableInstances())
     }
 
-    /// Reports ready instances that the proxy cannot reach; health checks run inside them and miss a firewall rule.
+    /// Reports ready instances that the proxy cannot reach.
+    ///
+    /// Health checks run inside the instance, so they do not notice a firewall rule that blocks the proxy.
     private func unreachableInstances() async -> [Problem] {
         guard !configuration.pools.isEmpty, case let names = await proxy.unreachableServers(), !names.isEmpty else {
             return []

@@ -3,7 +3,7 @@ import HAProxy
 import JobModel
 
 extension ProxyConfiguration {
-    /// What a proxy serves for these services; `certificates` has those that were fetched, by host name.
+    /// Builds the proxy configuration for these services, with the certificates fetched so far, by host name.
     init(_ services: [ServiceView], certificates fetched: [String: String]) {
         self.init()
         var ports = Set<Int>()
@@ -14,7 +14,8 @@ extension ProxyConfiguration {
                 guard instance.state.mayHaveContainer, let address = instance.address?.address,
                     let port = instance.specification.service?.port ?? service.settings.port
                 else { return nil }
-                // Requests wait while a migration freezes it; the proxy's own check would fail those it has sent there.
+                // Disable an instance while a migration freezes it, so that requests queue. Otherwise the proxy's
+                // health check would fail the requests already sent to it.
                 let isFrozen = [.prepared, .handedOver].contains(instance.migration?.phase)
                 return Server(
                     name: instance.id.rawValue,
@@ -45,7 +46,8 @@ extension ProxyConfiguration {
 extension ProxyTraffic {
     /// Extracts a service's traffic from a sample; nil if there is nothing to report.
     ///
-    /// A retiring instance is always listed, as drained if the proxy neither has it nor was `told` to enable it.
+    /// A retiring instance is always listed. It counts as drained only if it is enabled neither in the sample nor in
+    /// the configuration `told`.
     init?(of service: ServiceView, _ sample: PoolSample, told: ProxyConfiguration) {
         self.init()
         waiting = sample.waiting

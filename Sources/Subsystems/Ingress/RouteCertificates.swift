@@ -1,9 +1,11 @@
 import ClusterState
 import JobModel
 
-/// Fetches the certificates of routes, and again when their secrets change or half of their remaining life is over.
+/// Fetches the TLS certificates of ingress routes.
+///
+/// A certificate is fetched again when its secret changes or half of its remaining lifetime has passed.
 actor RouteCertificates {
-    /// What a host name's certificate depends on.
+    /// The inputs that determine a host name's certificate.
     private struct Source: Equatable {
         var service: JobID
         var certificate: ServiceRoute.Certificate
@@ -37,10 +39,10 @@ actor RouteCertificates {
         self.fetch = fetch
     }
 
-    /// The certificates that could not be fetched several times, or have expired.
+    /// Messages about certificates that have expired or repeatedly failed to be fetched.
     var problems: [String] { entries.sorted { $0.key < $1.key }.compactMap(\.value.problem) }
 
-    /// Notes which certificates these services need, and gives those that are here, by host name.
+    /// Records which certificates these services need, and returns those already fetched, by host name.
     func want(_ services: [ServiceView], _ secrets: SecretTable) -> [String: String] {
         guard isEnabled else { return [:] }
         var wanted: [String: Entry] = [:]
@@ -59,7 +61,7 @@ actor RouteCertificates {
         return entries.compactMapValues(\.pem)
     }
 
-    /// Fetches what is due until the task is cancelled; `changed` is called once for all that one pass has fetched.
+    /// Fetches due certificates until the task is cancelled, and calls `changed` after each batch.
     func run(changed: @Sendable () -> Void) async {
         var timer: Task<Void, any Error>?
         defer { timer?.cancel() }
@@ -69,7 +71,7 @@ actor RouteCertificates {
             for (host, entry) in due where !Task.isCancelled { await refresh(host, from: entry.source) }
             if !due.isEmpty { changed() }
             guard let next = entries.values.compactMap(\.due).min() else { continue }
-            // The wall clock may be set meanwhile.
+            // Wake at least hourly, in case the wall clock is changed.
             let pause = min(next - now(), .seconds(3600))
             timer = Task(name: "ingress.renewal") { [passes] in
                 try await Task.sleep(for: pause)

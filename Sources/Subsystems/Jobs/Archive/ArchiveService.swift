@@ -29,7 +29,9 @@ package actor ArchiveService: Service {
     private let logger: Logger
     /// The archive has no gap up to this number.
     private var complete: UInt64 = 0
-    /// Consecutive rounds in which no voter had the missing jobs; a voter may still be fetching them itself.
+    /// The number of consecutive rounds in which no voter had the missing jobs.
+    ///
+    /// Several rounds are allowed, because a voter may still be fetching them itself.
     private var failedRounds = 0
 
     private static let failedRoundLimit = 30

@@ -19,7 +19,9 @@ extension Subsystem {
 }
 
 extension Method<WireArchiveFetchRequest, WireArchiveFetchReply> {
-    /// Fetches archived jobs by number; any node may, because all have seen these jobs in the log.
+    /// Fetches archived jobs by number.
+    ///
+    /// Any node may call it, because all nodes have seen these jobs in the log.
     static let archiveFetch = Self(
         .archiveFetch,
         place: .here,

@@ -1,7 +1,7 @@
 import JobModel
 import ClusterState
 
-// Leasing blocks of short array tasks, and returning unstarted tasks to the queue; see `BlockTaskDriver`.
+// Leases blocks (batches of short array tasks) to this node, and requeues unstarted tasks; see `BlockTaskDriver`.
 extension NodeController {
     /// The command that leases more tasks to run after this one; empty unless the array's tasks are known to be short.
     func leasing(after record: JobRecord, _ state: ClusterState) -> [Command] {
@@ -45,7 +45,7 @@ extension NodeController {
         return write
     }
 
-    /// Waits until a batch is durable, and no pass can see a state from before it.
+    /// Waits until a batch of reports is durable and visible to every later reconcile pass.
     @discardableResult
     func applied(_ write: TaskReporter.Write) async -> Bool {
         guard await write.value else { return false }
@@ -53,7 +53,7 @@ extension NodeController {
         return true
     }
 
-    /// Reports the tasks that the previous agent started ahead of the log, and gives back the rest of its blocks.
+    /// Reports the tasks that the previous agent started but had not yet reported, and requeues its other leased tasks.
     func adoptBlocks(among found: [FoundContainer]) async {
         let state = await newestState
         var started: Set<JobID> = []

@@ -1,7 +1,7 @@
 import JobModel
 import ClusterState
 
-/// Collects the starts and ends of the tasks in a node's blocks, and writes them in order, many in one entry.
+/// Batches the starts and ends of the array tasks leased to this node, and writes them to the Raft log in order.
 @NodeActor final class TaskReporter {
     /// The write of a batch; its value is true once the batch is durable, or false if the agent stops first.
     typealias Write = Task<Bool, Never>
@@ -17,7 +17,7 @@ import ClusterState
     private var returns: [Command] = []
     /// The batch that still takes reports.
     private var open: (write: Write, timer: Task<Void, Never>)?
-    /// Oldest first.
+    /// The pending writes, oldest first.
     private var writes: [Write] = []
     private var isStopped = false
 
@@ -40,7 +40,7 @@ import ClusterState
 
     /// Returns unstarted tasks to the queue.
     ///
-    /// This is written before the batch's ends, because each end would begin the next leased task.
+    /// The return is written before the batch's task ends, because applying an end would start the next leased task.
     func returnTasks(_ tasks: [JobID], of block: JobID) -> Write {
         returns.append(.flow(.returnTasks(tasks, block: block, node: node, time: now())))
         defer { flushSoon() }

@@ -36,7 +36,7 @@ actor CheckpointShell {
         var cpuLimit: VCPUCount?
         /// The CPU time of the job's earlier containers.
         var settled: Duration
-        /// Where the file journal of its oldest checkpoint begins.
+        /// The first file journal segment that the job's oldest checkpoint needs.
         var oldestSegment: SegmentID?
     }
 
@@ -121,7 +121,7 @@ actor CheckpointShell {
         case .captureLayer:
             begin(.capturingLayer, then: .layerCaptured) { [self, request = core.request] in
                 guard let folders = await folders else { throw CancellationError() }
-                // After the dump, since CRIU lets system calls finish that the freeze has interrupted.
+                // Record the files after the dump, since CRIU lets system calls finish that the freeze interrupted.
                 try await host.fileRollback?.recordFiles(
                     of: key,
                     as: .checkpoint(request.generation.rawValue, of: key.incarnation.rawValue),

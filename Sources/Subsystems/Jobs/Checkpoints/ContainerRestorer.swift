@@ -126,7 +126,7 @@ import Telemetry
         } catch {
             return (.failed(reason: "\(error)", passedOver: []), nil, nil, .checkpointUnavailable)
         }
-        // This precedes the barrier, so that no gang member runs while another rolls back files.
+        // Roll back before the gang's barrier, so that no member runs while another is still rolling back files.
         if let (outcome, code) = await putBackFiles(to: candidate.generation, plan, of: record, on: host) {
             return (outcome, nil, nil, code)
         }

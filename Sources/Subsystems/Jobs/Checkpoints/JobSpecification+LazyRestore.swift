@@ -1,7 +1,9 @@
 import JobModel
 
 extension JobSpecification {
-    /// Why the job needs all of its memory before it resumes, in a restore or a migration; nil if it does not.
+    /// The reason that the job needs all of its memory before it resumes; nil if post-copy is possible.
+    ///
+    /// It applies to both restores and migrations.
     func lazyRestoreObstacle(hasUnixUser: Bool) -> String? {
         if resources.gpus > 0 { return "the GPU driver reads it at once" }
         if isPortable { return "the job has `checkpoint.portable`" }

@@ -4,7 +4,7 @@ import LinuxSystem
 
 import struct Containers.PreparedImage
 
-/// A task that runs ahead of the log, with the values that the next task of its block inherits.
+/// A task that was started before the Raft log recorded it, with the values that the block's next task inherits.
 struct BlockRun {
     var key: ContainerKey
     /// The first task of the block, which identifies it.
@@ -30,7 +30,7 @@ struct BlockRun {
     /// `previous` is the runner of the task that has just ended.
     private func start(_ record: JobRecord, _ key: ContainerKey, after previous: JobRunner?) {
         takeClaim(for: record, from: previous)
-        // Output is stored only for a container that the state knows, so such a task cannot run ahead of the log.
+        // Output is stored only for a container that the state knows, so such a task must report its start at once.
         if record.specification.files.hasOutput { return ContainerDriver(runner: runner).start(record, key) }
         runner.beginTimingTask(record)
         let inherited = previous?.blockRun
@@ -104,11 +104,11 @@ struct BlockRun {
     }
 
     private func startNext(after key: ContainerKey, _ exit: ContainerExit, _ state: ClusterState) -> Bool {
-        // After a task that was cancelled while it waited, the log begins the next one.
+        // If this task was cancelled while it waited, the state machine starts the next one.
         guard let record = state.job(job), let block = record.lease ?? record.heldBlock,
             block.incarnation == key.incarnation
         else { return false }
-        // A task that may run again keeps its slot of `atOnce`, so the log decides whether another one is free.
+        // A task that may be retried keeps its `atOnce` slot, so the state machine must decide if another can start.
         guard case .exited(let code) = exit, code == 0 || record.specification.retries.limit == 0, record.request == nil
         else { return false }
         var waiting = state.jobs(in: .blockQueue(block.first), after: block.first == job ? nil : record.sortKey)

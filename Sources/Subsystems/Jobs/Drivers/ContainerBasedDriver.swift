@@ -80,7 +80,7 @@ extension ContainerBasedDriver {
         await startFailed(key, await runner.gpuCause(of: exit) ?? exit)
     }
 
-    /// A fault of the node uses no retry, and another node may take the job.
+    /// Handles a start that failed because of this node, which costs no retry and lets another node take the job.
     private func startFailed(_ key: ContainerKey, throughNode code: Reason.Code, _ reason: String) async {
         if await declineStart(key, code, because: reason) { return await runner.cleanUp(key) }
         await note(.notStarted(on: node, code, reason))

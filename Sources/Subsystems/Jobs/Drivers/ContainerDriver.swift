@@ -25,7 +25,7 @@ import Waiting
 
     /// Watches a container that now runs, and reports its start.
     ///
-    /// The limits of a restored container count as unwritten, so that the next pass writes them and sees a failure.
+    /// A restored container's limits are treated as not yet set, so that the next pass sets them and notices any error.
     func reportStart(_ plan: ContainerPlan, of record: JobRecord, isRestored: Bool = false) async {
         let cpuLimit = isRestored ? nil : plan.cpuLimit
         let memoryLimit = isRestored ? nil : plan.memoryLimit

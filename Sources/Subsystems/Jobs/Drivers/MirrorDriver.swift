@@ -108,13 +108,13 @@ import Waiting
 
     /// Stores the output, reports the end, and deletes the folder.
     private func finish(_ key: ContainerKey, _ journal: MirrorCore.Journal) async {
-        // Storing needs the job's secrets, and only with a lease is it known that the job is still this node's.
+        // Wait for a lease: storing output needs the job's secrets, and proof that the job is still on this node.
         while !fence.mayRun { try? await Task.sleep(for: .milliseconds(200)) }
         if let end = journal.end, let record = await controller.mirroredJob(key) {
             let time = min(max(end.time, record.stateSince), now())
             var commands = journal.progress.map { changes($0, to: record, at: time) } ?? []
             if journal.progress?.started != nil {
-                // Hooks store no output for a lost container, because they expect the job to continue elsewhere.
+                // Pass a lost job as failed, since hooks expect a lost one to continue elsewhere and store no output.
                 let exit = end.exit == .lost ? .exited(code: 1) : end.exit
                 for hook in controller.hooks {
                     commands += await hook.exited(key, with: exit, lastSample: nil, in: runner.hookContext)
@@ -150,7 +150,7 @@ extension NodeController {
         return !hasLease ? .unknown : record == nil ? .cancel : .run
     }
 
-    /// Cancels the batch jobs of jobs that ended while this agent was away, and deletes their folders.
+    /// Cancels the external batch jobs whose Godwit jobs ended while this agent was down, and deletes their folders.
     func endStrayMirrors() async {
         guard let mirroring = host.mirroring else { return }
         let keys = await onThread { mirroring.keys() }

@@ -70,7 +70,7 @@ package final class GPUMonitor: Sendable {
         state.withLock { state in
             let before = state.devices.map(\.record)
             var seen: Set<String> = []
-            // A list with an ID twice would make the node's whole registration invalid.
+            // A duplicate GPU ID would make the node's whole registration invalid.
             let unique = state.health.devices.filter { seen.insert($0.uuid).inserted }
             state.devices = unique.map { [state] in Device(sample: $0, record: record(of: $0, state)) }
             guard !errors.isEmpty || before != state.devices.map(\.record) else { return }
