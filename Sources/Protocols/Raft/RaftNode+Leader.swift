@@ -3,7 +3,7 @@ internal import ClusterModel
 extension RaftNode {
     /// The state of a member while it leads.
     struct Leader: Sendable {
-        /// Every other member, sorted, and for a while those that were removed.
+        /// The progress of every other member, sorted by ID, including recently removed members.
         var progress: [Progress]
         /// The first entry of this term; the commit index may be stale until it is committed (Raft, section 8).
         let firstIndex: LogIndex
@@ -11,16 +11,16 @@ extension RaftNode {
         var quiescence: Quiescence
         /// The number of heartbeat intervals so far, used to stagger the learners' heartbeats.
         var heartbeats: UInt64 = 0
-        /// The last index and the commit index when all followers were last served.
+        /// The last index and commit index when appends were last flushed to all followers.
         var flushed: (lastIndex: LogIndex, commitIndex: LogIndex)?
-        /// The members that have replied since then; only they can be sent more.
+        /// The members that have replied since the last flush, and so may be ready for more entries.
         var touched: [RaftMemberID] = []
-        /// The entries of the last append, and the last entry of the log then.
+        /// The cached entries of the last append, and the log's last index when they were cached.
         var lastBatch: [Entry]?
         var lastBatchEnd: LogIndex = 0
-        /// Learners that were being sent a snapshot at the last heartbeat interval, and those that joined them.
+        /// The number of learners that are receiving a snapshot, recounted at each heartbeat interval.
         var snapshotReceivers = 0
-        /// The newest round of heartbeats, from 1, and when this one and some before began.
+        /// The latest heartbeat round, counted from 1, and the start times of recent rounds.
         var round: UInt64 = 0
         var roundStarts: [Instant] = []
         /// Reads that wait for a round, in the order in which they came.
@@ -32,10 +32,10 @@ extension RaftNode {
         var hasForfeitedLease = false
         /// Bytes of entries of this term that are not committed.
         var uncommittedByteCount = 0
-        /// The last membership entry that was found committed.
+        /// The index of the last committed membership entry that `settleMembership` has handled.
         var settledMembership: LogIndex
 
-        /// Where a member stands in `progress`.
+        /// A member's index in `progress`.
         func position(of id: RaftMemberID) -> Int? {
             let place = progress.firstSortedIndex { $0.id >= id }
             return place < progress.count && progress[place].id == id ? place : nil
@@ -51,10 +51,10 @@ extension RaftNode {
         var isTold = false
     }
 
-    /// A read that waits.
+    /// A read that waits for a quorum to confirm leadership.
     struct PendingRead: Sendable {
         let context: UInt64
-        /// The commit index when it came; nil before the term's first entry is committed.
+        /// The commit index when the read arrived; nil until the term's first entry is committed.
         var index: LogIndex?
         /// A quorum must have answered this round.
         let round: UInt64
@@ -70,7 +70,7 @@ extension RaftNode {
         }
         _modify {
             guard case .leader(var leader) = state else { preconditionFailure("member \(id) does not lead: \(state)") }
-            // Taken out while it is changed, so that its arrays are not copied.
+            // Move the value out of `state` while it is modified, to avoid copy-on-write of its arrays.
             state = .follower(leader: id)
             defer { state = .leader(leader) }
             yield &leader
@@ -155,7 +155,9 @@ extension RaftNode {
 
     // MARK: Rounds of heartbeats
 
-    /// Starts a heartbeat round; a reply to it proves that its sender accepted this leader after now.
+    /// Starts a heartbeat round.
+    ///
+    /// A reply to the round proves that its sender still accepted this leader after the round began.
     mutating func beginRound() {
         asLeader.round += 1
         asLeader.roundStarts.append(now)
@@ -163,7 +165,9 @@ extension RaftNode {
         if asLeader.roundStarts.count > Self.rememberedRounds { asLeader.roundStarts.removeFirst() }
     }
 
-    /// Answers to older rounds than these say nothing new.
+    /// The number of rounds whose start times are kept.
+    ///
+    /// Replies to older rounds do not extend the lease.
     private static var rememberedRounds: Int { 64 }
 
     private mutating func sendHeartbeat(at position: Int) {
@@ -195,7 +199,9 @@ extension RaftNode {
         if asLeader.progress[position].isVoter { confirmReads() }
     }
 
-    /// Measures the answer to a heartbeat; an append may have been sent long after its round began.
+    /// Records a heartbeat's round trip.
+    ///
+    /// Appends are not measured, because they may be sent long after their round began.
     mutating func noteRoundTrip(of round: UInt64, at position: Int) {
         guard round <= asLeader.round, asLeader.round - round < asLeader.roundStarts.count else { return }
         let time = now - asLeader.roundStarts[asLeader.roundStarts.count - 1 - Int(asLeader.round - round)]
@@ -223,14 +229,15 @@ extension RaftNode {
         let isNews = asLeader.progress[position].acknowledge(index, round: asLeader.round)
         switch asLeader.progress[position].state {
         case .probe:
-            // Also when nothing is new: a restarted leader may find a follower that has everything.
+            // Stop probing even if `match` did not advance: a restarted leader may find a follower that has every
+            // entry.
             if index + 1 >= asLeader.progress[position].next || isNews {
                 asLeader.progress[position].becomeReplicate()
             }
         case .snapshot(let transfer):
             let match = asLeader.progress[position].match
             if log.term(at: match) != nil {
-                // Done, or no longer needed: what it has now connects with the log.
+                // The snapshot is complete or no longer needed, because the log can continue from `match`.
                 asLeader.progress[position].becomeReplicate()
             } else if match >= transfer.snapshot.metadata.index {
                 // Done, but the log was compacted meanwhile: a newer snapshot must follow.
@@ -243,7 +250,7 @@ extension RaftNode {
         if isLeader { continueTransfer() }
     }
 
-    /// "If AppendEntries fails because of log inconsistency: decrement nextIndex and retry" (Raft, figure 2), by terms.
+    /// Handles a rejected append by decreasing nextIndex (Raft, figure 2), skipping whole terms at a time.
     private mutating func receiveRejection(
         previousIndex: LogIndex,
         hintIndex: LogIndex,

@@ -1,8 +1,8 @@
 internal import ClusterModel
 
-/// Changes of the membership (thesis, chapter 4) and the hand-over of leadership (thesis, section 3.10).
+/// Membership changes (thesis, chapter 4) and leadership transfer (thesis, section 3.10).
 extension RaftNode {
-    /// Begins a change of the membership; it is in force at once and safe when its entry is committed.
+    /// Starts a membership change, which takes effect at once and becomes permanent when its entry is committed.
     ///
     /// - Parameters:
     ///   - change: what becomes of whom.
@@ -21,8 +21,8 @@ extension RaftNode {
         guard isLeader else { throw .notLeader(leader) }
         guard asLeader.transfer == nil else { throw .transferring }
         guard context.count <= Message.contextByteLimit else { throw .contextTooLong(count: context.count) }
-        // The second condition is a correction of 2015: without it, changes of two leaders that did not know of each
-        // other could lead to majorities that do not overlap.
+        // The leader must first commit an entry of its own term (the 2015 correction to the thesis). Otherwise
+        // concurrent changes by two leaders could create majorities that do not overlap.
         guard
             isMembershipCommitted && commitIndex >= asLeader.firstIndex || plantedBugs.contains(.overlapsChanges)
         else { throw .changeInProgress }
@@ -67,8 +67,8 @@ extension RaftNode {
             guard membership.leavesAutomatically, let next = try? membership.leavingJoint() else { return }
             enter(next, context: [])
         } else if !membership.isVoter(id) {
-            // "Once Cnew is committed, the leader steps down" (thesis, section 4.2.2): not before the others know of
-            // it.
+            // "Once Cnew is committed, the leader steps down" (thesis, section 4.2.2). Send the new commit index to the
+            // others first.
             flushAppends()
             let best = asLeader.progress.filter { membership.voters.contains($0.id) }.max { $0.match < $1.match }
             if let best { sendPrompt(.timeoutNow, to: best.id) }
@@ -76,7 +76,7 @@ extension RaftNode {
         }
     }
 
-    /// Forgets removed members that know of it or do not answer.
+    /// Stops tracking removed members that have learned of their removal or no longer answer.
     mutating func forgetRemovedMembers() {
         let commit = commitIndex
         let now = now
@@ -90,7 +90,9 @@ extension RaftNode {
 
     // MARK: Hand-over
 
-    /// Hands leadership to another voter; proposals are refused until it leads, or an election timeout is over.
+    /// Transfers leadership to another voter.
+    ///
+    /// Proposals are refused until that voter leads or an election timeout has passed.
     ///
     /// - Parameters:
     ///   - target: nil: the voter whose log is longest.
@@ -113,17 +115,18 @@ extension RaftNode {
             let target = asLeader.progress(of: transfer.target), target.match == log.lastIndex
         else { return }
         asLeader.transfer?.isTold = true
-        // From here on, and however late the message arrives, the target may be elected at any moment of this term.
+        // Give up the lease for the rest of this term: TimeoutNow may arrive at any later time and get the target
+        // elected.
         asLeader.hasForfeitedLease = true
         sendPrompt(.timeoutNow, to: target.id)
     }
 }
 
-/// Why leadership is not handed over.
+/// Why a leadership transfer is refused.
 package enum TransferError: Error, Sendable, Equatable, CustomStringConvertible {
     /// This member is not the leader; the payload names the leader if it is known.
     case notLeader(RaftMemberID?)
-    /// The target is no other voter.
+    /// The target is not a voter, or is the leader itself.
     case notVoter(RaftMemberID)
     /// A leadership transfer has begun already.
     case inProgress

@@ -10,7 +10,7 @@ extension RaftNode {
         var isQuiescent = false
         /// The end of the log at `busyAt`.
         var lastIndex: LogIndex
-        /// When there was last an entry, or a reason to doubt a voter.
+        /// When the idle time was last reset, for example by a new entry or a late voter.
         var busyAt: Instant
         /// When quiescence last ended; the voters' silence counts from then.
         var wokeAt: Instant
@@ -50,7 +50,7 @@ extension RaftNode {
         asLeader.quiescence.isQuiescent = false
         asLeader.quiescence.wokeAt = now
         asLeader.heartbeatDeadline = now
-        // From now on only answers show that a learner is there.
+        // Outside quiescence, only a learner's replies show that it is alive.
         for position in asLeader.progress.indices { endPause(at: position) }
     }
 
@@ -90,7 +90,7 @@ extension RaftNode {
     /// Whether a learner needs no heartbeat, because it contacts the leader regularly itself.
     func isExcused(_ progress: Progress) -> Bool {
         guard let askedAt = progress.askedAt, progress.isSettled(at: log.lastIndex) else { return false }
-        // With the wait for the next heartbeat, still within `learnerTimeout`.
+        // Even after the wait for the next heartbeat, the learner's silence stays within `learnerTimeout`.
         return now < askedAt + configuration.learnerHeartbeatInterval * 5 / 2
     }
 
@@ -117,9 +117,9 @@ extension RaftNode {
         electionDeadline += configuration.quiescenceSlack
     }
 
-    /// On a learner, treats the leader's reply to such a request as a heartbeat.
+    /// On a learner, treats the leader's reply to a request outside Raft as a heartbeat.
     ///
-    /// `pause` is the one that it announced with the question.
+    /// `pause` is the extra delay before its next request, which the learner announced in this one.
     package mutating func wasAnswered(by member: RaftMemberID, pause: Duration = .zero, now: Instant) {
         self.now = max(self.now, now)
         if !mayCampaign, !isLeader, leader == member {

@@ -4,8 +4,9 @@ internal import ClusterModel
 package enum ReadMode: Sendable, Equatable, CaseIterable {
     /// A quorum confirms after the request that this member leads (thesis, section 6.4).
     case quorum
-    /// At once while the lease holds, else as `quorum` (thesis, section 6.4.1); clocks must keep
-    /// `RaftConfiguration.leaseMargin`.
+    /// Answers at once while the leader's lease is valid, and otherwise like `quorum` (thesis, section 6.4.1).
+    ///
+    /// Clock drift must stay within `RaftConfiguration.leaseMargin`.
     case lease
     /// Like `lease`, but waits for the next heartbeat of a quiescent group instead of sending one.
     case unhurried
@@ -75,7 +76,7 @@ extension RaftNode {
         return now < start + shortest.electionTimeout - configuration.leaseMargin
     }
 
-    /// Gives the reads that waited for the term's first commit their index.
+    /// Assigns a read index to the reads that waited for the term's first commit.
     mutating func releaseReadsAfterFirstCommit() {
         guard commitIndex >= asLeader.firstIndex else { return }
         for position in asLeader.reads.indices where asLeader.reads[position].index == nil {

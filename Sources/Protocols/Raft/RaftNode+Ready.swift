@@ -9,7 +9,7 @@ extension RaftNode {
         ready.snapshot = pendingSnapshot
         ready.entries = log.takeUnhanded()
         let isPromise = hardState.term != handedHardState.term || hardState.vote != handedHardState.vote
-        // The commit index alone is no reason to write: after a restart the leader tells it again.
+        // A change of only the commit index is not persisted, because the leader resends it after a restart.
         if isPromise || ((ready.snapshot != nil || !ready.entries.isEmpty) && hardState != handedHardState) {
             ready.hardState = hardState
             // Stores no commit index beyond the durable log. After a torn write it would otherwise commit the old
@@ -44,8 +44,7 @@ extension RaftNode {
 
     /// Records that everything of the `Ready` of this number, and of those before, is on disk and synced.
     ///
-    /// Not to be called when a disk fails to sync: then nothing is known of what it holds, and the member must end and
-    /// start again.
+    /// Never call this after a failed sync. The disk's content is then unknown, and the member must restart.
     package mutating func persisted(_ number: UInt64, now: Instant) {
         self.now = max(self.now, now)
         guard let last = beingPersisted.last(where: { $0.number <= number }) else { return }
@@ -57,7 +56,7 @@ extension RaftNode {
         if isLeader { advanceLeaderCommit() }
     }
 
-    /// Records that the state machine has taken the snapshot or the committed entries up to here.
+    /// Records that the state machine has applied the snapshot or committed entries up to `index`.
     ///
     /// - Precondition: they were handed out.
     package mutating func applied(through index: LogIndex) {

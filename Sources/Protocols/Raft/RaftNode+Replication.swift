@@ -4,7 +4,7 @@ package import ClusterModel
 extension RaftNode {
     /// Sends each follower the pending entries that its window allows.
     ///
-    /// Called once per `Ready`, so that everything proposed since the last one travels in one append.
+    /// Called once per `Ready`, so that all proposals since the previous `Ready` are batched.
     mutating func flushAppends() {
         wakeForWork()
         if asLeader.needsRound {
@@ -79,7 +79,7 @@ extension RaftNode {
         sendPrompt(.append(append), to: progress.id)
     }
 
-    /// The entries of one append; the same array for all that are sent the same.
+    /// The entries for one append, cached so that followers at the same index share one array.
     private mutating func batch(from first: LogIndex) -> [Entry] {
         if let last = asLeader.lastBatch, last.first?.index == first, last.first?.term == log.term(at: first),
             asLeader.lastBatchEnd == log.lastIndex
@@ -116,7 +116,7 @@ extension RaftNode {
         guard asLeader.transfer == nil else { throw .transferring }
         let byteCount = proposals.reduce(0) { $0 + 24 + $1.count }
         let uncommitted = asLeader.uncommittedByteCount
-        // One batch is always taken, or a long proposal could never be.
+        // Accept any batch when nothing is uncommitted, or one larger than the limit would be refused forever.
         guard uncommitted == 0 || uncommitted + byteCount <= configuration.uncommittedByteLimit else { throw .busy }
         let first = log.lastIndex + 1
         for proposal in proposals {
@@ -142,7 +142,7 @@ extension RaftNode {
     }
 }
 
-/// What became of proposals.
+/// The result of `propose`.
 package enum ProposalReceipt: Sendable, Equatable {
     /// The proposals were appended at these indexes in this term.
     case appended(term: Term, Range<LogIndex>)
@@ -156,7 +156,7 @@ package enum ProposalError: Error, Sendable, Equatable, CustomStringConvertible 
     case notLeader(RaftMemberID?)
     /// Leadership is being handed over; the next leader takes proposals in a moment.
     case transferring
-    /// `RaftConfiguration.uncommittedByteLimit` is reached: the group is slower than those who propose.
+    /// `RaftConfiguration.uncommittedByteLimit` is reached, because proposals arrive faster than they are committed.
     case busy
     /// A proposal is longer than allowed.
     case tooLong(count: Int, limit: Int)

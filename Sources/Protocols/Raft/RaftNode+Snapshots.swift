@@ -23,7 +23,7 @@ extension RaftNode {
         return SnapshotMetadata(index: index, term: term, membership: membership)
     }
 
-    /// Forgets the log up to a snapshot that is safely on disk.
+    /// Discards the log up to a snapshot that is durably stored.
     ///
     /// - Parameters:
     ///   - snapshot: with the metadata of `snapshotMetadata(at:)`; one that is not newer than the last is ignored.
@@ -50,7 +50,7 @@ extension RaftNode {
         guard case .leader(let leader) = state, log.byteCount <= configuration.retainedLogByteLimit else {
             return index
         }
-        // When the snapshot that is being sent has arrived, the log must go on where it ends, or another must be sent.
+        // Keep the entries after any snapshot in transit, or its receiver would need another snapshot.
         for progress in leader.progress {
             guard case .snapshot(let transfer) = progress.state, isAlive(progress) else { continue }
             index = min(index, transfer.snapshot.metadata.index)
@@ -84,7 +84,7 @@ extension RaftNode {
         var transfer = transfer
         let data = transfer.snapshot.data
         if transfer.movedAt + configuration.electionTimeout <= now {
-            // A chunk or its answer was lost: go on after what is known to be there.
+            // A chunk or its reply was lost, so resend from the last acknowledged byte.
             guard isAlive(asLeader.progress[position]) else { return }
             transfer.sent = transfer.acknowledged
             transfer.hasBegun = false
@@ -118,7 +118,7 @@ extension RaftNode {
             transfer.sent = max(transfer.sent, received)
             transfer.movedAt = now
         } else if received < transfer.acknowledged {
-            // It restarted and has lost what it had.
+            // The follower restarted and lost its partial snapshot.
             transfer.acknowledged = received
             transfer.sent = received
             transfer.hasBegun = false

@@ -2,7 +2,7 @@ package import ClusterModel
 
 /// The status of the group, for display and for the layers above Raft.
 extension RaftNode {
-    /// When a leader with a quorum was last known to exist; nil when that was never so since the start.
+    /// When a leader with a quorum was last known to exist; nil if there has been none since startup.
     ///
     /// On the leader, this is the last reply of a quorum. On others it is the leader's last message, whose quorum may
     /// be one election timeout older.
@@ -14,7 +14,7 @@ extension RaftNode {
     /// The term of an entry; nil when the log does not hold it.
     package func term(at index: LogIndex) -> Term? { log.term(at: index) }
 
-    /// What the leader knows about the others, sorted by their numbers; empty on members that do not lead.
+    /// The leader's status of the other members, sorted by ID; empty unless this member leads.
     package var peers: [PeerStatus] {
         guard case .leader(let leader) = state else { return [] }
         return leader.progress.filter { $0.id != id }.map {
@@ -33,9 +33,11 @@ extension RaftNode {
 /// One other member as its leader sees it.
 package struct PeerStatus: Sendable, Equatable {
     package var id: RaftMemberID
-    /// The last entry that it has on disk, as far as it said.
+    /// The last entry that the member has acknowledged as durable.
     package var match: LogIndex
-    /// When it last answered; when it became a member or this leader's term began, if it has not since.
+    /// When the member last replied.
+    ///
+    /// Until its first reply, this is when it was added or when this leader was elected.
     package var contact: ContinuousClock.Instant
     /// The start of its silence: the last contact, or the end of a pause that it announced.
     package var heardUntil: ContinuousClock.Instant

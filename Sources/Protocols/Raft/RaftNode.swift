@@ -6,13 +6,15 @@ package import ClusterModel
 /// It has no clock, disk or network. Its caller, the shell, passes it events, carries out what `ready()` returns, and
 /// calls `tick` at `deadline`. `Ready` describes the contract.
 package struct RaftNode: Sendable {
-    /// A moment of a clock that only goes forward, given with each call; Raft reads no clock itself.
+    /// A monotonic time, passed with each call because the node never reads a clock.
     package typealias Instant = ContinuousClock.Instant
 
     /// The member's role, with the data of that role.
     enum State: Sendable {
         case follower(leader: RaftMemberID?)
-        /// Collects votes; of the kind `.preVote` in the term before the one that it would begin.
+        /// Collecting votes.
+        ///
+        /// During a pre-vote, the term has not been incremented yet.
         case candidate(kind: VoteRequest.Kind, votes: [RaftMemberID: Bool])
         case leader(Leader)
     }
@@ -20,7 +22,7 @@ package struct RaftNode: Sendable {
     package let id: RaftMemberID
     /// The current configuration, including the changes of ``stretch(waiting:leading:)``.
     package private(set) var configuration: RaftConfiguration
-    /// The initial configuration, whose timeouts every member observes at least, even after a restart.
+    /// The initial configuration, whose timeouts are the minimum on every member, even after a restart.
     let shortest: RaftConfiguration
     /// Whether this member delays its own campaign after it grants a pre-vote.
     ///
@@ -31,17 +33,22 @@ package struct RaftNode: Sendable {
     var state = State.follower(leader: nil)
     var hardState: HardState
     var log: RaftLog
-    /// The newest snapshot of this member; at index 0 there is none, only a membership.
+    /// This member's latest snapshot.
+    ///
+    /// At index 0 it is a placeholder that holds only the initial membership.
     var snapshot: Snapshot
-    /// The membership at `snapshot`, and each one that the log holds after it; the last counts, committed or not
-    /// (thesis, section 4.1).
+    /// The snapshot's membership, followed by each later one in the log.
+    ///
+    /// The last one is in effect, committed or not (thesis, section 4.1).
     var memberships: [(index: LogIndex, membership: Membership)]
     var generator: SeededGenerator
     /// The latest time that was seen.
     var now: Instant
     /// When a follower or candidate gives up waiting.
     var electionDeadline: Instant
-    /// When a leader was last heard of; a restarted member supposes that it was just now.
+    /// When a leader was last heard from.
+    ///
+    /// After a restart, this is the start time.
     var leaderContact: Instant?
     /// Whether the leader's last message was a quiescent heartbeat.
     var isLeaderQuiescent = false
@@ -50,16 +57,16 @@ package struct RaftNode: Sendable {
     /// The latest term that began with a leadership transfer; only voters know it.
     package internal(set) var handedOverTerm: Term?
 
-    // What was handed to the shell, and what the shell said about it.
+    // The work handed to the shell, and how much of it the shell has acknowledged.
     var lastReadyNumber: UInt64 = 0
     var handedHardState: HardState
     var persistedTerm: Term
     var beingPersisted: [(number: UInt64, lastIndex: LogIndex, lastTerm: Term, term: Term, since: Instant)] = []
     var handedForApply: LogIndex
-    /// The last entry that the state machine has applied, as far as the shell said.
+    /// The last entry that the shell has reported as applied.
     package internal(set) var appliedIndex: LogIndex
 
-    // What the next `Ready` will hold.
+    // The output collected for the next `Ready`.
     var prompt: [Message] = []
     var messages: [Message] = []
     var reads: [ReadAnswer] = []
@@ -68,7 +75,7 @@ package struct RaftNode: Sendable {
 
     var plantedBugs: PlantedBugs = []
 
-    /// Starts from what is on disk.
+    /// Starts a member from its persisted state.
     ///
     /// - Parameters:
     ///   - id: the number that was drawn when the log was created.
@@ -187,8 +194,8 @@ extension RaftNode {
 
     /// Whether this member may be elected.
     ///
-    /// Also while its own removal is not committed: perhaps nobody else has that entry, and then nobody else can be
-    /// elected (thesis, section 4.2.2).
+    /// A voter may still campaign while its own removal is uncommitted. It may be the only member with that entry, in
+    /// which case no other can be elected (thesis, section 4.2.2).
     var mayCampaign: Bool {
         if membership.isVoter(id) { return true }
         guard !isMembershipCommitted, memberships.count > 1 else { return false }
@@ -241,7 +248,9 @@ extension RaftNode {
         configuration.heartbeatInterval = min(interval, shortest.learnerHeartbeatInterval)
     }
 
-    /// Takes a message from another member; what is out of date, repeated or meant for somebody else has no effect.
+    /// Handles a message from another member.
+    ///
+    /// Stale, duplicate and misaddressed messages have no effect.
     package mutating func receive(_ message: Message, now: Instant) {
         self.now = max(self.now, now)
         guard message.to == id, message.from != id else { return }
@@ -283,7 +292,7 @@ extension RaftNode {
         }
     }
 
-    /// Enters the term of a message when it is one that can begin a term; false when nothing more is to be done.
+    /// Adopts a message's newer term if its type requires that, and returns false if the message should be dropped.
     private mutating func followNewerTerm(of message: Message) -> Bool {
         switch message.body {
         case .voteRequest(let request):
@@ -292,7 +301,7 @@ extension RaftNode {
             if request.kind != .transfer, hearsFromLeader { return false }
             if request.kind != .preVote { becomeFollower(term: message.term, leader: nil) }
             if request.kind == .transfer { handedOverTerm = term }
-        // An answer to an earlier candidacy asks about another term.
+        // Drop pre-votes that were granted for a different campaign.
         case .voteResponse(.preVote, isGranted: true): return message.term == term.next
         case .append, .heartbeat, .rest, .snapshotChunk: becomeFollower(term: message.term, leader: message.from)
         default: becomeFollower(term: message.term, leader: nil)
@@ -300,7 +309,7 @@ extension RaftNode {
         return true
     }
 
-    /// Tells the sender of an older term about ours, where that helps it.
+    /// Replies to a stale leader or candidate, so that it learns the current term.
     private mutating func answerOlderTerm(of message: Message) {
         switch message.body {
         case .append, .heartbeat, .rest, .snapshotChunk:
@@ -341,7 +350,7 @@ extension RaftNode {
             + (isLeaderQuiescent ? configuration.quiescenceSlack : .zero)
     }
 
-    /// Enters a term, or stays in it, without leading it.
+    /// Becomes a follower in the current term or a newer one.
     mutating func becomeFollower(term: Term, leader: RaftMemberID?) {
         if isLeader { abandonLeadership() }
         if term > hardState.term {
@@ -366,7 +375,8 @@ extension RaftNode {
 
     /// Queues a leader's message that may be sent at once, provided that its term is durable.
     mutating func sendPrompt(_ body: Message.Body, to receiver: RaftMemberID) {
-        // A sole voter leads before its term is on disk; it must not be heard in a term that it could forget.
+        // A sole voter leads before its term is durable, and must not send messages in a term that a crash could make
+        // it forget.
         guard persistedTerm == term else { return send(body, to: receiver) }
         prompt.append(Message(from: id, to: receiver, term: term, body: body))
     }

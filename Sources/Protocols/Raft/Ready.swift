@@ -1,10 +1,11 @@
-/// What a shell must do now, in the order of the fields.
+/// A batch of work for the shell, the code that performs a `RaftNode`'s I/O.
 ///
-/// Carry out one after the other: send `prompt`; persist `snapshot`, `hardState` and `entries` in one transaction; call
-/// `RaftNode.persisted(_:now:)`; send `messages`; let the state machine take `snapshot`, then `committed`, and call
-/// `RaftNode.applied(through:)`; answer `reads`. A shell that persists in the background may ask for further `Ready`
-/// values meanwhile, provided that everything except `prompt` is carried out in the order in which the values came: no
-/// message, no apply and no read before what was to be persisted earlier.
+/// The shell first sends `prompt`. It then persists `snapshot`, `hardState` and `entries` in one transaction, calls
+/// `RaftNode.persisted(_:now:)`, and sends `messages`. Finally it applies `snapshot` and then `committed`, calls
+/// `RaftNode.applied(through:)`, and answers `reads`.
+///
+/// A shell that persists in the background may fetch further batches meanwhile, but must process them in order. Only
+/// `prompt` may be sent before earlier writes are durable.
 package struct Ready: Sendable, Equatable {
     /// The sequence number from 1, which is passed to `persisted`.
     package var number: UInt64
@@ -30,7 +31,9 @@ package struct Ready: Sendable, Equatable {
 package struct ReadAnswer: Sendable, Equatable {
     /// The caller's ID for the read.
     package var context: UInt64
-    /// Serve the read from a state machine that has applied this entry; nil: leadership was lost, ask the new leader.
+    /// The index that must be applied before the read is served.
+    ///
+    /// Nil means that leadership was lost, and the read must go to the new leader.
     package var index: LogIndex?
 
     package init(context: UInt64, index: LogIndex?) {
@@ -39,12 +42,16 @@ package struct ReadAnswer: Sendable, Equatable {
     }
 }
 
-/// What a member finds on its disk when it starts.
+/// The state that a member loads from disk at startup.
 package struct PersistedState: Sendable, Equatable {
     package var hardState: HardState
-    /// At index 0 where nothing was compacted yet: then only its membership means something.
+    /// The latest snapshot.
+    ///
+    /// Before the first compaction, it has index 0 and holds only the membership.
     package var snapshot: Snapshot
-    /// A log without a gap that reaches back to `snapshot.metadata.index` or further; what lies before is ignored.
+    /// The contiguous log after the snapshot.
+    ///
+    /// It may begin earlier, and entries that the snapshot covers are ignored.
     package var entries: [Entry]
 
     package init(hardState: HardState, snapshot: Snapshot, entries: [Entry]) {

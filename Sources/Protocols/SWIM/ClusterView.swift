@@ -1,6 +1,6 @@
 import ClusterModel
 
-/// A node of the cluster as one agent sees it, over all pools.
+/// A node as one agent sees it, combined from all gossip pools.
 package struct SeenMember: Sendable, Hashable {
     /// The member as its own pool sees it.
     package var member: Member
@@ -8,11 +8,13 @@ package struct SeenMember: Sendable, Hashable {
     package var pool: PoolName
     /// Whether this agent is in that pool.
     package var isDirect: Bool
-    /// False if no member of its pool is live in the common pool, so that the site is partitioned and the data is
+    /// Whether the node's site is reachable.
+    ///
+    /// It is false if no member of the node's pool is live in the common pool that connects the sites. The data is then
     /// stale.
     package var isReachable: Bool
 
-    /// Whether nothing new should be placed there.
+    /// Whether the node may have failed, and so should get no new jobs.
     package var isDoubted: Bool { !isReachable || member.status == .suspect || member.status == .dead }
 }
 
@@ -20,10 +22,10 @@ package struct SeenMember: Sendable, Hashable {
 package struct PoolSnapshot: Sendable {
     package var pool: PoolName
     package var members: [Member]
-    /// What is known of the members of other pools.
+    /// The known members of other pools.
     package var elsewhere: [PoolName: [Member]]
 
-    /// What this membership knows now.
+    /// Captures the membership's current state.
     package init(_ membership: Membership) {
         pool = membership.pool
         members = membership.allMembers()

@@ -21,7 +21,7 @@ extension GossipDatagram {
         return bytes
     }
 
-    /// Reads a whole datagram, or nothing of it.
+    /// Decodes a datagram, and rejects all of it if any message is invalid.
     ///
     /// - Throws: `DecodeError` for everything that no correct member of this version writes.
     package static func decode(_ bytes: Span<UInt8>) throws(DecodeError) -> GossipDatagram {
@@ -154,7 +154,7 @@ extension GossipMessage {
         }
     }
 
-    /// A message with its length; one of a kind that is not known is kept as it is.
+    /// Decodes a length-prefixed message, keeping an unknown kind as raw bytes.
     private static func decodeSkippable(
         _ number: UInt8,
         _ bytes: Span<UInt8>,
@@ -241,7 +241,7 @@ extension [UInt8] {
 }
 
 extension [UInt8] {
-    /// A kind of message that carries its length.
+    /// Appends a length-prefixed message.
     fileprivate mutating func appendMessage(_ kind: UInt8, _ content: (inout [UInt8]) -> Void) {
         var bytes: [UInt8] = []
         content(&bytes)
@@ -271,7 +271,7 @@ extension Span<UInt8> {
         return PoolEntry(pool: pool, entry: try readStatusEntry(at: &offset))
     }
 
-    /// A member with its status and since when it is dead or gone.
+    /// Reads a member, its status, and the time since it died or left.
     func readStatusEntry(at offset: inout Int) throws(DecodeError) -> MemberExchange.Entry {
         let member = try readEntry(at: &offset)
         let code = try readInteger(UInt8.self, at: &offset)

@@ -6,15 +6,15 @@ package enum GossipLimits {
     package static let version: UInt8 = 1
     /// The longest name of a node, a DNS label.
     package static let nameByteCount = 63
-    /// The largest facts of a node.
+    /// The maximum size of a node's facts, the metadata that it gossips about itself.
     package static let factsByteCount = 512
-    /// Accusers that one suspicion names.
+    /// The most accusers in one suspicion message.
     package static let accuserCount = 8
-    /// Other pools that are remembered.
+    /// The most other pools that a node tracks.
     package static let poolCount = 1_024
-    /// Fingerprints of other pools in one message.
+    /// The most pool fingerprints in one message.
     package static let digestCount = 60
-    /// The largest message of a kind that is not known.
+    /// The maximum size of a length-prefixed message, including unknown kinds.
     package static let unknownByteCount = 8_192
     /// Kinds from here on carry their length, so that a member that does not know them skips them.
     package static let firstSkippableKind: UInt8 = 32
@@ -22,10 +22,12 @@ package enum GossipLimits {
 
 /// One message in a gossip datagram.
 package enum GossipMessage: Sendable, Hashable {
-    /// Asks `target` for an ack; `target` is the lower half of its key, so that a node that took over an address does
-    /// not answer for another.
+    /// Asks a member for an ack.
+    ///
+    /// `target` is the lower half of the member's key, so that a node that has reused its address does not answer for
+    /// it.
     case probe(sequence: UInt32, target: UInt32)
-    /// Answers a probe, directly or through the member that was asked to try.
+    /// Answers a probe, directly or through the helper of an indirect probe.
     case ack(sequence: UInt32)
     /// Reports that an indirect probe has no reply yet, which shows that the helper is reachable (Lifeguard, IV-A).
     case nack(sequence: UInt32)
@@ -35,26 +37,27 @@ package enum GossipMessage: Sendable, Hashable {
     ///
     /// A refutation has the address too, because the node may have restarted at another one.
     case alive(GossipEntry)
-    /// These members could not reach it; 1 to `GossipLimits.accuserCount` of them.
+    /// The member is suspected by 1 to `GossipLimits.accuserCount` accusers, which could not reach it.
     case suspect(MemberKey, MemberIncarnation, accusers: [MemberKey])
-    /// Nobody could reach it; `accuser` was first to say so.
+    /// The member is dead, as first declared by `accuser`.
     case dead(MemberKey, MemberIncarnation, accuser: MemberKey)
     /// The member has left voluntarily.
     case left(MemberKey, MemberIncarnation)
     /// A node's new facts.
     case facts(MemberKey, NodeFacts)
-    /// The fingerprint of the sender's view and the number of live members in it; asks for `viewsAreEqual` or
-    /// `buckets`.
+    /// The fingerprint and live count of the sender's member table (its view).
+    ///
+    /// The reply is `viewsAreEqual` or `buckets`.
     case digest(root: UInt64, liveCount: UInt32)
     /// The fingerprint was the same.
     case viewsAreEqual
-    /// The fingerprints of all 256 parts of the view, each cut to 32 bits.
+    /// The fingerprints of the member table's 256 buckets, each truncated to 32 bits.
     case buckets([UInt32])
     /// A member of another pool, as that pool sees it.
     case poolEntry(PoolEntry)
     /// Fingerprints of other pools, 1 to `GossipLimits.digestCount`; `isWhole` when the sender knows no others.
     case poolDigest([PoolFingerprint], isWhole: Bool)
-    /// The fingerprints of all 256 parts of what is known of another pool, each cut to 32 bits.
+    /// The 256 bucket fingerprints of another pool's member table, each truncated to 32 bits.
     case poolBuckets(tag: UInt32, [UInt32])
     /// A message of a newer release, which is skipped.
     case unknown(kind: UInt8, [UInt8])
@@ -83,7 +86,7 @@ package struct GossipEntry: Sendable, Hashable {
 /// A gossip datagram with one or more messages.
 package struct GossipDatagram: Sendable, Hashable {
     package var sender: MemberKey
-    /// In the order in which they are to be taken.
+    /// The messages, in processing order.
     package var messages: [GossipMessage]
 
     package init(sender: MemberKey, messages: [GossipMessage]) {

@@ -10,7 +10,7 @@ package struct LocalHealth: Sendable, Equatable {
 
     package init(limit: Int) { self.limit = limit }
 
-    /// What intervals and timeouts are multiplied with: score + 1.
+    /// The factor for intervals and timeouts: score + 1.
     package var multiplier: Int { score + 1 }
 
     /// An event that changes the score.
@@ -19,7 +19,7 @@ package struct LocalHealth: Sendable, Equatable {
         case probeSucceeded
         /// A probe failed.
         ///
-        /// +1 for each helper that neither got an answer nor said so in time; +1 if no helper was asked at all.
+        /// Adds 1 for each helper that sent no nack in time, or 1 if no helper was asked.
         case probeFailed(helpers: Int, nacks: Int)
         /// Somebody suspected this node, which had to refute it: +1.
         case refutedSuspicion
@@ -27,7 +27,7 @@ package struct LocalHealth: Sendable, Equatable {
         case stoodStill
     }
 
-    /// Takes evidence into account.
+    /// Updates the score.
     package mutating func note(_ evidence: Evidence) {
         let change =
             switch evidence {

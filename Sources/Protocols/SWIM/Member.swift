@@ -1,11 +1,11 @@
 package import ClusterModel
 
-/// What is known of a member's health.
+/// A member's health, as this node sees it.
 package enum MemberStatus: UInt8, Sendable, CaseIterable, CustomStringConvertible {
     case alive = 1
-    /// Somebody could not reach it; it has time to refute that (SWIM, section 4.2).
+    /// A probe of the member failed, and it has time to refute the suspicion (SWIM, section 4.2).
     case suspect = 2
-    /// Nobody could reach it for the length of a suspicion; comes back only with a higher incarnation.
+    /// The member did not refute a suspicion in time, and can return only with a higher incarnation.
     case dead = 3
     /// It left voluntarily, and comes back only with a higher incarnation.
     case left = 4
@@ -25,9 +25,9 @@ package enum MemberStatus: UInt8, Sendable, CaseIterable, CustomStringConvertibl
 
 /// The metadata that a node gossips about itself, as bytes that only the agent interprets.
 package struct NodeFacts: Hashable, Sendable {
-    /// Raised by the node with every change; 0 before it said anything.
+    /// A counter that the node increments with each change; 0 until it first publishes facts.
     package var version: UInt32
-    /// At most `MembershipConfiguration.factsByteLimit` of them.
+    /// The encoded facts, at most `MembershipConfiguration.factsByteLimit` bytes.
     package var bytes: [UInt8]
 
     package init(version: UInt32, bytes: [UInt8]) {
@@ -47,7 +47,7 @@ package struct Member: Hashable, Sendable {
     package var incarnation: MemberIncarnation
     package var status: MemberStatus
     package var facts: NodeFacts
-    /// When the status last changed, in nanoseconds of the instance's own time.
+    /// When the status last changed, in nanoseconds on `Membership.clock`.
     var changedAt: Int64 = 0
 
     package init(
@@ -65,7 +65,7 @@ package struct Member: Hashable, Sendable {
         self.facts = facts
     }
 
-    /// What anti-entropy compares: two views are equal when their live members, incarnations and versions of facts are.
+    /// A hash of the key, incarnation and facts version, which anti-entropy uses to compare member tables.
     ///
     /// Dead members are excluded because nodes forget them at different times, and suspicions because they are
     /// temporary.

@@ -8,7 +8,7 @@ package struct BucketSet: Sendable, Hashable {
 
     /// The empty set.
     package static let none = BucketSet(words: [0, 0, 0, 0])
-    /// The whole view.
+    /// All buckets.
     package static let all = BucketSet(words: [.max, .max, .max, .max])
 
     /// Adds a bucket, 0 to 255.
@@ -29,16 +29,16 @@ package struct BucketSet: Sendable, Hashable {
     }
 }
 
-/// A push-pull exchange over a stream, used when views differ and when a member joins.
+/// A push-pull exchange over a stream, used when member tables differ and when a member joins.
 ///
-/// The request holds the asker's entries of the buckets that differ, the answer those of the answerer that are newer or
-/// unknown to the asker.
+/// The request has the sender's entries in the differing buckets. The reply has the entries that the requester lacks or
+/// has in an older version.
 package struct MemberExchange: Sendable, Hashable {
     /// Whether the exchange is a request or a reply.
     package enum Part: UInt8, Sendable {
         case request = 1
         case answer = 2
-        /// The same about another pool.
+        /// The request and reply about another pool's members.
         case poolRequest = 3
         case poolAnswer = 4
 
@@ -62,11 +62,11 @@ package struct MemberExchange: Sendable, Hashable {
     package var part: Part
     package var sender: MemberKey
     package var buckets: BucketSet
-    /// The first is the sender itself; empty when it is about another pool.
+    /// The members, starting with the sender itself; empty in an exchange about another pool.
     package var entries: [Entry]
-    /// The other pool that it is about, `PoolName.tag`; 0 when it is about none, or about the common one.
+    /// The `PoolName.tag` of the other pool; 0 for the common pool, or if no other pool is involved.
     package var tag: UInt32 = 0
-    /// What the sender knows of the other pool.
+    /// The sender's entries for the other pool.
     package var pools: [PoolEntry] = []
 
     package init(part: Part, sender: MemberKey, buckets: BucketSet, entries: [Entry]) {
@@ -87,7 +87,7 @@ package struct MemberExchange: Sendable, Hashable {
         self.pools = pools
     }
 
-    /// The document as bytes, without the last entries if it would otherwise be longer than `limit`.
+    /// Encodes the exchange, dropping trailing entries to fit in `limit` bytes.
     package func encoded(limit: Int) -> [UInt8] {
         var bytes = GossipDatagram.header(sender: sender)
         bytes.append(part.rawValue)
@@ -121,9 +121,9 @@ package struct MemberExchange: Sendable, Hashable {
         return bytes
     }
 
-    /// Reads a whole document, or nothing of it.
+    /// Decodes an exchange, and rejects all of it if any entry is invalid.
     ///
-    /// `expected` is the part about the sender's own pool; the same about another pool is taken as well.
+    /// `expected` is `request` or `answer`, and also accepts `poolRequest` or `poolAnswer` respectively.
     package static func decode(
         _ bytes: Span<UInt8>,
         expecting expected: Part

@@ -50,7 +50,7 @@ package struct MemberEndpoint: Hashable, Sendable, CustomStringConvertible {
     package let high: UInt64
     /// The last eight; an IPv4 address is held mapped, as `::ffff:a.b.c.d` (RFC 4291, section 2.5.5.2).
     package let low: UInt64
-    /// For datagrams and streams alike.
+    /// The port for both datagrams and streams.
     package let port: UInt16
 
     package init(ipv6High high: UInt64, low: UInt64, port: UInt16) {
@@ -63,7 +63,7 @@ package struct MemberEndpoint: Hashable, Sendable, CustomStringConvertible {
         self.init(ipv6High: 0, low: 0xFFFF_0000_0000 | UInt64(address), port: port)
     }
 
-    /// The address as four bytes, if it is one of IPv4.
+    /// The IPv4 address; nil for an IPv6 endpoint.
     package var ipv4: UInt32? {
         high == 0 && low >> 32 == 0xFFFF ? UInt32(truncatingIfNeeded: low) : nil
     }

@@ -1,10 +1,10 @@
-/// Assigns observers to members.
+/// Assigns each member its observers, the members that probe it regularly.
 ///
 /// Each member probes its predecessors in the ring of keys. Equal views give equal rings, so this needs no
 /// coordination. Rapid uses one ring per observer, but one is enough here: keys are hashes, so neighbours are unlikely
 /// to fail together.
 extension MemberTable {
-    /// Steps that a walk takes at most, so that a ring full of dead members costs no more than this.
+    /// The most steps in a walk around the ring, which bounds the cost when many members are dead.
     private static let walkLimit = 256
 
     /// The members that `observer` probes: those with fewer than `count` alive members between them and it.

@@ -2,25 +2,25 @@ import ClusterModel
 
 /// All members in the order of their keys, with constant-time access and a running fingerprint.
 ///
-/// A value with structural sharing: records lie in chunks, so that ten thousand simulated nodes that start from one
-/// table share what they have not changed.
+/// Members are stored in copy-on-write chunks, so that ten thousand simulated nodes can share the unchanged parts of
+/// one table.
 package struct MemberTable: Sendable {
     private static let chunkSize = 64
-    /// The parts of the key space whose fingerprints are compared one by one.
+    /// The number of key ranges (buckets) whose fingerprints are compared separately.
     static let bucketCount = 256
 
     private var chunks: [[Member]] = []
     private var slots: [MemberKey: UInt32] = [:]
     private var vacantSlots: [UInt32] = []
     private var slotCount: UInt32 = 0
-    /// The keys in ascending order; read as a ring, they say who observes whom.
+    /// The keys in ascending order, read as a ring to decide which members probe each other.
     private(set) var ring: [MemberKey] = []
     /// Members that are alive or suspect.
     private(set) var liveCount = 0
     private var suspectCount = 0
-    /// Members that are dead, in no order that means anything.
+    /// The dead members, in no particular order.
     private(set) var deadKeys: [MemberKey] = []
-    /// Members that left, in no order that means anything.
+    /// The members that have left, in no particular order.
     private(set) var leftKeys: [MemberKey] = []
     /// The exclusive or of the live members' fingerprints, for each 256th of the key space.
     private(set) var buckets = [UInt64](repeating: 0, count: bucketCount)
@@ -32,7 +32,7 @@ package struct MemberTable: Sendable {
     /// An empty table.
     package init() {}
 
-    /// A table of these members; of two with the same key the first counts.
+    /// Creates a table, keeping only the first of any members with the same key.
     package init(_ members: [Member]) {
         for member in members.sorted(by: { $0.key < $1.key }) where slots[member.key] == nil { insert(member) }
     }
@@ -134,7 +134,7 @@ package struct MemberTable: Sendable {
         keys.removeLast()
     }
 
-    /// The place of the first key that is not below this one.
+    /// The index in `ring` of the first key that is at least `key`.
     func lowerBound(of key: MemberKey) -> Int { ring.firstSortedIndex { $0 >= key } }
 
     /// The members of one bucket, which lie side by side in the ring.
@@ -148,9 +148,9 @@ package struct MemberTable: Sendable {
         return members
     }
 
-    /// A live member other than these, each with the same chance; nil when a few draws find none.
+    /// A uniformly random live member that is not in `excluded`; nil if 16 tries find none.
     ///
-    /// Where more than half of the table is dead a draw may fail although somebody lives; the callers try again later.
+    /// If most members are dead, this can miss the live ones. Callers try again later.
     func randomLiveMember(
         besides excluded: [MemberKey],
         using generator: inout SeededGenerator

@@ -4,16 +4,16 @@ package import WireFormat
 /// An exchange of entries that this node asked for.
 struct Exchange: Sendable {
     let id: UInt32
-    /// Whether it is part of joining, where any one success will do.
+    /// Whether the exchange is part of a join, which needs only one exchange to succeed.
     let isJoin: Bool
-    /// The other pool that it is about.
+    /// The tag of the other pool whose members are exchanged; nil for this pool.
     var tag: UInt32?
 }
 
-/// Anti-entropy: members compare fingerprints of their views, and repair differences over a stream.
+/// Anti-entropy: members compare fingerprints of their member tables (views), and repair differences over a stream.
 ///
-/// SWIM has nothing of the kind, and memberlist sends the whole table both ways. Here equal views cost two small
-/// datagrams; views that differ cost one of a kilobyte and the entries of those 256ths of the key space that differ.
+/// SWIM has no anti-entropy, and memberlist sends the whole table both ways. Here, equal views cost two small
+/// datagrams. Different views cost a 1 KiB datagram plus the entries of the buckets that differ.
 extension Membership {
     /// The number of consecutive equal comparisons after which the slow interval applies again.
     private static let settledCount = 3
@@ -82,7 +82,7 @@ extension Membership {
             part: .request,
             sender: key,
             buckets: buckets,
-            // A joining node asks for everything and tells only of itself: what it remembers may be long out of date.
+            // A joining node sends only its own entry, because the members that it remembers may be long out of date.
             entries: isJoin ? [entry(own)] : entries(in: buckets, unknownTo: [:])
         )
         begin(Exchange(id: nextSequence(), isJoin: isJoin), request, with: endpoint)
@@ -126,8 +126,7 @@ extension Membership {
         return found
     }
 
-    /// Answers the request that a peer sent over a stream; the peer then knows what this node knows, and the other way
-    /// round.
+    /// Merges a peer's exchange request, and returns the encoded reply with the entries that the peer lacks.
     ///
     /// - Throws: `DecodeError`, after nothing was changed, for bytes that no correct member writes.
     package mutating func answerExchange(
@@ -142,7 +141,7 @@ extension Membership {
         var theirs: [MemberKey: MemberExchange.Entry] = [:]
         theirs.reserveCapacity(exchange.entries.count)
         for entry in exchange.entries { theirs[MemberKey(entry.member.node)] = entry }
-        // Before the merge, so that the asker gets its own entry as it was remembered here.
+        // Read the requester's entry before the merge, so that it learns what this node remembered about it.
         let old = exchange.sender == key ? nil : members[exchange.sender]
         if exchange.sender != key { merge(exchange, isNews: true) }
         var answer = entries(in: exchange.buckets, unknownTo: theirs)
@@ -155,7 +154,7 @@ extension Membership {
             .encoded(limit: configuration.exchangeByteLimit)
     }
 
-    /// Takes the answer to an exchange.
+    /// Merges the reply to an exchange.
     ///
     /// - Throws: `DecodeError` for bytes that no correct member writes; the exchange has failed then.
     package mutating func exchangeSucceeded(
@@ -183,7 +182,7 @@ extension Membership {
         return try MemberExchange.decode(bytes, expecting: part)
     }
 
-    /// The peer could not be reached, or its answer was no good.
+    /// Abandons an exchange whose peer was unreachable or sent an invalid reply.
     package mutating func exchangeFailed(_ id: UInt32, now: ContinuousClock.Instant) {
         advance(to: now)
         loseExchange(id)

@@ -5,7 +5,7 @@ extension Membership {
         let source: MemberEndpoint
         let sender: MemberKey
         var messages: [GossipMessage] = []
-        /// Whether the sender believes something false about this node.
+        /// Whether the sender considers this node suspect, dead or left.
         var mustRefute = false
         /// Whether the sender made a request, and so considers itself a member.
         var sawRequest = false
@@ -158,7 +158,7 @@ extension Membership {
                 let peer = neighbour.take() ?? members.randomLiveMember(besides: chosen, using: &generator)
             else { break }
             chosen.append(peer.key)
-            // Full packets go out at once up to the fan-out; what does not fit waits for the next period.
+            // Send one packet of updates to each peer. Updates that do not fit wait for the next period.
             var bytes = GossipDatagram.header(sender: key)
             if fill(&bytes) > 0 { emit(bytes, to: peer.endpoint) }
             bytes = GossipDatagram.header(sender: key)
@@ -180,7 +180,7 @@ extension Membership {
 
     private var hasNews: Bool { !memberNews.isEmpty || !factNews.isEmpty || !poolNews.isEmpty }
 
-    /// A pool of one has nobody to tell, and a member that joins gets the whole view.
+    /// Drops all updates when this node is alone, which is safe because a joining member gets the whole member table.
     private mutating func dropPendingUpdates() {
         memberNews = DisseminationQueue(limit: configuration.pendingUpdateLimit)
         factNews = DisseminationQueue(limit: configuration.pendingUpdateLimit)

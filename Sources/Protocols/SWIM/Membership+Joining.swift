@@ -1,13 +1,13 @@
 /// Joining and leaving a pool.
 extension Membership {
-    /// Seeds that are asked at once.
+    /// The number of seeds contacted in each attempt.
     private static let seedsAtOnce = 3
 
-    /// Looks for a pool at these addresses; this node's own among them is skipped.
+    /// Joins a pool through these seed addresses, skipping this node's own.
     ///
-    /// Asks up to three seeds at a time over streams and takes the whole view from whoever answers. Reports
-    /// `joinSucceeded`, or, after the configured attempts, `joinFailed`. Without any other seed this node is a pool of
-    /// one at once.
+    /// Contacts up to three seeds at a time over streams, and merges the member table of any that answers. Reports
+    /// `joinSucceeded`, or `joinFailed` after the configured attempts. With no other seed, this node immediately forms
+    /// a pool of one.
     package mutating func join(seeds: [MemberEndpoint], now: ContinuousClock.Instant) {
         advance(to: now)
         guard state == .idle || state == .running else { return }
@@ -32,7 +32,7 @@ extension Membership {
             return report(.joinFailed(attempts: attempt))
         }
         state = .joining(attempt: attempt + 1)
-        // Streams that never answered are given up with the attempt.
+        // Abandon the unanswered exchanges of the previous attempt.
         exchanges.removeAll(where: \.isJoin)
         for offset in 0..<min(Self.seedsAtOnce, seeds.count) {
             let index = (attempt * Self.seedsAtOnce + offset) % seeds.count
@@ -42,7 +42,7 @@ extension Membership {
             configuration.joinBackoff.wholeNanoseconds << Int64(min(attempt, 16)),
             configuration.joinBackoffLimit.wholeNanoseconds
         )
-        // A quarter of jitter, so that nodes that start together do not ask together for ever.
+        // Add up to 25 % jitter, so that nodes that start together do not keep retrying together.
         after(pause + random(pause / 4), .tryToJoin(generation: generation))
     }
 
@@ -52,7 +52,7 @@ extension Membership {
         joinGeneration &+= 1
         report(.joinSucceeded(memberCount: members.liveCount))
         spread(.alive(GossipEntry(own)), about: key)
-        // The seed's view may have holes when many join at once; the fast comparisons find them.
+        // The seed's member table may be incomplete when many nodes join at once, so run anti-entropy more often.
         settle()
     }
 

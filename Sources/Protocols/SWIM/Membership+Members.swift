@@ -4,7 +4,8 @@ import ClusterModel
 extension Membership {
     /// Handles an `alive` message.
     ///
-    /// With `isNews` it is gossiped on. That is false for a seed's reply, which the whole pool already knows.
+    /// If `isNews` is true, the message is gossiped further. It is false for a seed's reply, which the whole pool
+    /// already knows.
     mutating func hearAlive(_ entry: GossipEntry, isNews: Bool = true) {
         let target = MemberKey(entry.node)
         guard entry.facts.bytes.count <= configuration.factsByteLimit else { return }
@@ -50,7 +51,7 @@ extension Membership {
         if isNews { spread(.alive(entry), about: member.key) }
     }
 
-    /// Records a member that is not there yet, without telling others.
+    /// Adds a new member to the table without gossiping it.
     mutating func insert(_ member: Member) {
         members.insert(member)
         if let slot = members.slot(of: member.key) { probeOrder.insert(slot, using: &generator) }
@@ -103,7 +104,7 @@ extension Membership {
         spread(.facts(target, facts), about: target)
     }
 
-    /// Tells all members these facts about this node.
+    /// Gossips new metadata (facts) about this node.
     ///
     /// Publishing is rate-limited by the size of the pool, and newer facts replace pending ones.
     /// - Returns: false, and nothing is changed, if they are larger than `factsByteLimit`.

@@ -6,14 +6,14 @@ import ClusterModel
 /// gossip and anti-entropy spread them. Entries are ordered by incarnation and then by status, so the result does not
 /// depend on their route or order.
 extension Membership {
-    /// Comparisons of one other pool that a single fingerprint can lead to.
+    /// The most pools whose bucket fingerprints are sent in reply to one digest.
     private static let differingLimit = 3
-    /// Exchanges about other pools at once.
+    /// The most concurrent exchanges about other pools.
     private static let exchangeLimit = 4
     /// The most changes that are gossiped at once; larger batches, as when two pools meet, are left to anti-entropy.
     private static let newsLimit = 256
 
-    /// Takes up other settings, such as those for wide-area networks after a second site came.
+    /// Switches to a new configuration, such as the WAN settings when a second site joins.
     ///
     /// - Throws: `MembershipConfigurationError`, and nothing is changed, for a value out of its range.
     package mutating func adopt(
@@ -29,14 +29,14 @@ extension Membership {
         settle()
     }
 
-    /// What is known of the members of another pool, in the order of their keys; of this pool what `allMembers` says.
+    /// The known members of any pool, including this one, sorted by key.
     package func members(of pool: PoolName) -> [Member] {
         guard pool != self.pool else { return allMembers() }
         guard let table = elsewhere[pool] else { return [] }
         return table.ring.compactMap { table[$0] }
     }
 
-    /// The other pools of which something is known, in the order of their names.
+    /// The other known pools, sorted by name.
     package var otherPools: [PoolName] { elsewhere.keys.sorted() }
 
     /// Members of other pools that are known, of every status.
@@ -60,7 +60,7 @@ extension Membership {
         for (pool, table) in elsewhere { elsewhereChanges[pool] = Set(table.ring) }
     }
 
-    /// What became known here since the last call, for the node's other pool; empty unless it is bridging.
+    /// Returns and clears the changes to pass to this node's other pool; empty unless bridging.
     package mutating func takeChanges() -> [PoolEntry] {
         guard let changes = members.changes, !changes.isEmpty || !elsewhereChanges.isEmpty else { return [] }
         members.changes = []
@@ -87,7 +87,7 @@ extension Membership {
 
     // MARK: Hearing
 
-    /// Takes a claim about a member of another pool.
+    /// Merges an entry about a member of another pool.
     ///
     /// `ofSameFacts` accepts a higher version of identical facts. Members of one pool need that for their views to
     /// converge. A bridge ignores it, because load changes raise the version but are not sent to other pools.
@@ -135,7 +135,7 @@ extension Membership {
 
     private mutating func admit(_ claim: PoolEntry, age: Int64, isNews: Bool) {
         let rest = configuration.deadRetention.wholeNanoseconds - age
-        // The same rules as for the dead of this pool that were never known here.
+        // Skip old tombstones, which would otherwise circulate forever, as `remember` does for this pool.
         guard claim.entry.status.isLive || rest > configuration.deadRetention.wholeNanoseconds / 2 else { return }
         guard elsewhereCount < configuration.memberLimit,
             elsewhere[claim.pool] != nil || elsewhere.count < GossipLimits.poolCount
@@ -179,7 +179,7 @@ extension Membership {
 
     /// The fingerprints of other pools, as many as a datagram carries.
     ///
-    /// Nil where there are none, so that a cluster of one pool pays nothing.
+    /// Nil if there are no other pools, so that a single-pool cluster sends nothing extra.
     mutating func poolDigest() -> GossipMessage? {
         guard !elsewhere.isEmpty else { return nil }
         let pools = elsewhere.sorted { $0.key < $1.key }
@@ -278,7 +278,7 @@ extension Membership {
 }
 
 extension MemberStatus {
-    /// The order of claims of one incarnation: what is later counts.
+    /// The precedence of statuses with the same incarnation, where the higher value wins.
     var order: UInt8 {
         switch self {
         case .alive: 0

@@ -1,6 +1,6 @@
 import ClusterModel
 
-/// A direct probe under way, with all that follows from it.
+/// A probe in progress, including its indirect probes.
 struct Probe: Sendable {
     let sequence: UInt32
     let target: MemberKey
@@ -18,10 +18,13 @@ struct Relay: Sendable {
 
 /// Failure detection (SWIM, section 3.1; Lifeguard, section IV-A).
 extension Membership {
-    /// Probes under way at once; with the default periods there are four.
+    /// The most concurrent probes.
+    ///
+    /// With the default periods, only four are in progress.
     private static let probeLimit = 64
-    /// Protocol periods for which a node stays alert: more than the 15 in which a neighbour recovers from the worst
-    /// local health.
+    /// How many protocol periods a node stays alert, probing all members that it observes (its subjects).
+    ///
+    /// This exceeds the 15 periods that a neighbour needs to recover from the worst local health score.
     private static let alertPeriods: Int64 = 20
 
     // MARK: Choosing targets
@@ -39,7 +42,8 @@ extension Membership {
         }
         let share = period / Int64(subjects.count)
         guard isAlert else {
-            // Half the probes, evenly spaced, leave gaps no longer than those of observers that are not in step.
+            // Probe at half the rate. Because the probes are evenly spaced, the gaps are no longer than with several
+            // unsynchronized observers.
             after(min(period, 2 * share), .observe)
             return probe(nearest)
         }
@@ -48,7 +52,7 @@ extension Membership {
         probe(subjects[nextSubject])
     }
 
-    /// Stops relying on nearer observers: one of them may have failed, or wait for this node to confirm a suspicion.
+    /// Starts probing all subjects, because their nearer observers may have failed or may need a suspicion confirmed.
     private mutating func becomeAlert() {
         if !isAlert {
             for subject in subjects { after(random(timings.gossipPeriod), .observeNow(subject)) }
@@ -56,12 +60,12 @@ extension Membership {
         alertUntil = clock + Self.alertPeriods * timings.protocolPeriod
     }
 
-    /// Probes one of all members; the nearest subject is probed anyway, and skipped.
+    /// Probes the next member in round-robin order, skipping the nearest subject, which is probed anyway.
     mutating func probeNextInOrder(repeats: Bool = true) {
         guard state != .left else { return }
         if repeats {
             after(timings.roundRobinPeriod * Int64(health.multiplier), .roundRobin)
-            // Without observers the protocol period does this already.
+            // Without observers, `observeNext` already does this once per protocol period.
             guard configuration.observerCount > 0 else { return }
         }
         // Skips a few dead members; after more, the probe waits for the next period.
@@ -81,7 +85,7 @@ extension Membership {
     /// Recomputes the observed members after `changed` has joined, left or changed its status.
     mutating func noteRingChange(at changed: MemberKey) {
         guard configuration.observerCount > 0, state != .left else { return }
-        // Only what lies between the farthest observed member and this node matters.
+        // A change matters only if it is in the ring between the farthest subject and this node.
         if subjects.count >= configuration.observerCount, let farthest = subjects.last,
             key.rawValue &- changed.rawValue > key.rawValue &- farthest.rawValue
         {
@@ -95,7 +99,7 @@ extension Membership {
         let before = subjects
         subjects = members.subjects(of: key, count: configuration.observerCount)
         for subject in subjects where !before.contains(subject) && clock > 0 {
-            // Whoever comes under observation because another observer failed may have failed with it.
+            // Probe a new subject soon, because it may have failed together with its previous observer.
             after(random(timings.gossipPeriod), .observeNow(subject))
         }
     }
@@ -182,7 +186,7 @@ extension Membership {
         probes[index].nacks.append(sender)
     }
 
-    /// The member answered over a stream: it lives, and only datagrams do not get through.
+    /// Records a successful stream probe, which shows that the member is alive although datagrams are lost.
     package mutating func streamProbeSucceeded(_ sequence: UInt32, now: ContinuousClock.Instant) {
         advance(to: now)
         guard let index = probes.firstIndex(where: { $0.sequence == sequence }) else { return }
@@ -202,7 +206,7 @@ extension Membership {
         let own = nextSequence()
         relays[own] = Relay(target: target, askedFrom: askedFrom, askedSequence: asked)
         send([.probe(sequence: own, target: UInt32(truncatingIfNeeded: target.rawValue))], to: endpoint)
-        // The nack goes out before the asker gives up: at 80 % of its time (Lifeguard, section IV-A).
+        // Send the nack at 80 % of the requester's timeout, before it gives up (Lifeguard, section IV-A).
         after(timings.indirectProbeTimeout * 8 / 10, .nack(sequence: own))
         after(timings.indirectProbeTimeout * Int64(configuration.localHealthLimit + 1), .forgetRelay(sequence: own))
     }

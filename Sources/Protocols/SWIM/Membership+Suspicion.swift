@@ -5,7 +5,9 @@ import ClusterModel
 /// A failed probe makes a member suspect, and confirmations by other observers shorten the timeout. The member is then
 /// declared dead, unless it has refuted the suspicion with a higher incarnation.
 extension Membership {
-    /// Reminders within the shortest suspicion; later ones come ever more rarely.
+    /// The number of reminders sent to a suspect within the minimum timeout.
+    ///
+    /// Later reminders are less frequent.
     private static let remindersInMinimum: Int64 = 8
     private static let reminderLimit = 16
 
@@ -90,9 +92,9 @@ extension Membership {
 
     /// Lifeguard's Min: α log10(n) protocol periods, and at least α.
     ///
-    /// With observers the logarithm is left out. It is there for the time that gossip needs to reach the suspect and
-    /// its refutation to come back; an observer tells the suspect itself, and the suspect answers it, in one round trip
-    /// whatever the size of the pool.
+    /// With fixed observers the logarithm is omitted. It allows time for gossip to reach the suspect and for the
+    /// refutation to return. An observer contacts the suspect directly, which takes one round trip in a pool of any
+    /// size.
     var suspicionMinimum: Int64 {
         let base = Double(timings.protocolPeriod) * configuration.suspicionMultiplier
         guard configuration.observerCount == 0 else { return Int64(base) }
@@ -111,7 +113,7 @@ extension Membership {
         declareDead(target, suspicion.incarnation, accuser: key)
     }
 
-    /// Tells the suspect again and again, since it alone can end a false suspicion.
+    /// Repeats the suspicion to the suspect, because only the suspect can refute it.
     mutating func remindSuspect(_ target: MemberKey, stamp: UInt32) {
         guard let suspicion = suspicions[target], suspicion.stamp == stamp, suspicion.noticeCount < Self.reminderLimit,
             let member = members[target], member.status == .suspect, let accusation = accusation(of: target)
@@ -172,7 +174,7 @@ extension Membership {
         }
     }
 
-    /// Forgets a member that does not take part.
+    /// Removes a member that is dead or has left.
     mutating func forget(_ member: Member) {
         guard member.key != key, !member.status.isLive else { return }
         if let slot = members.slot(of: member.key) { probeOrder.remove(slot) }
@@ -184,7 +186,7 @@ extension Membership {
 
     // MARK: Refuting
 
-    /// Somebody says that this node is suspect, dead or gone: it answers with a higher incarnation (SWIM, section 4.2).
+    /// Refutes a claim that this node is suspect, dead or left by raising its incarnation (SWIM, section 4.2).
     mutating func hearAccusation(_ incarnation: MemberIncarnation) {
         let own = own
         guard incarnation >= own.incarnation, state != .leaving, state != .left else { return }
@@ -210,7 +212,9 @@ extension Membership {
         }
     }
 
-    /// Changes a member, remembers when, tells the agent and looks whether the observers change.
+    /// Updates a member and reports the change.
+    ///
+    /// A new status also updates `changedAt` and the set of members that this node observes.
     mutating func change(_ target: MemberKey, _ what: MemberChange?, _ body: (inout Member) -> Void) {
         let moment = clock
         let before = members[target]?.status

@@ -1,23 +1,24 @@
 package import ClusterModel
 package import WireFormat
 
-/// One node's state in a gossip pool: the members, their health and their facts.
+/// One node's state in a gossip pool: the members, their health and their metadata (facts).
 ///
-/// SWIM (Das, Gupta, Motivala, 2002) with Lifeguard (Dadgar, Phillips, Currey, 2018), several fixed observers for each
-/// member, and anti-entropy by fingerprints. Decides only: the shell brings datagrams and answers, calls `tick` at
-/// `deadline`, and carries out the effects after every call. A node that is in two pools has two of these. Equal seeds
-/// and equal calls give equal effects.
+/// Implements SWIM (Das, Gupta, Motivala, 2002) with Lifeguard (Dadgar, Phillips, Currey, 2018). It adds several fixed
+/// observers that probe each member, and anti-entropy by fingerprints. A node in two pools has two instances.
+///
+/// It does no I/O, and is deterministic for a given seed. The caller passes in datagrams and replies, calls `tick` at
+/// `deadline`, and performs the effects after every call.
 package struct Membership: Sendable {
     /// The lifecycle state of this node in the pool.
     package enum State: Sendable, Equatable {
-        /// It replies to others, but has not joined yet.
+        /// The node replies to others, but has not joined yet.
         case idle
-        /// It looks for a seed that answers.
+        /// The node is looking for a seed that answers.
         case joining(attempt: Int)
         case running
-        /// It is announcing that it leaves.
+        /// The node is announcing its departure.
         case leaving
-        /// It has gone; only answers to probes are left.
+        /// The node has left, and only answers probes.
         case left
     }
 
@@ -44,7 +45,7 @@ package struct Membership: Sendable {
     }
 
     package internal(set) var configuration: MembershipConfiguration
-    /// Which of the cluster's pools this is.
+    /// The pool's name.
     package let pool: PoolName
     /// This node's key.
     package let key: MemberKey
@@ -66,7 +67,7 @@ package struct Membership: Sendable {
 
     var subjects: [MemberKey] = []
     var nextSubject = 0
-    /// Until then all subjects are probed, afterwards only the nearest.
+    /// Until this time all observed members (`subjects`) are probed, and afterwards only the nearest.
     var alertUntil: Int64 = 0
     var probeOrder: ProbeOrder
     var probes: [Probe] = []
@@ -100,7 +101,7 @@ package struct Membership: Sendable {
     var pendingFacts: [UInt8]?
     var factsPublishedAt: Int64 = .min
 
-    /// Begins as a pool of one, or with what it remembers of a pool.
+    /// Creates a membership that contains this node and any remembered members.
     ///
     /// `node` is a DNS label, `endpoint` where others reach it. `incarnation` lies above those of the node's earlier
     /// lives; seconds of wall time will do. `remembered` holds members of an earlier life, or of a simulated pool; this
@@ -210,8 +211,8 @@ package struct Membership: Sendable {
 
     /// Advances the local time, without the time for which the process was stalled.
     ///
-    /// A process that was stopped or starved finds its timers long overdue. The answers that it missed meanwhile are
-    /// its own fault, so its time stands still from the moment that the first timer should have fired.
+    /// A process that was stopped or starved of CPU finds its timers long overdue. Its peers must not be suspected for
+    /// replies that it missed, so the local clock pauses from the time when the first timer was due.
     mutating func advance(to now: ContinuousClock.Instant) {
         let elapsed = (now - origin).wholeNanoseconds - standstill
         guard elapsed > clock else { return }
@@ -263,7 +264,7 @@ package struct Membership: Sendable {
 
     mutating func after(_ nanoseconds: Int64, _ timer: Timer) { timers.add(timer, at: clock + nanoseconds) }
 
-    /// A time in `0..<limit`.
+    /// A random time in `0..<limit`.
     mutating func random(_ limit: Int64) -> Int64 { Int64(generator.unit() * Double(limit)) }
 
     mutating func nextSequence() -> UInt32 {
@@ -276,7 +277,7 @@ package struct Membership: Sendable {
 struct Timings: Sendable {
     let protocolPeriod, probeTimeout, indirectProbeTimeout, roundRobinPeriod: Int64
     let gossipPeriod, gossipDelay, antiEntropyPeriod, settlingPeriod, reconnectPeriod: Int64
-    /// A timer that is later than this was not run in time.
+    /// A timer that is overdue by more than this means that the process was stalled.
     let standstillLimit: Int64
 
     init(_ configuration: MembershipConfiguration) {

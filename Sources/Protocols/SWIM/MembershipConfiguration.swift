@@ -1,33 +1,35 @@
 /// The settings of failure detection and gossip for one pool.
 ///
-/// The same in all members of a pool. `validate` names every value's range.
+/// All members of a pool use the same settings. `validate` checks each value's range.
 package struct MembershipConfiguration: Sendable, Equatable {
     // MARK: Probing
 
-    /// How often a member that is alert probes each one that it observes, or, without observers, one member of all;
-    /// 100 ms to 60 s.
+    /// The probe interval; 100 ms to 60 s.
+    ///
+    /// In each period, a member that is alert to a possible failure probes every member that it observes. Without
+    /// observers, it probes one member of the pool.
     package var protocolPeriod: Duration
-    /// How long an answer to a direct probe may take before others are asked to try; at most half the protocol period.
+    /// The timeout of a direct probe, after which indirect probes start; at most half the protocol period.
     package var probeTimeout: Duration
-    /// How long the others' and the stream's answers may take after that; 50 ms to 60 s.
+    /// The timeout of the indirect probes and the stream probe; 50 ms to 60 s.
     package var indirectProbeTimeout: Duration
     /// The number of indirect probes, the paper's k; 0 to 8.
     package var indirectProbeCount = 3
-    /// Members that watch each member; 0 to 8.
+    /// The number of fixed observers that probe each member; 0 to 8.
     ///
     /// With 0 it is SWIM as published: everybody probes everybody in random order, and suspicions last longer in larger
     /// pools.
     package var observerCount = 3
     /// The interval of additional round-robin probes, which cover failed observers; 100 ms to 10 min.
     package var roundRobinPeriod: Duration
-    /// Lifeguard's S; 0 (local health plays no part) to 16.
+    /// The maximum local health score, Lifeguard's S; 0 (disabled) to 16.
     package var localHealthLimit = 8
 
     // MARK: Suspicion
 
-    /// The shortest suspicion in protocol periods: Lifeguard's α; 0.5 to 20.
+    /// The minimum suspicion timeout in protocol periods, Lifeguard's α; 0.5 to 20.
     package var suspicionMultiplier: Double
-    /// The longest one, as a multiple of the shortest: Lifeguard's β; 1 to 20.
+    /// The maximum suspicion timeout as a multiple of the minimum, Lifeguard's β; 1 to 20.
     package var suspicionMaximumMultiplier = 6.0
     /// The confirmations that shorten a suspicion to its minimum, Lifeguard's K; 0 to 7.
     package var suspicionConfirmationCount = 2
@@ -40,18 +42,18 @@ package struct MembershipConfiguration: Sendable, Equatable {
     package var gossipDelay: Duration
     /// The number of members that receive each gossip round; 1 to 8.
     package var gossipFanout = 3
-    /// λ of the number of times that each member sends an update, see `Scaling.transmitLimit`; 0 to 10.
+    /// The factor λ in `Scaling.transmitLimit`, which sets how often an update is sent; 0 to 10.
     package var retransmitMultiplier = 1.0
-    /// What is added to λ ln(n + 1); 0 to 10.
+    /// The margin added to λ ln(n + 1) in `Scaling.transmitLimit`; 0 to 10.
     package var retransmitMargin = 4.5
     /// The most pending updates of one kind; 64 to 1,000,000.
     ///
-    /// What does not fit is left to anti-entropy.
+    /// Excess updates are dropped, and anti-entropy delivers them later.
     package var pendingUpdateLimit = 4_096
 
     // MARK: Anti-entropy
 
-    /// How often the view is compared with that of a random member; 1 s to 10 min.
+    /// How often the member table is compared with a random member's; 1 s to 10 min.
     package var antiEntropyPeriod: Duration
     /// The comparison interval while joining and after a difference; at most `antiEntropyPeriod`.
     package var settlingPeriod: Duration
@@ -79,20 +81,20 @@ package struct MembershipConfiguration: Sendable, Equatable {
 
     /// The largest datagram, before it is encrypted; 768 to 8,192 bytes.
     ///
-    /// 1,200 leaves room within 1,280 bytes, the least that an IPv6 path must carry, for IPv4 and UDP (28) and a seal
-    /// of up to 52; over IPv6 for a seal of up to 32.
+    /// Every IPv6 path carries 1,280 bytes. Within that size, 1,200 leaves room for the IP and UDP headers and for
+    /// encryption overhead of 52 bytes over IPv4 or 32 over IPv6.
     package var datagramByteLimit = 1_200
-    /// The largest facts of a node; 0 to 512 bytes.
+    /// The maximum size of a node's gossiped metadata; 0 to 512 bytes.
     package var factsByteLimit = 512
     /// The minimum interval between changes of a node's facts, scaled up above 100 members; 10 ms to 10 min.
     package var factsPeriod: Duration = .seconds(1)
     /// The most members of any status; 2 to 100,000.
     ///
-    /// When more come, those that left or are dead are forgotten first.
+    /// When the table is full, members that have left or died are evicted to make room.
     package var memberLimit = 20_000
-    /// Probes under way on behalf of others; 16 to 65,536.
+    /// The most concurrent indirect probes on behalf of other members; 16 to 65,536.
     ///
-    /// Beyond it a request is not answered.
+    /// Further requests are ignored.
     package var relayLimit = 1_024
 
     /// For members with a round trip of a few milliseconds: a crash is known to all in about 3 to 4 s.
@@ -126,11 +128,11 @@ package struct MembershipConfiguration: Sendable, Equatable {
     )
 }
 
-/// A value outside its range; the text names both.
+/// A setting is outside its allowed range.
 package struct MembershipConfigurationError: Error, Sendable, Equatable, CustomStringConvertible {
     /// The property's name.
     package let field: String
-    /// What it was and what it may be.
+    /// A message with the value and its allowed range.
     package let description: String
 }
 

@@ -13,23 +13,23 @@ package enum MembershipEffect: Sendable, Equatable {
     case report(MembershipEvent)
 }
 
-/// What happened to a member.
+/// A change in a member's state.
 package enum MemberChange: Sendable, Hashable {
-    /// It was not known before.
+    /// The member is new.
     case joined
-    /// It may be dead. Place nothing new there.
+    /// The member may be dead, and should get no new jobs.
     case suspected
-    /// It lives: a suspicion was refuted.
+    /// The member has refuted a suspicion.
     case refuted
-    /// Nobody could reach it.
+    /// The member was declared dead.
     case died
-    /// It left voluntarily.
+    /// The member left voluntarily.
     case left
-    /// It was dead or had left, and is back.
+    /// The member is back after it died or left.
     case returned
-    /// It has new facts.
+    /// The member has published new metadata.
     case factsChanged
-    /// Its tombstone has expired, or was evicted from a full table.
+    /// The member's tombstone has expired, or was evicted from a full table.
     case forgotten
 }
 
@@ -41,9 +41,9 @@ package enum MembershipEvent: Sendable, Equatable {
     case changedElsewhere(PoolName, Member, MemberChange)
     /// Another address claims the name of a live member.
     case nameConflict(Member, claimant: MemberEndpoint)
-    /// A member's key belongs to another name already. It cannot take part under this name.
+    /// A node was refused because its name hashes to an existing member's key.
     case keyConflict(Member, refused: NodeID)
-    /// A member that is not known came while the table was full of live ones.
+    /// A new member was refused because the table is full of live members.
     case tableFull(refused: NodeID)
     /// The first exchange with a seed succeeded.
     case joinSucceeded(memberCount: Int)
@@ -59,13 +59,13 @@ package enum MembershipEvent: Sendable, Equatable {
 
 /// Monotonic counters for telemetry.
 package struct MembershipStatistics: Sendable, Equatable {
-    /// Datagrams that were handed to the shell.
+    /// Datagrams passed to the caller for sending.
     package var datagramsSent: UInt64 = 0
     /// Their bytes, before they were encrypted.
     package var bytesSent: UInt64 = 0
     /// Direct probes that were begun.
     package var probes: UInt64 = 0
-    /// Probes that had no answer from anywhere.
+    /// Probes that got no direct or indirect reply.
     package var probesFailed: UInt64 = 0
     /// Suspicions that began, here or elsewhere.
     package var suspicions: UInt64 = 0

@@ -1,8 +1,8 @@
 package import ClusterModel
 
-/// Names a pool of a cluster: that of a site, or the common one.
+/// The name of a gossip pool: either a site's pool, or the common pool that connects the sites.
 ///
-/// Pools share the agents' ports. A datagram says which one it belongs to, and its seal proves it.
+/// All pools use the same port. Each datagram identifies its pool, and its encryption authenticates that.
 package struct PoolName: Hashable, Comparable, Sendable, CustomStringConvertible {
     /// A DNS label; empty for the common pool.
     package let rawValue: String
@@ -32,14 +32,14 @@ package struct PoolName: Hashable, Comparable, Sendable, CustomStringConvertible
         return max(1, UInt32(truncatingIfNeeded: hash))
     }
 
-    /// The same hash as that of a member's name.
+    /// The name's hash, computed like a `MemberKey`.
     var hash: UInt64 { MemberKey(NodeID(rawValue: rawValue)).rawValue }
 
     package static func < (left: Self, right: Self) -> Bool { left.rawValue < right.rawValue }
     package var description: String { rawValue.isEmpty ? "common" : rawValue }
 }
 
-/// One member as its own pool sees it, on its way through other pools.
+/// A member's entry from its own pool, as relayed to other pools.
 package struct PoolEntry: Sendable, Hashable {
     /// The pool that detects the member's failure.
     package var pool: PoolName
@@ -51,7 +51,7 @@ package struct PoolEntry: Sendable, Hashable {
     }
 }
 
-/// The fingerprint of all that is known of one other pool.
+/// The fingerprint of another pool's member table.
 package struct PoolFingerprint: Sendable, Hashable {
     /// `PoolName.tag`.
     package var tag: UInt32

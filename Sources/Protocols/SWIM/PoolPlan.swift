@@ -1,6 +1,6 @@
 package import ClusterModel
 
-/// Which pools a node takes part in: of its site, of the gateways, or of all.
+/// Assigns the cluster's nodes to gossip pools.
 ///
 /// With several sites, each site with a gateway has its own pool, so that its failure detection does not depend on WAN
 /// links. The common pool has those gateways and all remaining nodes. A node in two pools bridges them. The same list
@@ -22,9 +22,9 @@ package struct PoolPlan: Sendable, Equatable {
 
     /// The pool that detects this node's failure.
     package let home: PoolName
-    /// Whether it is a gateway whose home is not the common pool, and so is in both.
+    /// Whether this node is a gateway in both its site's pool and the common pool.
     package let isGateway: Bool
-    /// The members of each pool that has any, in the order of the list.
+    /// The members of each non-empty pool, in the order of the input list.
     package let members: [PoolName: [NodeID]]
     /// Whether members of the common pool are at more than one site.
     package let commonSpansSites: Bool

@@ -13,7 +13,7 @@ package struct ProbeOrder: Sendable {
         self.slots.shuffle(using: &generator)
     }
 
-    /// Entries of the list.
+    /// The number of members in the list.
     package var count: Int { slots.count }
 
     /// Puts a new member at a random place.
@@ -22,14 +22,14 @@ package struct ProbeOrder: Sendable {
         slots.swapAt(Int(truncatingIfNeeded: generator.next() % UInt64(slots.count)), slots.count - 1)
     }
 
-    /// Takes a forgotten member out.
+    /// Removes a member.
     package mutating func remove(_ slot: UInt32) {
         guard let index = slots.firstIndex(of: slot) else { return }
         slots.remove(at: index)
         if index < position { position -= 1 }
     }
 
-    /// The next one; at the end of the list it is shuffled again.
+    /// Returns the next member's slot, reshuffling at the end of the list.
     package mutating func next(using generator: inout SeededGenerator) -> UInt32? {
         guard !slots.isEmpty else { return nil }
         if position >= slots.count {

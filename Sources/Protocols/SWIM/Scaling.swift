@@ -1,4 +1,4 @@
-/// The rules of the papers that grow with the size of the cluster.
+/// The SWIM and Lifeguard formulas for retransmissions and suspicion timeouts.
 package enum Scaling {
     /// How often a member sends an update: λ ln(n + 1) + margin, rounded up (SWIM, section 4.1).
     ///
@@ -9,7 +9,7 @@ package enum Scaling {
         Int((multiplier * naturalLogarithm(Double(memberCount + 1)) + margin).rounded(.up))
     }
 
-    /// How long a suspicion lasts once `confirmations` others have said the same (Lifeguard, section IV-B).
+    /// The suspicion timeout after `confirmations` other members have confirmed it (Lifeguard, section IV-B).
     ///
     /// max(Min, Max - (Max - Min) log(C + 1) / log(K + 1)): few accusers leave much time, K or more leave the minimum.
     package static func suspicionTimeout(
@@ -51,7 +51,7 @@ package enum Scaling {
 }
 
 extension Duration {
-    /// In nanoseconds, cut off; up to 292 years.
+    /// The duration truncated to nanoseconds, for up to 292 years.
     var wholeNanoseconds: Int64 {
         let (seconds, attoseconds) = components
         return seconds * 1_000_000_000 + attoseconds / 1_000_000_000

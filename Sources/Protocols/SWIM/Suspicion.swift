@@ -1,17 +1,19 @@
 /// This node's suspicion of one member.
 struct Suspicion: Sendable {
     let incarnation: MemberIncarnation
-    /// In nanoseconds of the instance's own time.
+    /// The start time, in nanoseconds on `Membership.clock`.
     let startedAt: Int64
-    /// Tells this suspicion's timers from those of an earlier one.
+    /// Distinguishes this suspicion's timers from those of an earlier suspicion.
     let stamp: UInt32
-    /// The members that could not reach it; at most K + 1, because more would not shorten the timeout.
+    /// The members that could not reach the suspect.
+    ///
+    /// At most Lifeguard's K + 1 are kept, because more would not shorten the timeout.
     private(set) var accusers: [MemberKey] = []
-    /// Whether this node itself could not reach it.
+    /// Whether this node's own probe of the suspect failed.
     var isOurs = false
-    /// Whether a peer already considers it dead, which counts as all confirmations.
+    /// Whether a peer already considers the suspect dead, which counts as full confirmation.
     var isReportedDead = false
-    /// Times that the suspect was told.
+    /// The number of reminders sent to the suspect.
     var noticeCount = 0
 
     init(incarnation: MemberIncarnation, startedAt: Int64, stamp: UInt32) {

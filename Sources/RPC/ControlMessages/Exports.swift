@@ -1,2 +1,2 @@
-// Every call that carries one of these messages also names a method and may end in a failure.
+// Re-exported because every call with these messages also needs the method and failure types.
 @_exported public import RPCMessages

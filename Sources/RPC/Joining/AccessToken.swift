@@ -10,12 +10,12 @@ package struct AccessToken: Sendable {
     private static let prefix = "godwit_"
 
     package let key: TokenKey
-    /// Whose it is; nil for a link.
+    /// The token's owner; nil for a one-time link.
     ///
-    /// An agent refuses a token that names another user than its key's.
+    /// An agent refuses the token if its key is registered to a different user.
     package let user: UserID?
 
-    /// Its name in lists; it is no secret.
+    /// The public ID under which the token is listed.
     package var id: String { InvitationID(keyHash: key.hash).rawValue }
 
     /// The secret text; it needs no escaping in URLs, headers and cookies.
@@ -48,7 +48,7 @@ package struct AccessToken: Sendable {
         user = wire.user.isEmpty ? nil : UserID(rawValue: wire.user)
     }
 
-    /// Draws a key, has `call` register it, and returns the reply with the token's text.
+    /// Generates a key, registers its hash through `call`, and returns the reply with the token's text added.
     package static func create(
         _ request: WireTokenCreateRequest,
         call: (WireTokenCreateRequest) async throws -> WireTokenReply

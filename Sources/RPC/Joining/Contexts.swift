@@ -4,7 +4,7 @@ import LinuxSystem
 package import TLS
 import Transport
 
-/// The clusters that a user's programs remember: for each an identity and the addresses of agents.
+/// A user's saved clusters (contexts), each with an identity and agent addresses.
 package struct Contexts: Sendable {
     /// The context whose files are in ``folder`` itself, where users put them by hand.
     package static let standard = "default"
@@ -14,7 +14,7 @@ package struct Contexts: Sendable {
     /// `$GODWIT_CONTEXT`.
     package let override: String?
 
-    /// Nil when the environment names no home.
+    /// Fails if neither `XDG_CONFIG_HOME` nor `HOME` is set.
     package init?(environment: (String) -> String?) {
         func value(_ name: String) -> String? { environment(name).flatMap { $0.isEmpty ? nil : $0 } }
         guard let base = value("XDG_CONFIG_HOME") ?? value("HOME").map({ $0 + "/.config" }) else { return nil }
@@ -42,7 +42,7 @@ package struct Contexts: Sendable {
     /// The file with a context's agents.
     package func agentFile(of name: String) -> String { folder(of: name) + "/agent" }
 
-    /// The addresses in that file, as they are written; `#` begins a comment.
+    /// The unparsed addresses in a context's agent file, in which `#` starts a comment.
     package func agents(of name: String) -> [String] {
         let lines = ((try? FileSystem.readText(agentFile(of: name), limit: 64 << 10)) ?? "").split(separator: "\n")
         return lines.flatMap { $0.prefix { $0 != "#" }.split { $0 == "," || $0.isWhitespace } }.map(String.init)
@@ -56,7 +56,7 @@ package struct Contexts: Sendable {
         throw RPCFailure(.notFound, "there is no context \(quoted(name)); `godwit context list` shows them all")
     }
 
-    /// Throws `RPCFailure` unless a text can name a context.
+    /// Throws `RPCFailure` unless `name` is a valid context name.
     package static func check(name: String) throws {
         guard !isLabel(name) else { return }
         throw RPCFailure(.invalid, "\(quoted(name)) cannot name a context: use 1 to 63 of a-z, 0-9 and -")
@@ -67,7 +67,7 @@ package struct Contexts: Sendable {
         try Self.check(name: name)
         try FileSystem.createFolder(folder(of: name), mode: 0o700)
         try FileSystem.writeAtomically(agents.map { $0 + "\n" }.joined(), to: agentFile(of: name))
-        // The context exists from here on.
+        // Write the identity last, because its presence is what makes the context exist.
         try FileSystem.writeAtomically(identity.pem, to: identityFile(of: name), mode: 0o600)
         try use(name)
     }
@@ -80,7 +80,7 @@ package struct Contexts: Sendable {
 
     /// Deletes a context with its key.
     ///
-    /// If it was the current one, `default` is from now on.
+    /// If it was the current context, `default` becomes current.
     package func remove(_ name: String) throws {
         try require(name)
         guard name != Self.standard else {
@@ -93,6 +93,6 @@ package struct Contexts: Sendable {
         try FileSystem.removeAll(folder(of: name))
     }
 
-    /// Removes the folder that a failed join has made, unless it holds something.
+    /// Removes a context's folder if it is empty, to clean up after a failed join.
     package func removeIfEmpty(_ name: String) { _ = unsafe rmdir(folder(of: name)) }
 }

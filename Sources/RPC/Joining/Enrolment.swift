@@ -7,9 +7,10 @@ import SwiftProtobuf
 package import TLS
 package import Transport
 
-/// Gets the first certificate of a node or user, with the certificate of an autoscaled machine or with a token.
+/// Obtains a node's or user's first certificate, using an invitation token or a bootstrap certificate.
 ///
-/// The key is made here, so whoever reads the token or the machine's user data later learns nothing of use.
+/// The private key is generated locally, so it cannot be recovered from the token or from an autoscaled machine's
+/// cloud-init user data.
 package struct Enrolment: Sendable {
     /// Connects to the agent at an address.
     package typealias Connect = @Sendable (_ address: String, TLSContext) async throws -> RPCClient
@@ -19,15 +20,19 @@ package struct Enrolment: Sendable {
     /// The fingerprint of the CA that a token names; nil when the credential holds the CA.
     private let authority: String?
     private let deadline: Timestamp
-    /// Holds the key until the answer is stored: the cluster repeats an answer only for the same key.
+    /// The file that keeps the new key until the certificate is stored, because a retry must use the same key.
     private let keyFile: String
 
-    /// How long the holder of a token tries while no agent can answer.
+    /// How long enrolment with a token retries while no agent answers.
     private static let tokenTimeout = Duration.seconds(30)
-    /// How long it tries while every agent refuses the handshake: they learn of a new invitation within a second.
+    /// How long to retry while every agent refuses the handshake.
+    ///
+    /// Agents learn of a new invitation within a second.
     private static let refusalTimeout = Duration.seconds(5)
 
-    /// For an autoscaled machine, which tries until its certificate expires; nil unless that is a newcomer's.
+    /// Creates an enrolment for an autoscaled machine, which retries until its bootstrap certificate expires.
+    ///
+    /// Fails unless `bundle` has such a certificate, with a `newcomer` identity.
     package init?(newcomer bundle: IdentityBundle, file: String) {
         guard case .newcomer(let cluster, let site, let name, _) = bundle.identity else { return nil }
         credential = bundle
@@ -37,7 +42,9 @@ package struct Enrolment: Sendable {
         wanted = .node(cluster: cluster, site: site, node: name, role: .worker)
     }
 
-    /// For the holder of a token; `file` is where the identity will be stored.
+    /// Creates an enrolment with an invitation token.
+    ///
+    /// `file` is where the identity will be stored.
     package init(_ token: InvitationToken, for identity: PeerIdentity, file: String) throws {
         credential = try token.key.bundle(in: token.cluster)
         wanted = identity
@@ -48,8 +55,8 @@ package struct Enrolment: Sendable {
 
     /// Asks the agents in turn until one answers, and hands the new identity to `store`.
     ///
-    /// `tell` hears each new reason for which it goes on asking. After a failure the key stays on disk only if the
-    /// cluster may have granted a certificate for it, so that the next run gets that one.
+    /// `tell` is called once for each distinct reason for a retry. After a failure, the key stays on disk only if the
+    /// cluster may have issued a certificate for it, so that the next run can fetch that certificate.
     package func run(
         at addresses: [String],
         connect: Connect,
@@ -131,7 +138,9 @@ package struct Enrolment: Sendable {
         }
     }
 
-    /// The holder of a token has not authenticated the agent, so this check of the answer is all that protects it.
+    /// Verifies the issued certificate against the expected CA.
+    ///
+    /// With a token, the handshake did not authenticate the agent, so this check is the only protection.
     func complete(_ pending: PendingCertificate, with answer: [UInt8]) throws -> IdentityBundle {
         let named = try readAuthorities(pem: answer, place: "the answer").filter { $0.fingerprintDigits == authority }
         return try pending.completed(with: answer, trusting: named, now: WallClock.now())

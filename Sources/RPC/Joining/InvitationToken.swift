@@ -7,11 +7,13 @@ import SwiftProtobuf
 package import TLS
 import Transport
 
-/// All that a machine or a person needs to join a cluster; `proto/invitations.proto` has the layout.
+/// A token with which a machine or a user joins a cluster, as specified in `proto/invitations.proto`.
 package struct InvitationToken: Sendable {
-    /// Whom the token is for.
+    /// The invited node or user.
     ///
-    /// The cluster goes by its own record, so a changed token gains nothing.
+    /// An owned node is one that a user brings to run their own jobs.
+    ///
+    /// The cluster uses its own record of the invitation, so altering this field grants nothing.
     package enum Holder: Sendable, Equatable {
         case node(site: SiteID, role: NodeRole)
         case ownedNode(site: SiteID, owner: UserID)
@@ -108,11 +110,11 @@ package struct InvitationToken: Sendable {
     }
 }
 
-/// Bytes as the text of a token: base64url with a checksum.
+/// Encodes a token's bytes as base64url with a checksum.
 enum TokenText {
     static func encode(_ bytes: [UInt8]) -> String { base64URL(bytes + checksum(bytes)) }
 
-    /// Nil for a text that is damaged.
+    /// Decodes a token's text; nil if the encoding or checksum is invalid.
     static func decode(_ text: some StringProtocol) -> [UInt8]? {
         guard let bytes = [UInt8](base64URL: text) else { return nil }
         let content = Array(bytes.dropLast(4))

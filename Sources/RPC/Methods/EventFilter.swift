@@ -2,7 +2,9 @@ import ClusterModel
 package import ControlMessages
 
 extension WireClusterEventsRequest {
-    /// Whether an event is asked for; clients apply this too, since older agents know only the node.
+    /// Whether an event passes the request's filters.
+    ///
+    /// Clients also apply this, because older agents filter only by node.
     package func matches(_ event: WireClusterEvent) -> Bool {
         (user.isEmpty || event.by == user)
             && (job.isEmpty || event.job == job || event.jobID == job)

@@ -22,7 +22,7 @@ extension WireJobListRequest {
         try receive(page)
     }
 
-    /// All pages as one.
+    /// Fetches all pages and merges them into one reply.
     package func allPages(
         asking ask: @escaping @Sendable (Self) async throws -> WireJobListReply
     ) async throws -> WireJobListReply {

@@ -22,7 +22,7 @@ extension Method<WireAccessAccountRequest, WireAccessReply> {
 }
 
 extension Method<WireAccessVotersRequest, WireAccessReply> {
-    /// Says which nodes may vote.
+    /// Sets which nodes may become Raft voters.
     package static let accessVoters = Self(.accessVoters, place: .leader, right: .user(.admin), since: 8)
 }
 

@@ -13,7 +13,7 @@ extension Method<WireCheckpointListRequest, WireCheckpointListReply> {
 }
 
 extension Method<WireCheckpointShowRequest, WireCheckpointShowReply> {
-    /// One checkpoint of a job, and who has it.
+    /// One checkpoint of a job, and the nodes that store it.
     package static let checkpointShow = Self(
         .checkpointShow,
         place: .leaderElseHere,
@@ -24,7 +24,7 @@ extension Method<WireCheckpointShowRequest, WireCheckpointShowReply> {
 }
 
 extension Method<WireCheckpointVerifyRequest, WireCheckpointVerifyReply> {
-    /// Verifies every copy of a checkpoint on its holder.
+    /// Verifies each copy of a checkpoint on the node that stores it.
     package static let checkpointVerify = Self(
         .checkpointVerify,
         place: .here,
@@ -46,7 +46,9 @@ extension Method<WireCheckpointExportRequest, WireCheckpointExportReply> {
 }
 
 extension Method<WireCheckpointImportRequest, WireCheckpointImportReply> {
-    /// Uploads one chunk of an archive to the leader; after the last, every region is verified, encrypted and written.
+    /// Uploads one chunk of a checkpoint archive to the leader.
+    ///
+    /// After the last chunk, the leader verifies, encrypts and stores the checkpoint.
     package static let checkpointImport = Self(
         .checkpointImport,
         place: .leader,

@@ -2,12 +2,12 @@ package import ControlMessages
 import TLS
 
 extension Method<WireDatasetOpenRequest, WireDatasetOpenReply> {
-    /// Checks a transfer of a data set, and chooses its node.
+    /// Validates a data set transfer, and chooses the node that handles it.
     package static let datasetOpen = Self(.datasetOpen, place: .leader, right: .user(.submit), on: .own, since: 10)
 }
 
 extension Method<WireDatasetUploadRequest, WireDatasetUploadReply> {
-    /// Gives a node the files of a new version.
+    /// Uploads the files of a new version to a node.
     package static let datasetUpload = Self(
         .datasetUpload,
         place: .namedNode(elseHere: false),
@@ -34,7 +34,7 @@ extension Method<WireDatasetScanRequest, WireDatasetScanReply> {
 }
 
 extension Method<WireDatasetCommitRequest, WireDatasetTransferReply> {
-    /// Makes a version of what was uploaded or scanned.
+    /// Creates a version from the uploaded or scanned files.
     package static let datasetCommit = Self(.datasetCommit, place: .leader, right: .user(.submit), on: .own, since: 10)
 }
 
@@ -53,7 +53,7 @@ extension Method<WireDatasetReadRequest, WireDatasetPiece> {
 }
 
 extension Method<WireDatasetSearchRequest, WireDatasetSearchReply> {
-    /// Prepares the withdrawal of files.
+    /// Searches for the files to withdraw, in preparation for `datasetWithdrawFiles`.
     package static let datasetSearch = Self(
         .datasetSearch,
         place: .namedNode(elseHere: false),
@@ -67,7 +67,7 @@ extension Method<WireDatasetSearchRequest, WireDatasetSearchReply> {
 }
 
 extension Method<WireDatasetCommitRequest, WireDatasetReply> {
-    /// Carries that withdrawal out.
+    /// Withdraws the files that `datasetSearch` found.
     package static let datasetWithdrawFiles = Self(
         .datasetWithdrawFiles,
         place: .leader,

@@ -33,7 +33,7 @@ extension Method<WireDatasetRevokeRequest, WireDatasetReply> {
 }
 
 extension Method<WireDatasetReleaseRequest, WireDatasetReply> {
-    /// Lets a version leave its sites.
+    /// Lifts a version's restriction to certain sites.
     package static let datasetRelease = Self(
         .datasetRelease,
         place: .leader,

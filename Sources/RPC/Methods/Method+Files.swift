@@ -24,7 +24,7 @@ extension Method<WireSecretListRequest, WireSecretListReply> {
 }
 
 extension Method<WireFileUploadRequest, WireFileUploadReply> {
-    /// Gives the leader a file for the caller's jobs.
+    /// Uploads a file for the caller's jobs to the leader.
     package static let fileUpload = Self(
         .fileUpload,
         place: .leader,
@@ -37,7 +37,7 @@ extension Method<WireFileUploadRequest, WireFileUploadReply> {
 }
 
 extension Method<WireImageFindRequest, WireImageFindReply> {
-    /// Whether an image needs no upload.
+    /// Checks whether the cluster already has an image, so that its upload can be skipped.
     package static let imageFind = Self(
         .imageFind,
         place: .leader,
@@ -50,7 +50,7 @@ extension Method<WireImageFindRequest, WireImageFindReply> {
 }
 
 extension Method<WireKeptOutputRequest, WireKeptOutputReply> {
-    /// The output that nodes keep because it could not be stored.
+    /// Lists kept output: job output that stays on a node because storing it at its destination failed.
     package static let keptList = Self(
         .keptList,
         place: .leader,
@@ -60,7 +60,7 @@ extension Method<WireKeptOutputRequest, WireKeptOutputReply> {
         since: 10,
         repeated: { $0 }
     )
-    /// Stores kept output.
+    /// Tries again to store kept output at its destination.
     package static let keptRetry = Self(
         .keptRetry,
         place: .leader,
@@ -135,7 +135,7 @@ extension Method<WireFunctionResultRequest, WireFunctionResultListReply> {
 }
 
 extension Method<WireFunctionResultRequest, WireFunctionResultPiece> {
-    /// The content of one of them.
+    /// Downloads one result file of a function call.
     package static let functionResultFetch = Self(
         .functionResultFetch,
         place: .leader,

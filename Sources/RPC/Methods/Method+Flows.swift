@@ -7,7 +7,7 @@ extension Method<WireJobRestartRequest, WireJobRestartReply> {
 }
 
 extension Method<WireJobGraphRequest, WireJobGraphReply> {
-    /// Says which jobs wait for which.
+    /// The dependency graph of jobs.
     package static let jobGraph = Self(
         .jobGraph,
         place: .leaderElseHere,

@@ -26,7 +26,7 @@ extension Method<WireFunctionListRequest, WireFunctionListReply> {
 }
 
 extension Method<WireFunctionShowRequest, WireFunctionReply> {
-    /// One of them.
+    /// The details of one function.
     package static let functionShow = Self(
         .functionShow,
         place: .leaderElseHere,
@@ -79,7 +79,7 @@ extension Method<WireFunctionCallListRequest, WireFunctionCallListReply> {
 }
 
 extension Method<WireFunctionCallShowRequest, WireFunctionCallReply> {
-    /// One call; it may wait for its end.
+    /// Returns one call, optionally after waiting for it to end.
     package static let functionCallShow = Self(
         .functionCallShow,
         place: .leaderElseHere,

@@ -2,7 +2,9 @@ package import ControlMessages
 import TLS
 
 extension Method<WireInviteRequest, WireInviteReply> {
-    /// Creates an invitation for nodes or for a user; without the admin role only for owned nodes.
+    /// Creates an invitation for nodes or for a user.
+    ///
+    /// Users without the admin role can invite only nodes of their own.
     package static let invite = Self(
         .invite,
         place: .leader,
@@ -25,7 +27,7 @@ extension Method<WireInvitationListRequest, WireInvitationListReply> {
 }
 
 extension Method<WireInvitationRevokeRequest, WireInvitationListReply> {
-    /// Makes an invitation unusable, and answers with it.
+    /// Revokes an invitation and returns it.
     package static let invitationRevoke = Self(
         .invitationRevoke,
         place: .leader,

@@ -2,12 +2,14 @@ package import ControlMessages
 import TLS
 
 extension Method<WireScaleShowRequest, WireScaleReply> {
-    /// Classes and machines, what is planned for them, and what was decided.
+    /// The autoscaler's machine classes, machines, planned actions and past decisions.
     package static let scaleShow = Self(.scaleShow, place: .leaderElseHere, right: .user(.read), repeated: { $0 })
 }
 
 extension Method<WireScaleSetRequest, WireScaleReply> {
-    /// Makes, changes or removes a class; users other than administrators only those of their own nodes.
+    /// Creates, changes or removes a machine class.
+    ///
+    /// Users without the admin role can manage only the classes of their own nodes.
     package static let scaleSet = Self(.scaleSet, place: .leader, right: .user(.submit), since: 9)
 }
 

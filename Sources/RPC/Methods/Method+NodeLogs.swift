@@ -2,7 +2,9 @@ package import ControlMessages
 import TLS
 
 extension Method<WireNodeLogsRequest, WireNodeLogsReply> {
-    /// The log of a node's agent; it names everybody's jobs and addresses, so it is for administrators.
+    /// The log of a node's agent.
+    ///
+    /// It requires the admin role because it mentions all users' jobs and addresses.
     package static let nodeLogs = Self(
         .nodeLogs,
         place: .namedNode(elseHere: false),

@@ -24,7 +24,7 @@ extension Method<WireOverviewRequest, WireOverviewReply> {
 }
 
 extension Method<WireChangesRequest, WireChangesReply> {
-    /// Says what has changed in the state of the agent that is asked, until the caller stops reading.
+    /// Streams changes of the answering agent's state, until the caller stops reading.
     package static let changes = Self(
         .changes,
         place: .here,
@@ -36,8 +36,8 @@ extension Method<WireChangesRequest, WireChangesReply> {
 }
 
 extension Method<WireJobRowsRequest, WireJobRowsReply> {
-    /// Jobs and tasks with their resources and exits.
+    /// Jobs and tasks with their resources and exit statuses, for Slurm's commands.
     ///
-    /// Only the leader answers: workflow engines take a job that is not listed for one that has ended.
+    /// Only the leader answers, because workflow engines assume that a job missing from the list has ended.
     package static let jobRows = Self(.jobRows, place: .leader, right: .user(.read), on: .anyJob, flow: .replies)
 }

@@ -2,18 +2,20 @@ package import ControlMessages
 import TLS
 
 extension Method<WireAccessOwnerRequest, WireAccessReply> {
-    /// Allows a user to bring nodes of their own, or withdraws that.
+    /// Grants or revokes a user's permission to add owned nodes, which are machines that the user controls.
     package static let accessOwner = Self(.accessOwner, place: .leader, right: .user(.admin), since: 10)
 }
 
 extension WireMethod {
-    /// Whether an owned node may call it, which is refused for every method that is not named here.
+    /// Whether an owned node may call this method.
     ///
-    /// The handler of each must give and take only what concerns the jobs of that node's owner.
+    /// Every method not listed here is refused.
+    ///
+    /// Each listed method's handler must return and accept only data about the jobs of the node's owner.
     package var isOpenToOwnedNodes: Bool {
         switch self {
         case .viewFollow, .viewPropose, .viewArchive, .tunnel, .peerPing, .renew, .forward: true
-        // Only without commands, for the lease.
+        // Allowed only with no commands, to renew the node's lease.
         case .propose: true
         case .jobEnvironment, .jobSecrets, .checkpointKey, .fileFind, .fileFetch, .imageOffer: true
         case .copyFetch, .migrationFetch, .migrationPages, .migrationFrames: true

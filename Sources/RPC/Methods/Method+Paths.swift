@@ -7,7 +7,7 @@ extension Method<WirePathsRequest, WireSiteRoutesReply> {
 }
 
 extension Method<WirePathsRequest, WireSiteLinksReply> {
-    /// What gateways have measured of their links over UDP.
+    /// The gateways' measurements of their UDP links.
     package static let siteLinks = Self(.siteLinks, place: .here, right: .user(.read), repeated: { $0 })
 }
 

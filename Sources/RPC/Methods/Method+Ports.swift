@@ -2,12 +2,12 @@ package import ControlMessages
 import TLS
 
 extension Method<WirePortOpenRequest, WirePortOpenReply> {
-    /// Gives a pass to a port of a job, or at an address.
+    /// Issues a pass, a temporary credential for `portConnect`, for a port of a job or of an IP address.
     package static let portOpen = Self(.portOpen, place: .leader, right: .user(.submit), on: .ownJob, since: 8)
 }
 
 extension Method<WireJobExecRequest, WirePortOpenReply> {
-    /// Gives a pass to a program in the container of a job.
+    /// Issues a pass for running a program in a job's container.
     package static let jobExec = Self(.jobExec, place: .leader, right: .user(.submit), on: .ownJob, since: 9)
 }
 

@@ -1,7 +1,8 @@
 package import ControlMessages
 import TLS
 
-// The leader is a voter, and so has all records; other nodes may lack those from before they joined.
+// These methods prefer the leader, which as a voter has all records. Other nodes may lack the records from before they
+// joined.
 
 extension Method<WireAuditSearchRequest, WireAuditSearchReply> {
     /// One page of the audit log on disk.
@@ -14,6 +15,6 @@ extension Method<WireRecordRetentionRequest, WireRecordRetentionReply> {
 }
 
 extension Method<WireUsageRequest, WireUsageReply> {
-    /// What jobs have used in a period.
+    /// The resource usage of jobs in a period.
     package static let usage = Self(.usage, place: .leaderElseHere, right: .user(.read), repeated: { $0 })
 }

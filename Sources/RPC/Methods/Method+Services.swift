@@ -13,7 +13,9 @@ extension Method<WireServiceApplyRequest, WireServiceApplyReply> {
         timeout: { _ in .seconds(90) }
     )
 
-    /// Says what `serviceApply` would change; it compares secret values, so it is not for readers.
+    /// A dry run of `serviceApply`.
+    ///
+    /// It compares secret values, so the read role is not enough.
     package static let servicePlan = Self(
         .servicePlan,
         place: .leader,
@@ -60,6 +62,6 @@ extension Method<WireServiceChangeRequest, WireServiceReply> {
 }
 
 extension Method<WireAccessClaimRequest, WireAccessReply> {
-    /// Allows users a host name or ports for their routes, or withdraws that.
+    /// Grants or revokes the use of a host name or ports in users' service routes.
     package static let accessClaim = Self(.accessClaim, place: .leader, right: .user(.admin), since: 10)
 }

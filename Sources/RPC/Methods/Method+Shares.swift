@@ -7,17 +7,17 @@ extension Method<WireSharesShowRequest, WireSharesReply> {
 }
 
 extension Method<WireAccountSetRequest, WireSharesReply> {
-    /// Makes, changes or removes an account, or sets the half-life of usage.
+    /// Creates, changes or removes an account, or sets the half-life of fair-share usage.
     package static let accountSet = Self(.accountSet, place: .leader, right: .user(.admin), since: 9)
 }
 
 extension Method<WireQueueSetRequest, WireSharesReply> {
-    /// Makes, changes or removes a queue.
+    /// Creates, changes or removes a queue.
     package static let queueSet = Self(.queueSet, place: .leader, right: .user(.admin), since: 9)
 }
 
 extension Method<WireQueueReserveRequest, WireSharesReply> {
-    /// Reserves nodes, or ends that.
+    /// Creates or ends a reservation of nodes.
     package static let queueReserve = Self(.queueReserve, place: .leader, right: .user(.admin), since: 9)
 }
 

@@ -12,7 +12,7 @@ extension Method<WireKeyringRotateRequest, WireKeyringRotateReply> {
 }
 
 extension Method<WireCertificateRevokeRequest, WireCertificateRevokeReply> {
-    /// Refuses certificates from now on, everywhere.
+    /// Revokes certificates on all agents.
     package static let certificateRevoke = Self(
         .certificateRevoke,
         place: .leader,

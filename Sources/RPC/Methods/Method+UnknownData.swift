@@ -2,7 +2,7 @@ package import ControlMessages
 import TLS
 
 extension Method<WireUnknownListRequest, WireUnknownReply> {
-    /// The data on the nodes that the state has no record of.
+    /// Lists unknown data: orphaned data on the nodes that the replicated state has no record of.
     package static let unknownList = Self(
         .unknownList,
         place: .leader,
@@ -13,7 +13,7 @@ extension Method<WireUnknownListRequest, WireUnknownReply> {
 }
 
 extension Method<WireUnknownAdoptRequest, WireUnknownReply> {
-    /// Makes a record for unknown data.
+    /// Adopts unknown data by adding a record of it to the state.
     package static let unknownAdopt = Self(
         .unknownAdopt,
         place: .leader,

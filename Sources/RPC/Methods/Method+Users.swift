@@ -30,7 +30,7 @@ extension Method<WireTokenRevokeRequest, WireTokenReply> {
 }
 
 extension Method<WireSessionOpenRequest, WireTokenReply> {
-    /// The holder of a link exchanges it for a session.
+    /// Exchanges a one-time link for a browser session.
     package static let sessionOpen = Self(
         .sessionOpen,
         place: .leader,
@@ -42,7 +42,7 @@ extension Method<WireSessionOpenRequest, WireTokenReply> {
 }
 
 extension Method<WireLoginOptionsRequest, WireLoginOptionsReply> {
-    /// The providers at which people log in.
+    /// The identity providers that users can log in with.
     package static let loginOptions = Self(.loginOptions, place: .here, right: .newcomer, on: .caller)
 }
 
@@ -80,7 +80,9 @@ extension Method<WireUserListRequest, WireUserListReply> {
 }
 
 extension Method<WireUserShowRequest, WireUserReply> {
-    /// The caller; an administrator sees any user.
+    /// The caller's user record.
+    ///
+    /// An administrator can request any user's.
     package static let userShow = Self(
         .userShow,
         place: .leaderElseHere,

@@ -26,7 +26,7 @@ extension Method<WireWorkspaceListRequest, WireWorkspaceListReply> {
 }
 
 extension Method<WireWorkspaceShowRequest, WireWorkspace> {
-    /// One work space; it also tells the leader when that is in use.
+    /// Returns one work space, and can also report to the leader that it is in use.
     package static let workspaceShow = Self(
         .workspaceShow,
         place: .leaderElseHere,
@@ -37,7 +37,7 @@ extension Method<WireWorkspaceShowRequest, WireWorkspace> {
 }
 
 extension Method<WireWorkspaceStopRequest, WireWorkspace> {
-    /// Lets a work space sleep, or removes it.
+    /// Suspends a work space to a checkpoint, or removes it.
     package static let workspaceStop = Self(.workspaceStop, place: .leader, right: .user(.submit), on: .own, since: 10)
 }
 

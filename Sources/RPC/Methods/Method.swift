@@ -4,11 +4,11 @@ package import SwiftProtobuf
 package import TLS
 import Transport
 
-/// A method of `proto/`, declared once: clients, the router, the server and the network of the tests all read this.
+/// The declaration of an RPC method in `proto/`, shared by clients, the router, the server and the test network.
 package struct Method<Request: Message, Reply: Message>: Sendable {
-    /// The field of a request that names the caller's cluster lineage.
+    /// The request field with the caller's cluster lineage, which distinguishes a recovered cluster from the original.
     package struct LineageField: Sendable {
-        /// Reads and writes it.
+        /// The key path of the field.
         package let path: any WritableKeyPath<Request, UInt64> & Sendable
 
         /// The field at a key path.
@@ -16,9 +16,9 @@ package struct Method<Request: Message, Reply: Message>: Sendable {
     }
 
     package let facts: MethodFacts
-    /// How long a caller waits for the one answer, unless it says otherwise.
+    /// The default timeout for a unary reply.
     package let timeout: @Sendable (Request) -> Duration
-    /// Set by the link and checked before the handler runs; nil if any lineage may call.
+    /// The lineage field, which the sending connection fills in and the server checks; nil if any lineage may call.
     package let lineage: LineageField?
     private let repeated: (@Sendable (Request) -> Request)?
 
@@ -59,7 +59,7 @@ package struct Method<Request: Message, Reply: Message>: Sendable {
         self.timeout = timeout
         self.lineage = lineage
         self.repeated = repeated
-        // A request that cannot be read names nothing; its route tells the caller what is wrong.
+        // An undecodable request gets an empty subject here. Its `Route` reports the error to the caller.
         facts = MethodFacts(
             number: number,
             place: place,
@@ -97,7 +97,7 @@ package struct Method<Request: Message, Reply: Message>: Sendable {
         )
     }
 
-    /// Reads what an agent has answered; throws `RPCFailure`.
+    /// Decodes an agent's reply, or throws `RPCFailure`.
     package func reply(_ bytes: ByteBuffer) throws -> Reply {
         guard let reply = try? Reply(serializedBytes: bytes.readableBytesSpan) else {
             throw RPCFailure(

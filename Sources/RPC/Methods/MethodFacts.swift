@@ -11,7 +11,7 @@ package struct MethodFacts: Sendable {
     package let effect: MethodEffect
     package let flow: MethodFlow
     package let lane: MethodLane
-    /// The version of the state that all nodes must know; nil when any will do.
+    /// The state format that all nodes must support before the method is served; nil if there is no minimum.
     package let since: Int?
     /// The job or node that a request names.
     package let subject: @Sendable (RPCRequest) -> MethodSubject
@@ -29,22 +29,24 @@ package enum MethodPlace: Sendable, Equatable {
     case leader
     /// By the leader, for an up-to-date read; without a leader, from the local state of the agent that was asked.
     case leaderElseHere
-    /// By the node that holds the job that the request names, because what it asks for is only there.
+    /// By the node that runs the requested job, because only that node has the data.
     ///
-    /// A job that no node holds is for the leader. `elseHere`: when that node cannot be reached, the agent that was
-    /// asked answers from what it has, instead of failing.
+    /// The leader answers for a job that has no node. With `elseHere`, the agent that was asked answers from its local
+    /// state if the node is unreachable.
     case jobsNode(elseHere: Bool)
-    /// By the node that the request names; `elseHere`: when it cannot be reached, by the agent that was asked.
+    /// By the node that the request names.
+    ///
+    /// With `elseHere`, the agent that was asked answers if that node is unreachable.
     case namedNode(elseHere: Bool)
 }
 
-/// Who may call a method.
+/// The permission required to call a method.
 package enum MethodRight: Sendable, Equatable {
     /// Users with at least this role; a node has `read`.
     case user(UserRight)
     /// Agents only, with the certificate of a node.
     case node
-    /// Machines that were just started and holders of invitations; they may call nothing else.
+    /// Callers that have not enrolled yet, such as new machines and invitees, which may call only these methods.
     case newcomer
 }
 
@@ -52,28 +54,30 @@ package enum MethodRight: Sendable, Equatable {
 package enum MethodScope: Sendable, Equatable {
     case cluster
     case node
-    /// An owned node of the caller, or any node for `admin`.
+    /// A node that the calling user owns, or any node for `admin`.
     case ownNode
     case anyJob
     /// A job of the caller, or any for `admin`.
     case ownJob
     /// Secrets and files of the caller; an administrator lists and removes the secrets of others.
     case own
-    /// What a job wrote: it is not in the replicated state, so of the nodes only its holder and voters may ask.
+    /// A job's output.
+    ///
+    /// It is not in the replicated state, so the only nodes that may request it are the job's node and voters.
     case output
     /// The node that calls.
     case caller
-    /// A job that the state gives to the node that calls.
+    /// A job that is assigned to the calling node.
     case heldJob
-    /// The files of a checkpoint, which are of no use without the job's key.
+    /// A checkpoint's encrypted files, which are useless without the job's key.
     case sealedCopy
-    /// An order that only a leader gives, so only voters may ask.
+    /// An instruction from the leader, which is accepted only from voters.
     case byVoters
-    /// What the request carries: Raft messages, commands or another call, each judged by itself.
+    /// The request wraps Raft messages, commands or another call, each of which is authorized separately.
     case content
 }
 
-/// What a user's call does to the cluster.
+/// Whether a user's call changes the cluster, and how it is audited.
 package enum MethodEffect: Sendable, Equatable {
     /// A read, which is not audited.
     case view
@@ -83,14 +87,15 @@ package enum MethodEffect: Sendable, Equatable {
     case handedOn(verb: String)
 }
 
-/// How many messages a call has.
+/// Whether a call is unary or streaming.
 package enum MethodFlow: Sendable, Equatable {
     /// One request and one reply.
     case once
     /// One request and any number of replies.
     case replies
-    /// Any number of requests and of replies; the first request decides the place. Takes protocol version 2 on every
-    /// hop.
+    /// Streams in both directions, routed by the first request.
+    ///
+    /// Every hop must support protocol version 2.
     case bothWays
 }
 

@@ -14,7 +14,7 @@ package struct Route: Sendable {
     package var atOnce: (@Sendable (RPCRequest, LineageCheck) throws -> ByteBuffer)?
     /// Whether the reply of `atOnce` may be deferred and batched with others.
     package var mayWait: @Sendable (RPCRequest) -> Bool = { _ in false }
-    /// Redacts what the caller may not see from a unary reply, because an older agent that answered does not.
+    /// Redacts a unary reply for the caller, because an older agent that produced it may not have done so.
     package var review: (@Sendable (ByteBuffer, RPCRequest) async throws -> ByteBuffer)?
 }
 
@@ -39,8 +39,9 @@ extension Route {
         self.answer = { call, check in try await answer(method.read(call.request, check), Replies(call: call)) }
     }
 
-    /// Answers a first request and those that follow it; they end when the caller has finished, and throw when it broke
-    /// off.
+    /// Handles a bidirectional stream.
+    ///
+    /// The sequence of further requests ends when the caller finishes, and throws if the caller aborts.
     package init<Request, Reply>(
         exchanging method: Method<Request, Reply>,
         _ answer:
@@ -60,8 +61,8 @@ extension Route {
 
     /// Answers on the event loop, in the order of arrival.
     ///
-    /// `answer` must take microseconds. When it throws it must have changed nothing: it is called once more, from a
-    /// task, to tell the caller.
+    /// `answer` must take only microseconds. If it throws, it must have changed nothing, because it is called again
+    /// from a task to report the error.
     package init<Request, Reply>(
         atOnce method: Method<Request, Reply>,
         _ answer: @escaping @Sendable (Request, RPCRequest) throws -> Reply
@@ -71,7 +72,7 @@ extension Route {
     }
 }
 
-/// Where the replies of a streamed call go.
+/// Sends the replies of a streaming call.
 package struct Replies<Reply: Message>: Sendable {
     package let call: RPCCall
 

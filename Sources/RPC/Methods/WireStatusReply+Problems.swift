@@ -7,13 +7,13 @@ import Transport
 extension WireStatusReply {
     /// Every problem: first those that follow from `health`, then those that agents report.
     ///
-    /// `now` is in seconds since 1970, and `moment` writes such a time.
+    /// `now` is a Unix time, and `moment` formats Unix times for messages.
     package func allProblems(now: Double, moment: (Double) -> String) -> [Problem] {
         let reported = reportedProblems
         return healthReasons(beside: reported, now: now).map { Problem($0, moment: moment) } + reported
     }
 
-    /// The problems that agents report: those of `problems`, with their reasons.
+    /// The entries of `problems`, which agents reported, with their structured reasons.
     package var reportedProblems: [Problem] {
         guard !verdict.isEmpty else {
             return problems.map { Problem(LegacyMessages.reason(ofProblem: $0), message: $0) }
@@ -36,7 +36,8 @@ extension WireStatusReply {
         let timeout = ["partitionTimeoutSeconds": health.partitionTimeoutSeconds]
         let votes = ["voters": Double(health.voterCount), "votersAnswering": Double(health.votersAnswering)]
         let spare = ["spareVoters": Double(health.votersAnswering) - Double(quorum)]
-        // Restarting the agent of such a node would not help, so it is left out of the other problems.
+        // Leave nodes with expired certificates out of the other problems, since restarting their agents would not
+        // help.
         let expired = health.expiringCertificates.filter { $0.notAfterUnixSeconds <= now }.map(\.node)
         // A node with a full disk drops out of Raft, but it has answered, and its own problem names the cause.
         let unwritable = reported.filter { $0.reason.code == .storageFailed }.flatMap(\.nodes).map(\.rawValue)
@@ -82,7 +83,7 @@ extension WireStatusReply {
 }
 
 extension Problem {
-    /// Reads a problem from its message; a severity of a later release counts as critical.
+    /// Decodes a problem, treating an unknown severity as critical.
     package init(_ wire: WireProblem) {
         self.init(Reason(wire.reason) ?? Reason(.agentProblem), message: wire.message)
         severity = Severity(rawValue: wire.severity) ?? .critical

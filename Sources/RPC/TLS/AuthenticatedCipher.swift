@@ -2,8 +2,8 @@ import COpenSSL
 
 /// Authenticated encryption of short messages with AES-256-GCM under one key (NIST SP 800-38D).
 ///
-/// Owns libcrypto's contexts with the expanded key, so that a message costs no key schedule. Not for two threads at
-/// once. The caller promises that no nonce is used twice under a key.
+/// It keeps libcrypto contexts with the expanded key, so the key schedule runs only once. It is not thread-safe. The
+/// caller must never reuse a nonce with the same key.
 @safe
 package final class AuthenticatedCipher {
     /// Bytes of a key.

@@ -25,7 +25,7 @@ package enum BackupEnvelope {
         return Array(line)
     }
 
-    /// The bytes of a file with this content.
+    /// Encodes a backup file, and encrypts it if a passphrase is given.
     package static func wrap(_ content: [UInt8], passphrase: [UInt8]?) throws(TLSError) -> [UInt8] {
         var file = header
         if let passphrase {
@@ -38,7 +38,7 @@ package enum BackupEnvelope {
         return try file + digest(of: file, count: file.count)
     }
 
-    /// The content of a file; `name` is for error messages.
+    /// Verifies and decrypts a backup file, using `name` in error messages.
     package static func unwrap(_ file: [UInt8], name: String, passphrase: [UInt8]?) throws(TLSError) -> [UInt8] {
         guard file.starts(with: header) else {
             throw TLSError(.file, "\(name) was not written by `godwit cluster backup`, or by a newer release of it")
@@ -49,7 +49,8 @@ package enum BackupEnvelope {
         }
         let body = file[(header.count + 1)..<end]
         if file[header.count] == plain {
-            // Otherwise anybody could replace an encrypted backup with a state of their own.
+            // Refuse plain text when a passphrase was given, or anyone could replace an encrypted backup with a forged
+            // one.
             guard passphrase == nil else {
                 throw TLSError(.file, "\(name) is not encrypted. If you expect that, leave out --passphrase-file")
             }
