@@ -6,7 +6,7 @@ import NIOHTTP1
 
 /// Answers the requests of browsers and programs: the API below `/api/v1`, TES, and the page's files.
 package final class WebServer: Sendable {
-    /// What the listener must enforce.
+    /// The limits for the HTTP listener.
     package static var limits: HTTPListener.Limits {
         var limits = HTTPListener.Limits()
         limits.methods = nil
@@ -25,7 +25,8 @@ package final class WebServer: Sendable {
     let workspaces: WorkspaceProxy
     private let pages: PageFiles
 
-    /// `show` receives the one-time token for the owner of a private server, and a new one after each use.
+    /// On a private (single-user) server, `show` receives the owner's single-use login token, and a new one after each
+    /// use.
     package init(_ settings: WebSettings, show: @escaping @Sendable (_ token: String) -> Void = { _ in }) {
         self.settings = settings
         pool = ConnectionPool(settings)
@@ -39,7 +40,9 @@ package final class WebServer: Sendable {
     /// Connects with the owner's credentials, so that a wrong address or certificate is reported at the start.
     package func checkOwner() async throws { _ = try await pool.client(for: .owner) }
 
-    /// Shows the owner's first token; the listener must be ready for it.
+    /// Shows the owner's first login token.
+    ///
+    /// Call this only once the listener accepts connections.
     package func inviteOwner() async throws { try await sessions.inviteOwner() }
 
     /// Answers one request.
@@ -55,7 +58,7 @@ package final class WebServer: Sendable {
             throw APIError(.notFound, "Godwit is at \(settings.basePath); a proxy must pass the whole path on")
         }
         let path = Array(request.path.dropFirst(base.count))
-        // The page's addresses are relative.
+        // The page uses relative URLs, which need the trailing slash.
         if path.isEmpty, !request.hasTrailingSlash { return .redirect(to: settings.basePath) }
         if let route = TESCall.Route(path) {
             var call = APICall(request: request, server: self, query: try queryItems(request.query))
@@ -88,10 +91,10 @@ package final class WebServer: Sendable {
         if let user = credential.token?.user { call.request.countAgainstUser(user.rawValue) }
     }
 
-    /// Refuses other host names, against DNS rebinding, and whatever another site's page asks for.
+    /// Refuses cross-site requests, and unknown host names to prevent DNS rebinding.
     private func checkOrigin(of request: Request) throws {
         let host = request.host?.lowercased() ?? ""
-        // A tunnel may give a private server another port.
+        // A private server accepts any loopback port, because the user may reach it through a tunnel.
         let isKnown =
             settings.address.map { WebSettings.Address.withoutUsualPort(host, isSecure: $0.isSecure) == $0.host }
             ?? isLoopbackHost(host)

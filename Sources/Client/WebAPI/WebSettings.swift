@@ -2,17 +2,17 @@ import ClusterModel
 package import ControlAPI
 import Transport
 
-/// What a web server serves, and to whom.
+/// The configuration of the web server.
 package struct WebSettings: Sendable {
     /// The address under which browsers reach a shared server.
     package struct Address: Sendable, Equatable {
         let isSecure: Bool
-        /// With the port, unless that is the scheme's own.
+        /// The host, with the port unless it is the scheme's default.
         let host: String
         let path: [String]
 
         var origin: String { (isSecure ? "https://" : "http://") + host }
-        /// With a slash at its end.
+        /// The full URL, with a trailing slash.
         package var text: String { origin + path.map { "/" + $0 }.joined() + "/" }
 
         /// Reads `https://HOST[:PORT][/PATH]`; `http` is accepted only for the loopback.
@@ -37,11 +37,13 @@ package struct WebSettings: Sendable {
         }
     }
 
-    /// Whom the server is for.
+    /// Whether the server is private to one user or shared.
     package enum Audience: Sendable {
-        /// One user on the loopback; the function reads that user's credentials, which may be renewed.
+        /// A private server on the loopback.
+        ///
+        /// The closure reloads the owner's credentials, because they may be renewed.
         case owner(@Sendable () throws -> Credentials)
-        /// Everybody who has a token.
+        /// A shared server for all users who have a token.
         case everybody(at: Address)
     }
 
@@ -49,9 +51,11 @@ package struct WebSettings: Sendable {
     package var cluster: ClusterEndpoint
     /// The folder with the page's files.
     package var pages: String
-    /// With HTTPS, the domain below which each work space has a host name; nil serves none.
+    /// The parent domain of the work spaces' host names under HTTPS.
+    ///
+    /// Without it, an HTTPS server serves no work spaces.
     package var workspaceDomain: String?
-    /// Where uploads wait until their digests are known.
+    /// The folder that holds uploads until they are hashed and sent to the cluster.
     package var temporaryFolder = "/tmp"
     /// The limit for all uploads in that folder together.
     package var uploadLimitBytes = 4 << 30
@@ -64,6 +68,6 @@ package struct WebSettings: Sendable {
 
     var address: Address? { if case .everybody(let address) = audience { address } else { nil } }
 
-    /// With a slash at both ends.
+    /// The path prefix of the server, with a slash at both ends.
     var basePath: String { (address?.path ?? []).map { "/" + $0 }.joined() + "/" }
 }

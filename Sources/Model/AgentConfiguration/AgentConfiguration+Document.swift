@@ -8,7 +8,7 @@ extension AgentConfiguration {
         package var path: String
         /// The value, in the syntax of the file.
         package var value: String
-        /// What the user wrote, for messages.
+        /// The flag or environment variable that set the value, for error messages.
         package var origin: String
 
         package init(path: String, value: String, origin: String) {
@@ -58,7 +58,7 @@ extension AgentConfiguration {
     /// The advice for an unknown key that resembles no known one.
     private static let listOfKeys = "`godwitd config default --role worker` lists every key"
 
-    /// Sets one value; the problems name where it came from.
+    /// Applies one override, and returns its errors, each labelled with the override's origin.
     package mutating func apply(_ override: Override) -> [DocumentProblem] {
         let place = DocumentPlace(line: 1, column: 1)
         guard let field = ConfigurationField.all.first(where: { $0.path == override.path }) else {

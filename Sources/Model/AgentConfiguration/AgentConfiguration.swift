@@ -32,7 +32,7 @@ package struct AgentConfiguration: Sendable, Equatable {
 
     /// The defaults of a role.
     package init(role: NodeRole) {
-        // A gateway forwards; it runs containers only when told to.
+        // A gateway relays traffic between sites, and by default runs no containers.
         if role == .gateway { limits.schedulesJobs = false }
     }
 }
@@ -41,17 +41,19 @@ package struct AgentConfiguration: Sendable, Equatable {
 package struct IdentityConfiguration: Sendable, Equatable {
     /// The PEM file with the private key, the certificate and the trusted CAs, as `godwit ca issue` writes it.
     package var bundle = "/etc/godwit/node.pem"
-    /// Folder with `ca.crt` and `ca.key` from which the agent renews the certificates of nodes; empty: it does not.
+    /// The folder with the `ca.crt` and `ca.key` for renewing node certificates.
+    ///
+    /// If it is empty, this agent renews none.
     package var issuer = ""
 }
 
-/// Where the control plane listens.
+/// The addresses on which the control plane listens.
 package struct ListenConfiguration: Sendable, Equatable {
-    /// An IP address of this node; `::` takes every one, of IPv4 as well.
+    /// An IP address of this node; `::` means all IPv6 and IPv4 addresses.
     package var address = "::"
     /// TCP port; 0 takes a free one and prints it.
     package var port = 7420
-    /// A further TCP port; 0 is none.
+    /// An additional TCP port, or 0 for none.
     package var secondPort = 0
     /// The UDP port of a gateway's tunnels.
     package var tunnelPort = 7421
@@ -78,7 +80,7 @@ package struct ClusterConfiguration: Sendable, Equatable {
     package var proxy: PeerAddress?
     /// A file with `USER:PASSWORD` for the proxy.
     package var proxyCredentials: String?
-    /// Where other sites reach the tunnel port, if a router forwards it.
+    /// The address at which other sites reach the tunnel port, if a router forwards it.
     package var tunnelAddress: PeerAddress?
     /// How often a gateway rotates its WireGuard key.
     package var tunnelKeyPeriod = Duration.seconds(86_400)
@@ -86,7 +88,7 @@ package struct ClusterConfiguration: Sendable, Equatable {
     package var partitionTimeout: Duration = .seconds(30)
     /// Whether the leader may make this agent a voter.
     package var voter: Voter = .auto
-    /// How long a node must have answered without a break before this agent, when it leads, makes it a voter.
+    /// How long a node must be continuously reachable before this agent, as leader, promotes it to voter.
     package var voterAfter: Duration = .seconds(60)
 }
 
@@ -94,7 +96,7 @@ package struct ClusterConfiguration: Sendable, Equatable {
 package struct GossipConfiguration: Sendable, Equatable {
     /// The timing profile for the network between agents.
     package enum Profile: String, Sendable, CaseIterable {
-        /// `lan` while all members are of one site, `wan` else.
+        /// Uses `lan` while all members are at one site, and otherwise `wan`.
         case auto
         case lan, wan
     }
@@ -118,10 +120,10 @@ package struct CgroupConfiguration: Sendable, Equatable {
 
 /// Programs that the agent runs; a name without `/` is looked for in PATH.
 package struct ProgramConfiguration: Sendable, Equatable {
-    /// What runs containers.
+    /// The container runtime.
     package enum Runtime: String, Sendable, CaseIterable { case auto, runc, apptainer, none }
 
-    /// `auto` is runc, or Apptainer for an ordinary user who cannot make user namespaces.
+    /// `auto` selects runc, or Apptainer if the agent is unprivileged and cannot create user namespaces.
     package var runtime = Runtime.auto
     /// The site's Apptainer.
     package var apptainer = "apptainer"
@@ -183,11 +185,11 @@ package struct AllocationConfiguration: Sendable, Equatable {
     package var capacity: VCPUCount = .zero
     /// vCPUs kept for the system and the agent.
     package var reserve: VCPUCount = .zero
-    /// How wrong declared work may be: 0.5 means that 100 CPU seconds may turn out to be anything from 50 to 150.
+    /// The assumed error of a job's declared CPU time: with 0.5, a declared 100 s may really be 50 to 150 s.
     package var workUncertainty = 0.5
     /// How much earlier than its deadline a job is planned to end.
     package var deadlineGuard: Duration = .seconds(2)
-    /// What every running job is guaranteed, so that it can answer, flush and end.
+    /// The minimum allocation of a running job, so that it can respond, flush its output and exit.
     package var minimumAllocation: VCPUCount = 0.01
     /// The interval between evaluations of a job with the `paper` policy.
     package var paperInterval: Duration = .seconds(120)
@@ -229,7 +231,7 @@ package struct ContainerLogConfiguration: Sendable, Equatable {
     package var fileSize: ByteCount = .mebibytes(16)
     /// Files kept for each container, the present one included.
     package var fileCount = 4
-    /// What the logs of one user's ended isolated containers may take on this node.
+    /// The disk space per user for the logs of isolated containers that have ended.
     package var userLimit: ByteCount = .gibibytes(1)
 }
 
@@ -264,7 +266,9 @@ package struct LimitConfiguration: Sendable, Equatable {
     package var containers = 1000
     /// The memory that jobs may request in total; zero means all of the machine's.
     package var memory = ByteCount.zero
-    /// The memory limit of a job that names none; zero gives it none.
+    /// The memory limit of a job that does not set one.
+    ///
+    /// Zero means unlimited.
     package var defaultMemory = ByteCount.zero
     /// The largest `resources.processes` that is admitted.
     package var processes = 4_194_304
@@ -300,19 +304,23 @@ package struct MachineConfiguration: Sendable, Equatable {
     package var providers = "/etc/godwit/providers"
     /// The metadata URL that is polled for spot interruption notices; nil disables polling.
     package var noticeAddress: String?
-    /// When the allocation ends in which this agent runs as a pilot; nil for other agents.
+    /// The end of the batch allocation in which this agent runs as a pilot (a temporary node inside a batch job).
+    ///
+    /// It is nil for other agents.
     package var allocationEnd: Timestamp?
-    /// A pilot ends when it has had no lease for so long.
+    /// How long a pilot may be without a lease from the leader before it exits.
     package var cutOffTimeout = Duration.seconds(120)
 }
 
 /// The batch system of the site on whose login node this agent runs.
 package struct BatchConfiguration: Sendable, Equatable {
-    /// The least time between two queries.
+    /// The minimum interval between queries to the batch system.
     package var interval = Duration.seconds(30)
-    /// A folder that the compute nodes see too; nil: `godwit-batch` in the user's home.
+    /// A folder shared with the compute nodes.
+    ///
+    /// The default is `godwit-batch` in the user's home.
     package var folder: String?
-    /// Whether this agent takes mirrored jobs.
+    /// Whether this agent accepts mirrored jobs, which it submits to the batch system instead of running containers.
     package var mirror = false
     /// Replaces `sbatch`.
     package var submit: String?

@@ -303,7 +303,7 @@ extension ConfigurationField {
     ]
 }
 
-/// Addresses of agents: a list, or one text with commas, as the environment and flags have it.
+/// Reads agent addresses from a list, or from the comma-separated text of a flag or environment variable.
 private func addresses(_ node: DocumentNode, _ path: String, _ reader: inout DocumentReader) -> [PeerAddress]? {
     var elements: [(text: String, place: DocumentPlace)] = []
     switch node.content {

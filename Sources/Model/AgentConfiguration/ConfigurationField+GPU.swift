@@ -1,10 +1,12 @@
 import ClusterModel
 
-/// How a node treats its GPUs.
+/// A node's GPU settings.
 package struct GPUConfiguration: Sendable, Equatable {
     /// Whether jobs of different accounts may share one device.
     package var shareAcrossAccounts = false
-    /// Where CDI specifications are; a later folder wins.
+    /// The folders with CDI specifications.
+    ///
+    /// Later folders take precedence.
     package var cdiFolders = ["/etc/cdi", "/var/run/cdi"]
     /// The folder with a subfolder for each device's MPS daemon; nil disables MPS.
     package var mpsFolder: String?

@@ -400,7 +400,7 @@ extension ConfigurationField {
 }
 
 extension DocumentReader {
-    /// Reads a list, or one text with commas.
+    /// Reads CDI device names from a list or from comma-separated text.
     fileprivate mutating func deviceNames(_ node: DocumentNode, path: String) -> [String] {
         var elements = [node]
         if case .sequence(let nodes) = node.content { elements = nodes }
@@ -408,7 +408,7 @@ extension DocumentReader {
         for name in names where name.prefix(while: { $0 != "=" }).split(separator: "/").count != 2 {
             report(node.place, path, "'\(name.prefix(40))' is no CDI name; write VENDOR/CLASS or VENDOR/CLASS=NAME")
         }
-        // They are published in a label.
+        // The names are published in a node label, whose length is limited.
         if names.joined(separator: ",").utf8.count > 1000 {
             report(node.place, path, "the list is longer than 1000 characters; name kinds instead of their devices")
         }

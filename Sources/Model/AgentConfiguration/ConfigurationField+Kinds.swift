@@ -46,7 +46,7 @@ extension ConfigurationField {
         }
     }
 
-    /// A list; a flag or a variable holds it as one text with commas.
+    /// A list of strings, which is comma-separated in a flag or an environment variable.
     static func texts(
         _ section: ConfigurationSection,
         _ key: String,

@@ -7,9 +7,9 @@ package struct ConfigurationField: Sendable {
     package let key: String
     /// The kind of value, for the help: `a path`, `TCP port`, `duration`.
     package let unit: String
-    /// Which values are allowed; empty when the unit says it.
+    /// The allowed values, or an empty string if `unit` already describes them.
     package let range: String
-    /// What the value changes, one sentence.
+    /// The help text that describes the key's effect.
     package let effect: String
     let show: @Sendable (AgentConfiguration) -> String
     let read: @Sendable (DocumentNode, String, inout AgentConfiguration, inout DocumentReader) -> Void
@@ -17,7 +17,7 @@ package struct ConfigurationField: Sendable {
     /// The key with its section, as `section.key`.
     package var path: String { "\(section.rawValue).\(key)" }
 
-    /// The variable of the environment that overrides the key: `GODWIT_QOS_CONTROL_PERIOD`.
+    /// The environment variable that overrides the key, such as `GODWIT_QOS_CONTROL_PERIOD`.
     package var variable: String { section.variablePrefix + upperSnakeCase(key) }
 
     /// This key's value in a configuration, in the syntax of the file.

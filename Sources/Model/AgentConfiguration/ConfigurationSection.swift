@@ -4,10 +4,10 @@ package enum ConfigurationSection: String, Sendable, CaseIterable {
     case qos, checkpoints, images, containerLogs, gpus, log
     case machines, batch, notify, shutdown, limits
 
-    /// How variables of the environment for this section begin: `GODWIT_CONTAINER_LOGS_`.
+    /// The prefix of this section's environment variables, such as `GODWIT_CONTAINER_LOGS_`.
     var variablePrefix: String { "GODWIT_\(upperSnakeCase(rawValue))_" }
 
-    /// What the section is about, one line.
+    /// A one-line description of the section.
     package var summary: String {
         switch self {
         case .identity: "The agent's identity. Its site and role come from the certificate."

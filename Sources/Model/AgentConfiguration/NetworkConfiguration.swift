@@ -13,7 +13,7 @@ package struct NetworkConfiguration: Sendable, Equatable {
     /// The size of the buffer for frames that arrive while a container is frozen.
     package var holdBuffer: ByteCount = .mebibytes(4)
 
-    /// What the node offers to jobs; nil without a bridge, or when the keys contradict each other.
+    /// The network that the node offers to jobs, or nil if it has no bridge or the settings conflict.
     package var offered: NodeNetwork? {
         guard bridge != nil, let subnet, problems.isEmpty else { return nil }
         return NodeNetwork(subnet: subnet, range: range ?? Self.whole(subnet), gateway: gateway)
@@ -63,7 +63,7 @@ package struct NetworkConfiguration: Sendable, Equatable {
     }
 }
 
-/// Whether the kernel takes a text as an interface's name.
+/// Whether a text is a valid Linux interface name.
 func isInterfaceName(_ text: String) -> Bool {
     (1...15).contains(text.utf8.count) && text != "." && text != ".."
         && text.utf8.allSatisfy { $0 > 0x20 && $0 < 0x7F && $0 != UInt8(ascii: "/") && $0 != UInt8(ascii: ":") }

@@ -1,4 +1,4 @@
-/// Where an agent can be reached, as people write it: `HOST`, `HOST:PORT`, `[IPV6]:PORT` or a bare IPv6 address.
+/// An agent's configured address: `HOST`, `HOST:PORT`, `[IPV6]:PORT` or a bare IPv6 address.
 package struct PeerAddress: Sendable, Hashable, CustomStringConvertible {
     /// The port of an agent unless told otherwise: the default of `listen.port`.
     package static let standardPort = 7420
@@ -31,7 +31,7 @@ package struct PeerAddress: Sendable, Hashable, CustomStringConvertible {
             port = text[text.index(after: colon)...]
         }
         guard Self.isName(host) || isAddress(String(host)) else { throw malformed }
-        // `localhost` is allowed: a cluster on one machine is how people try it.
+        // Refuse only wildcard addresses. `localhost` is allowed, for trying out a cluster on one machine.
         guard host.contains(where: { !"0:.".contains($0) }) else {
             throw Problem(
                 message: "'\(text)' means every address of a machine, and nobody can connect to that; write one of them"
@@ -48,7 +48,9 @@ package struct PeerAddress: Sendable, Hashable, CustomStringConvertible {
         self.port = Int(number)
     }
 
-    /// The address as agents tell it to each other, `HOST:PORT`, with the given port when none was written.
+    /// The address as `HOST:PORT`, the form that agents exchange.
+    ///
+    /// `standard` is used if no port was configured.
     package func text(port standard: Int = standardPort) -> String {
         "\(host.contains(":") ? "[\(host)]" : host):\(port ?? standard)"
     }

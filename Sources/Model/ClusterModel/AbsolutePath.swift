@@ -1,4 +1,4 @@
-/// An absolute path without `.`, `..` and doubled slashes; a relative one starts at `folder`.
+/// Resolves a path against `folder`, and removes `.`, `..` and repeated slashes.
 ///
 /// `..` at the root stays there, as in the kernel.
 package func absolute(_ path: String, from folder: String) -> String {

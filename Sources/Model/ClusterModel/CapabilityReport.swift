@@ -1,16 +1,18 @@
 /// The result of checking one prerequisite of a machine, with the consequence and remedy if it is missing.
 package struct CapabilityReport: Sendable, Codable, Equatable {
-    /// Lower case with dots from the general to the special: `criu.lazyPages`, `cgroup.memory`.
+    /// A dotted name that begins with the component, such as `criu.lazyPages` or `cgroup.memory`.
     package var name: String
-    /// Whether it was found and can be used; something that is there but too old counts as absent.
+    /// Whether the prerequisite is usable.
+    ///
+    /// A version that is too old counts as absent.
     package var isPresent: Bool
-    /// What was found: a version, a path, a mode.
+    /// The version, path or mode that was found.
     package var detail: String
     /// One sentence about what is lost without it; empty when it is present.
     package var cost: String
     /// One sentence about what to do; empty when it is present.
     package var remedy: String
-    /// Whether jobs can run without it.
+    /// Whether the node needs this prerequisite to run jobs.
     package var isRequired: Bool
 
     /// Reports something that is there.

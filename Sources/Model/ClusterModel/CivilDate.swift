@@ -20,7 +20,9 @@ package struct CivilDate {
         year = yearOfEra + era * 400 + (month <= 2 ? 1 : 0)
     }
 
-    /// Days from 1970 to the first of a month, which may lie beyond the twelfth (`days_from_civil`).
+    /// The days from 1970 to the first day of a month (`days_from_civil`).
+    ///
+    /// A month above 12 falls in a later year.
     package static func days(toYear year: Int64, month: Int64) -> Int64 {
         let (shiftedYear, shiftedMonth) = (year * 12 + month - 3).quotientAndRemainder(dividingBy: 12)
         let (era, yearOfEra) = shiftedYear.quotientAndRemainder(dividingBy: 400)
@@ -33,7 +35,7 @@ package struct CivilDate {
 }
 
 extension Timestamp {
-    /// The month in which it lies, in UTC.
+    /// The UTC calendar month that contains this time.
     package var calendarMonth: Range<Timestamp> {
         let date = CivilDate(daysSinceEpoch: rawValue.flooredQuotient(by: 86_400_000_000_000))
         func first(of month: Int64) -> Timestamp {

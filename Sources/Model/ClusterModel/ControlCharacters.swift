@@ -1,6 +1,7 @@
 extension Unicode.Scalar {
-    /// Whether a terminal may act on it instead of showing it: C0, DEL, C1, and what breaks lines or turns the
-    /// direction of text around (Unicode's property Bidi_Control).
+    /// Whether a terminal may interpret this character instead of displaying it.
+    ///
+    /// That covers C0, DEL, C1, line separators and bidirectional controls (Unicode's Bidi_Control).
     package var isControl: Bool {
         switch value {
         case 0..<0x20, 0x7F..<0xA0, 0x061C, 0x200E, 0x200F, 0x2028...0x202E, 0x2066...0x2069: true
@@ -9,7 +10,7 @@ extension Unicode.Scalar {
     }
 }
 
-/// The text with its control characters written as JSON does, `\u001b`, so that JSON keeps its meaning.
+/// Escapes control characters in JSON's notation, such as `\u001b`, so that a JSON text keeps its meaning.
 ///
 /// Tabs and ends of lines stay, and so do the sequences in `keeping`, each of which begins with a control character.
 package func escapingControls(_ text: String, keeping: [String] = []) -> String {

@@ -21,9 +21,9 @@ package struct DatasetVersionID: Sendable, Codable, Hashable, Comparable, Custom
     package static func < (left: Self, right: Self) -> Bool { (left.name, left.number) < (right.name, right.number) }
 }
 
-/// What a user writes for a data set: `NAME` or `NAME@VERSION`.
+/// A user's reference to a data set: `NAME` or `NAME@VERSION`.
 package struct DatasetReference: Sendable, Codable, Equatable, CustomStringConvertible {
-    /// The remedy for a text that is no reference.
+    /// The advice shown for an invalid reference.
     package static let syntax = "write NAME or NAME@VERSION, such as scans@3; a name has 1 to 63 of a-z, 0-9 and -"
 
     package var name: DatasetID
@@ -35,7 +35,7 @@ package struct DatasetReference: Sendable, Codable, Equatable, CustomStringConve
         self.number = number
     }
 
-    /// Nil for any other text.
+    /// Parses `NAME` or `NAME@VERSION`, and returns nil for any other text.
     package init?(text: String) {
         let parts = text.split(separator: "@", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
         guard isLabel(parts[0]) else { return nil }

@@ -1,6 +1,6 @@
 /// An entry in a job's history: a message for people, and the numbers behind it.
 package struct Decision: Sendable, Codable, Equatable {
-    /// What was decided.
+    /// The kind of event.
     package enum Kind: String, Sendable, Codable, CaseIterable {
         case admitted, refused, queued, started, resized, checkpointed, restored, restarted, retried, suspended
         case iterationCompleted, completed, failed, cancelled, adopted, warned
@@ -16,14 +16,14 @@ package struct Decision: Sendable, Codable, Equatable {
         case preempted
         /// A notification about the job's end was sent.
         case notified
-        /// Its files or its image came to its node, or its output left it.
+        /// The job's files or image were copied to its node, or its output was copied from there.
         case transferred
 
         /// The general code, for decisions that have no specific one.
         package var code: Reason.Code { Reason.Code(rawValue: rawValue) }
     }
 
-    /// A named number that the decision rests on, for programs.
+    /// A named, machine-readable quantity on which the decision was based.
     package struct Number: Sendable, Codable, Equatable {
         /// Lower camel case with the unit last: `slackSeconds`, `allocationVCPUs`.
         package var name: String
@@ -41,13 +41,15 @@ package struct Decision: Sendable, Codable, Equatable {
     /// One plain sentence with its numbers, ending with a full stop.
     package var sentence: String
     package var numbers: [Number]
-    /// The cause, for programs; nil only in decisions of releases up to 0.4.0, which ignore it.
+    /// The machine-readable cause.
+    ///
+    /// It is nil only in entries from releases up to 0.4.0, which lack this field.
     @Rare package var reason: Reason?
 
-    /// The reason, also for a decision of an earlier release.
+    /// The stored reason, or one inferred from the message if an earlier release wrote the entry.
     package var cause: Reason { reason ?? LegacyMessages.reason(ofDecision: kind.rawValue, sentence) }
 
-    /// Without a reason, the decision gets the general one of its kind.
+    /// If `reason` is nil, the generic reason code for `kind` is used.
     package init(
         time: Timestamp,
         job: JobID,

@@ -2,7 +2,7 @@
 ///
 /// The YAML parser produces it for both YAML and JSON, so that the schemas that check it need no I/O.
 package struct DocumentNode: Sendable, Equatable {
-    /// What the node holds.
+    /// A node's value: a scalar, a sequence or a mapping.
     ///
     /// Scalars keep their text; schemas decide what it means.
     package indirect enum Content: Sendable, Equatable {
@@ -54,7 +54,7 @@ package struct DocumentPlace: Sendable, Equatable {
     }
 }
 
-/// What is wrong with a document: where, what, and what to write instead.
+/// An error in a document, with its position and remedy.
 package struct DocumentProblem: Error, Sendable, Equatable, CustomStringConvertible {
     package var place: DocumentPlace
     /// Dotted path of keys, for example `resources.memory`; empty for the whole document.

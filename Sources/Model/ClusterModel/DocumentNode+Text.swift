@@ -60,13 +60,13 @@ extension DocumentNode {
     }
 }
 
-/// A scalar as YAML reads it back: plain where no reader can take it for something else, else in double quotes.
+/// Formats a YAML scalar, with double quotes if a parser could otherwise misread it.
 package func yamlScalar(_ text: String, isQuoted: Bool) -> String {
     guard isQuoted else { return text }
     let isWord =
         text.first.map { $0.isASCII && ($0.isLetter || $0 == "/" || $0 == "_" || $0 == ".") } ?? false
         && text.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "_./-+=%@".contains($0)) }
-    // Words that YAML 1.1 or 1.2 takes for a flag or for nothing.
+    // YAML 1.1 or 1.2 reads these words as Booleans or null.
     let taken = ["true", "false", "yes", "no", "on", "off", "y", "n", "null"]
     let isNumberLike = decimalNumber(text) != nil || text.hasPrefix(".")
     return isWord && !isNumberLike && !taken.contains(text.lowercased()) || isPath(text) ? text : jsonString(text)

@@ -2,7 +2,7 @@
 ///
 /// It knows the whole schema, so it can say where a misplaced key belongs, and suggest a key for a mistyped one.
 package struct DocumentReader {
-    /// What was found wrong so far, in the order of the document's schema.
+    /// The problems found so far, in schema order.
     package private(set) var problems: [DocumentProblem] = []
     /// Only the first problems get a suggestion, because the search is slow.
     package static let adviceLimit = 100
@@ -13,12 +13,12 @@ package struct DocumentReader {
 
     /// Creates a reader for a schema.
     ///
-    /// `keys` are the dotted paths of all keys that the document may have, in the order in which people are told of
-    /// them; `[]` stands for any entry of a list: `mounts[].source`. `otherWords` are what other systems call them:
-    /// `["volumes": "mounts"]`.
+    /// `keys` lists the dotted paths of all allowed keys, in the order in which messages list them. `[]` stands for any
+    /// list entry, as in `mounts[].source`. `otherWords` maps other systems' key names to ours, as in `["volumes":
+    /// "mounts"]`.
     ///
-    /// `aliases` maps the path of an accepted former key to the name of the key that replaces it in the same mapping.
-    /// `companion` says what a key needs beside it, as an example that fits its value.
+    /// `aliases` maps the path of an old key that is still accepted to its new name in the same mapping. `companion`
+    /// returns an example of any other key that must accompany the given one, for suggestions.
     package init(
         keys: [String] = [],
         otherWords: [String: String] = [:],
@@ -36,10 +36,9 @@ package struct DocumentReader {
         problems.append(DocumentProblem(place: place, path: path, message: message))
     }
 
-    /// Opens a mapping that may have the keys which the schema has below `path`; any other is a problem, as is a key
-    /// that occurs twice.
+    /// Reads a mapping, and reports duplicate keys and keys that the schema does not allow under `path`.
     ///
-    /// Returns nil, with a problem, when the node is no mapping.
+    /// If the node is not a mapping, this reports a problem and returns nil.
     package mutating func mapping(_ node: DocumentNode, path: String) -> DocumentMapping? {
         let known = Self.children(of: Self.schemaPath(path), among: keys)
         guard case .mapping(let pairs) = node.content else {
@@ -105,7 +104,7 @@ package struct DocumentReader {
         return "unknown key '\(key)'; \(remedy)"
     }
 
-    /// The key of another level that a mistyped one most likely meant.
+    /// Finds the closest match for a mistyped key anywhere in the schema.
     private func distant(_ key: String) -> String? {
         let name = closestText(to: key, among: keys.map(Self.name(of:)))
         return name.flatMap { name in keys.first { Self.name(of: $0) == name } }
@@ -164,7 +163,7 @@ package struct DocumentReader {
         }
     }
 
-    /// Reads a whole number of a range.
+    /// Reads an integer within a range.
     package mutating func integer(_ node: DocumentNode, path: String, in range: ClosedRange<Int>) -> Int? {
         guard let text = text(node, path: path, expected: "a whole number") else { return nil }
         guard let number = decimalNumber(text) else {
@@ -182,7 +181,7 @@ package struct DocumentReader {
         return Int(number)
     }
 
-    /// Reads a number of a range.
+    /// Reads a number within a range.
     package mutating func number(_ node: DocumentNode, path: String, in range: ClosedRange<Double>) -> Double? {
         guard let text = text(node, path: path, expected: "a number") else { return nil }
         guard let number = decimalNumber(text) else {
@@ -198,7 +197,7 @@ package struct DocumentReader {
         return number
     }
 
-    /// Reads a duration of a range.
+    /// Reads a duration within a range.
     package mutating func duration(_ node: DocumentNode, path: String, in range: ClosedRange<Duration>) -> Duration? {
         quantity(node, path, "a duration such as 90s or 1h30m", range, \.documentText) {
             text throws(QuantityTextError) in
@@ -206,14 +205,14 @@ package struct DocumentReader {
         }
     }
 
-    /// Reads an amount of memory or storage of a range.
+    /// Reads an amount of memory or storage within a range.
     package mutating func bytes(_ node: DocumentNode, path: String, in range: ClosedRange<ByteCount>) -> ByteCount? {
         quantity(node, path, "an amount such as 512MiB", range, \.documentText) { text throws(QuantityTextError) in
             try ByteCount(text: text)
         }
     }
 
-    /// Reads an number of vCPUs of a range.
+    /// Reads a number of vCPUs within a range.
     package mutating func vcpus(_ node: DocumentNode, path: String, in range: ClosedRange<VCPUCount>) -> VCPUCount? {
         quantity(node, path, "a number of vCPUs", range, \.rawValue.documentText) { text throws(QuantityTextError) in
             try VCPUCount(text: text)
@@ -243,7 +242,7 @@ package struct DocumentReader {
         }
     }
 
-    /// Reads one of some words.
+    /// Reads a case of an enumeration.
     package mutating func choice<Value: RawRepresentable<String> & CaseIterable>(
         _ node: DocumentNode,
         path: String,
@@ -268,7 +267,7 @@ package struct DocumentReader {
     }
 }
 
-/// A mapping whose keys are known to be right.
+/// A mapping whose keys have been checked against the schema.
 package struct DocumentMapping {
     package var place: DocumentPlace
     /// Dotted path of the mapping.
@@ -290,7 +289,7 @@ package struct DocumentMapping {
 }
 
 extension DocumentNode {
-    /// Whether nothing is written here.
+    /// Whether the value is empty or YAML's null.
     package var isNull: Bool {
         guard case .scalar(let text, false) = content else { return false }
         return ["", "~", "null", "Null", "NULL"].contains(text)

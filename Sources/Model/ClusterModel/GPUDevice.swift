@@ -1,6 +1,6 @@
 /// A GPU or a MIG slice, as its node reports it.
 package struct GPUDevice: Sendable, Codable, Hashable {
-    /// What keeps a job within its share of the memory.
+    /// The mechanism that limits a job to its share of the GPU's memory.
     package enum Enforcement: String, Sendable, Codable {
         /// The driver's limit per cgroup.
         case driver
@@ -11,9 +11,9 @@ package struct GPUDevice: Sendable, Codable, Hashable {
         case unenforced
     }
 
-    /// The UUID, or whatever else stays the same over reboots.
+    /// The UUID, or another identifier that is stable across reboots.
     package var id: String
-    /// Its number on its node.
+    /// The device's index on its node.
     package var index: Int
     /// The model and memory; the shares of jobs may add up to that memory.
     package var kind: GPUKind

@@ -8,11 +8,11 @@ package struct GPURequest: Sendable, Hashable {
     /// The number of devices.
     package var count: Int
     package var kind: GPUKind
-    /// The memory that it takes of a device; nil takes whole devices.
+    /// The GPU memory that the job needs on a shared device, or nil if it needs whole devices.
     package var share: ByteCount?
     /// Whether the driver must be able to checkpoint.
     package var needsCheckpoints = false
-    /// The models on which its saved state can be restored; nil when it has none.
+    /// The GPU models on which the job's checkpoint can be restored, or nil if it has no saved GPU state.
     package var savedModels: [String]?
 
     package init(count: Int, kind: GPUKind = GPUKind(), share: ByteCount? = nil) {
@@ -21,7 +21,7 @@ package struct GPURequest: Sendable, Hashable {
         self.share = share
     }
 
-    /// Whether a device would do if it were healthy and free.
+    /// Whether a device meets the request, regardless of its health and load.
     package func suits(_ device: GPUDevice) -> Bool {
         // A CUDA process can use only one MIG slice.
         guard count == 1 || device.parent == nil, device.memory >= share ?? .zero else { return false }
@@ -30,13 +30,15 @@ package struct GPURequest: Sendable, Hashable {
         return kind.model == nil ? device.memory >= kind.memory ?? .zero : kind.isMet(by: device.kind)
     }
 
-    /// What the whole request counts as on devices with this memory; rounded down, so that a full device is at most 1.
+    /// The request's size in millionths of a device with the given memory.
+    ///
+    /// It is rounded down, so that the shares on a full device add up to at most one device.
     package func units(of memory: ByteCount) -> Int64 {
         guard let share, share < memory else { return Int64(count) * Self.unitsPerDevice }
         return max(1, Int64(Double(share.rawValue) * Double(Self.unitsPerDevice) / Double(memory.rawValue)))
     }
 
-    /// The devices that can take it beside their load, the best first.
+    /// The devices that have capacity for the request, best first.
     ///
     /// Devices in use come first and then the least free memory (best fit), which keeps whole and large devices free.
     package func candidates(among devices: [GPUDevice], load: (GPUDevice) -> GPULoad) -> [GPUDevice] {
@@ -51,7 +53,7 @@ package struct GPURequest: Sendable, Hashable {
     }
 }
 
-/// What other jobs hold of one device, as a job of some account sees it.
+/// The load that other jobs put on a device, relative to the account of the job being placed.
 package struct GPULoad: Sendable {
     /// How many jobs use the device.
     package private(set) var jobs = 0
@@ -77,11 +79,13 @@ package struct GPULoad: Sendable {
     }
 }
 
-/// What one job holds of one device.
+/// One job's allocation on one device.
 package struct GPUClaim: Sendable, Equatable {
-    /// The ID of the device; nil while the node has not said which it is, and then it counts for all.
+    /// The device's ID, or nil until the node has reported it.
+    ///
+    /// Until then, the claim counts against every device.
     package var device: String?
-    /// Nil is the whole device.
+    /// The allocated GPU memory, or nil for the whole device.
     package var share: ByteCount?
     package var account: AccountID
 
@@ -93,7 +97,7 @@ package struct GPUClaim: Sendable, Equatable {
 }
 
 extension [GPUClaim] {
-    /// Their sum on a device, for a job of an account.
+    /// The total load of these claims on a device, for placing a job of the given account.
     package func load(on device: GPUDevice, for account: AccountID) -> GPULoad {
         var load = GPULoad()
         for claim in self where claim.device == nil || claim.device == device.id {

@@ -1,4 +1,4 @@
-/// A decision with its place in the cluster's history.
+/// An entry in a job's history, with its cluster-wide sequence number.
 ///
 /// The replicated state hands out the numbers, so that every replica and every replay gives a decision the same one.
 package struct NumberedDecision: Sendable, Codable, Equatable {
@@ -12,13 +12,13 @@ package struct NumberedDecision: Sendable, Codable, Equatable {
     }
 }
 
-/// One point of a job's history: what it had used and what it was given.
+/// A sample of a job's resource usage and allocation.
 package struct JobSample: Sendable, Codable, Equatable {
     package var job: JobID
     package var time: Timestamp
-    /// CPU time of the ledger: user and system, over all incarnations.
+    /// The user and system CPU time of all containers that the job has had.
     package var consumed: Duration
-    /// CPU time that the objective asks for at this moment; zero for a job without one.
+    /// The CPU time that the job should have consumed by now to meet its objective, or zero if it has none.
     package var desired: Duration
     package var allocation: VCPUCount
     /// vCPUs in use since the sample before.

@@ -5,7 +5,7 @@ package struct IPAddress: Sendable, Hashable, Comparable, CodedAsText {
 
     fileprivate init(unchecked bytes: [UInt8]) { self.bytes = bytes }
 
-    /// Nil unless they are four or sixteen.
+    /// Returns nil unless there are 4 or 16 bytes.
     package init?(bytes: [UInt8]) {
         guard bytes.count == 4 || bytes.count == 16 else { return nil }
         self.bytes = bytes
@@ -128,7 +128,7 @@ extension CodedAsText {
 
 /// The settings that all containers in the routed cluster network share.
 package struct RoutedNetwork: Sendable, Codable, Hashable {
-    /// The bridge that the agent makes for them.
+    /// The name of the bridge that the agent creates for these containers.
     package static let bridge = "godwit0"
     /// The bridge's MAC address, which is the same on every node so that a migrated container's ARP cache stays valid.
     package static let hardwareAddress: [UInt8] = [0x02, 0x67, 0, 0, 0, 1]

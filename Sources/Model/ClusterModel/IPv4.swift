@@ -130,7 +130,7 @@ package struct NodeNetwork: Sendable, Codable, Hashable {
     package var range: IPv4Range
     /// The default gateway, if any.
     package var gateway: IPv4Address?
-    /// True in the cluster's own network, where `subnet` is the site's.
+    /// True for the routed cluster network, in which `subnet` is the subnet of the whole site.
     package var isRouted: Bool?
 
     package init(subnet: IPv4Prefix, range: IPv4Range, gateway: IPv4Address? = nil) {

@@ -3,7 +3,9 @@
 /// The conforming types differ only in what they name, so that a job can never be passed where a node is expected.
 package protocol Identifier: RawRepresentable<String>, Hashable, Comparable, Sendable, Codable, CustomStringConvertible
 {
-    /// Takes the text as it is; validation happens where text enters the program.
+    /// Wraps the text without validating it.
+    ///
+    /// Input is validated where it enters the program.
     init(rawValue: String)
 }
 
@@ -91,7 +93,7 @@ package struct Term: RawRepresentable, Hashable, Comparable, Sendable, Codable, 
     package var description: String { String(rawValue) }
 }
 
-/// What a node is for.
+/// The role of a node in the cluster.
 package enum NodeRole: String, Sendable, Codable, CaseIterable {
     /// Runs containers.
     case worker

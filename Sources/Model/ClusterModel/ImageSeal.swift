@@ -1,8 +1,8 @@
 /// The key and digest of an encrypted checkpoint, by which its copies are verified.
 package struct ImageSeal: Sendable, Codable, Hashable {
-    /// The number of the cluster's checkpoint key that they are encrypted with.
+    /// The number of the cluster key that encrypts the checkpoint.
     package var key: UInt64
-    /// SHA-256 of the index as it lies on the disk, in lower-case hexadecimal digits: 64 characters.
+    /// The SHA-256 of the checkpoint's index as stored on disk, as 64 lower-case hexadecimal digits.
     ///
     /// The index is encrypted as one message and says where each encrypted region lies, so that copies with the same
     /// digest are the same.

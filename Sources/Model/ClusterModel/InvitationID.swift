@@ -1,4 +1,4 @@
-/// Names an invitation in lists and in the audit log; it is no secret.
+/// The non-secret ID of an invitation, shown in lists and in the audit log.
 package struct InvitationID: RawRepresentable, Sendable, Hashable, Codable, CustomStringConvertible {
     package let rawValue: String
 

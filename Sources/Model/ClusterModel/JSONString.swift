@@ -1,6 +1,6 @@
 /// A text as a JSON string (RFC 8259, section 7), quotes included; YAML reads it as well.
 ///
-/// Control characters and all that YAML breaks lines at are escaped, so it stands on one line.
+/// Control characters and YAML's line breaks are escaped, so the result is always one line.
 package func jsonString(_ text: String) -> String {
     var result = "\""
     for scalar in text.unicodeScalars {

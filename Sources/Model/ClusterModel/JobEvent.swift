@@ -5,14 +5,16 @@
 package struct JobEvent: Sendable, Equatable {
     /// The kind of its decision.
     package let kind: Decision.Kind
-    /// Nil where the kind says all, or where the cause of the transition is the reason.
+    /// The specific reason, or nil to use the cause of the state transition or the generic code for `kind`.
     package let reason: Reason?
     /// The message for people.
     package let sentence: String
     /// The numbers in the sentence, for programs.
     package let numbers: [Decision.Number]
 
-    /// Makes an event with a ready reason, or none; numbers that are nil are left out.
+    /// Creates an event with an optional reason.
+    ///
+    /// Numbers that are nil are omitted.
     package init(
         _ kind: Decision.Kind,
         reason: Reason? = nil,
@@ -37,7 +39,7 @@ package struct JobEvent: Sendable, Equatable {
         self.numbers = numbers
     }
 
-    /// Makes an event with a code of its own.
+    /// Creates an event with a specific reason code.
     package init(
         _ kind: Decision.Kind,
         code: String,
@@ -50,7 +52,9 @@ package struct JobEvent: Sendable, Equatable {
         self.init(kind, reason: Reason(Reason.Code(rawValue: code), node: node, names: names), sentence, numbers)
     }
 
-    /// The event as an entry of a job's history; `cause` is its reason unless it has its own.
+    /// Converts the event into a history entry.
+    ///
+    /// `cause` is used if the event has no reason.
     package func decision(for job: JobID, at time: Timestamp, cause: Reason? = nil) -> Decision {
         Decision(time: time, job: job, kind: kind, sentence: sentence, numbers: numbers, reason: reason ?? cause)
     }

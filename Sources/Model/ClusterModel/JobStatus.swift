@@ -21,7 +21,7 @@ package enum JobState: String, Sendable, Codable, CaseIterable {
     case failed
     case cancelled
 
-    /// Whether the job has ended for ever.
+    /// Whether this is a terminal state.
     package var isFinal: Bool { self == .completed || self == .failed || self == .cancelled }
 
     /// Whether a container of this job may exist.
@@ -33,7 +33,7 @@ package enum JobState: String, Sendable, Codable, CaseIterable {
     }
 }
 
-/// How a container came to its end.
+/// The way in which a container ended.
 package enum ContainerExit: Sendable, Codable, Equatable {
     case exited(code: Int32)
     case signalled(number: Int32, isOutOfMemory: Bool)
@@ -41,27 +41,34 @@ package enum ContainerExit: Sendable, Codable, Equatable {
     case notStarted(reason: String)
     /// Its node killed it because the node's lease had expired and it could not be frozen, as during its start.
     case fenced
-    /// It is gone and nobody saw it end: the machine or its supervisor crashed.
+    /// The container disappeared without an exit status, because the machine or the container's supervisor crashed.
     case lost
-    /// It was stopped because its machine shut down; version 10.
-    case shutdown
-    /// Its node killed it for its use of the disk; `limit` is nil when the node's disk was nearly full; version 10.
+    /// The container was stopped because its machine shut down.
     ///
-    /// `fileCount` is set when the disk lacked inodes instead of space.
+    /// Stored since state format 10.
+    case shutdown
+    /// The node killed the container for using too much disk space.
+    ///
+    /// `limit` is nil if the cause was a nearly full disk on the node. `fileCount` is set if the disk ran out of inodes
+    /// instead of space. Stored since state format 10.
     case outOfDisk(used: ByteCount, limit: ByteCount?, fileCount: Int64? = nil)
-    /// Its node killed it because a volume that it could write grew beyond its quota; version 10.
+    /// The node killed the container because one of its writable volumes exceeded its quota.
+    ///
+    /// Stored since state format 10.
     case volumeFull(name: String, used: ByteCount, quota: ByteCount)
-    /// Its node killed it because it used more of a GPU's memory than its share; version 10.
+    /// The node killed the container for exceeding its share of GPU memory.
+    ///
+    /// Stored since state format 10.
     case outOfGPUMemory(used: ByteCount, limit: ByteCount)
 
-    /// Whether its node took it away, so that its end says nothing about the program.
+    /// Whether a node failure or shutdown ended the container, so that the program is not at fault.
     package var isInterruption: Bool { self == .fenced || self == .lost || self == .shutdown }
 
-    /// Whether the command itself said that it succeeded.
+    /// Whether the command exited with code 0.
     package var isSuccess: Bool { self == .exited(code: 0) }
 }
 
-/// The CPU time of a job over all of its incarnations, whereas the kernel's counters restart with each.
+/// A job's total CPU time across all its containers, whose kernel counters each start at zero.
 package struct CPULedger: Sendable, Codable, Equatable {
     /// Consumed by containers that have ended.
     package var settled: Duration = .zero
@@ -74,7 +81,7 @@ package struct CPULedger: Sendable, Codable, Equatable {
 
     /// Takes a reading of the present container's counter.
     ///
-    /// A reading below the last one is refused: counters only rise.
+    /// A reading below the previous one is ignored, because the counter only rises.
     package mutating func record(_ reading: Duration) {
         if reading > current { current = reading }
     }
@@ -85,7 +92,7 @@ package struct CPULedger: Sendable, Codable, Equatable {
         current = .zero
     }
 
-    /// Continues from a checkpoint: work after it was lost, so `total` falls back to what the checkpoint had.
+    /// Resets the total to its value at a checkpoint, because the work done since then was lost.
     package mutating func rollBack(to total: Duration) {
         settled = total
         current = .zero

@@ -1,7 +1,8 @@
-/// Reads what releases up to 0.4.0 stored or answered as text only.
+/// Infers reason codes from messages, for releases up to 0.4.0, which stored and sent only text.
 ///
-/// No other code may match on a message. While a cluster's state is below version 10, it has no place for the reasons
-/// of waiting jobs, audit entries and obstacles to a restore, so those are read here whoever wrote them.
+/// No other code may match on the text of a message. State formats before 10 cannot store reason codes for waiting
+/// jobs, audit entries or blocked restores. Until the state is upgraded, those are inferred here even if a newer agent
+/// wrote them.
 package enum LegacyMessages {
     /// The specific reason of a failed call, if it has one.
     package static func reason(ofFailure message: String) -> Reason? {
@@ -17,7 +18,7 @@ package enum LegacyMessages {
         return message.contains("has expired: ") ? Reason(.certificateExpired) : nil
     }
 
-    /// The reason of a decision; the general one of its kind where the message tells no more.
+    /// The reason for a history entry, or the generic code for its kind if the message is not recognized.
     package static func reason(ofDecision kind: String, _ message: String) -> Reason {
         let nodes = nodes(in: message)
         let source = nodes.first.map { ["source": $0.rawValue] } ?? [:]
@@ -38,7 +39,7 @@ package enum LegacyMessages {
         }
     }
 
-    /// How a container ended, if its program's exit status follows from that.
+    /// The reason for a container's end, if the message reveals an exit code or a signal.
     package static func reason(ofExit message: String) -> Reason? {
         if message.hasPrefix("killed by the kernel") { return Reason(.outOfMemory, numbers: ["signal": 9]) }
         guard let number = words(of: message).last.flatMap({ UInt8($0) }).map(Double.init) else { return nil }
@@ -75,12 +76,14 @@ package enum LegacyMessages {
         return outline(first) == outline(second)
     }
 
-    /// What a resize changed: its message without the user.
+    /// The description of a resize, without the leading part that names the user.
     package static func change(ofResize message: String) -> String {
         message.firstRange(of: ": ").map { String(message[$0.upperBound...]) } ?? message
     }
 
-    /// The words that stand where a node's name would, in order; some of them may be no node.
+    /// The words in a message that are likely to be node names, in order.
+    ///
+    /// There may be false matches.
     package static func nodes(in message: String) -> [NodeID] {
         let words = words(of: message)
         return words.indices.dropFirst().compactMap { index in

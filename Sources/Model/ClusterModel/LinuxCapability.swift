@@ -8,8 +8,7 @@ package enum LinuxCapability {
         MAC_OVERRIDE MAC_ADMIN SYSLOG WAKE_ALARM BLOCK_SUSPEND AUDIT_READ PERFMON BPF CHECKPOINT_RESTORE
         """.split(separator: " ").map(String.init)
 
-    /// What other engines grant by default, without raw sockets: on the node's network those could listen to
-    /// everything.
+    /// The default set of other container engines, minus NET_RAW, which would allow sniffing the node's network.
     package static let standard = [
         "AUDIT_WRITE", "CHOWN", "DAC_OVERRIDE", "FOWNER", "FSETID", "KILL", "MKNOD", "NET_BIND_SERVICE", "SETFCAP",
         "SETGID", "SETPCAP", "SETUID", "SYS_CHROOT",
@@ -34,7 +33,9 @@ package enum LinuxCapability {
 }
 
 extension DocumentReader {
-    /// Reads a list of capabilities, or one text with commas, as sorted names; `ALL` only where it is taken.
+    /// Reads capability names from a list or comma-separated text, and sorts them.
+    ///
+    /// `ALL` is valid only with `takesAll`.
     package mutating func capabilities(_ node: DocumentNode, path: String, takesAll: Bool = false) -> [String] {
         var elements = [node]
         if case .sequence(let nodes) = node.content { elements = nodes }

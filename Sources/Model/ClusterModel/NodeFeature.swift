@@ -1,6 +1,6 @@
-/// Something that an agent without root may lack.
+/// A feature that may be unavailable when the agent runs without root.
 ///
-/// A node lists what it lacks in one label, so a node that says nothing has everything.
+/// A node lists its missing features in one label. A node without that label has all features.
 package enum NodeFeature: String, Sendable, CaseIterable {
     /// Running containers at all.
     case containers
@@ -18,19 +18,21 @@ package enum NodeFeature: String, Sendable, CaseIterable {
     /// The key of the label.
     package static let labelKey = "godwit-lacks"
 
-    /// The labels of a node that lacks these; none if it lacks nothing.
+    /// The label that lists these features as missing, or no label if the set is empty.
     package static func labels(missing: Set<NodeFeature>) -> [Label] {
         let names = allCases.filter(missing.contains).map(\.rawValue)
         return names.isEmpty ? [] : [Label(key: labelKey, value: names.joined(separator: ","))]
     }
 
-    /// What a node with these labels lacks; names of a later release are skipped.
+    /// The features that a node with these labels lacks.
+    ///
+    /// Unknown names from later releases are ignored.
     package static func missing(by labels: [Label]) -> [NodeFeature] {
         guard let label = labels.first(where: { $0.key == labelKey }) else { return [] }
         return label.value.split(separator: ",").compactMap { NodeFeature(rawValue: String($0)) }
     }
 
-    /// What its absence costs.
+    /// The consequence of lacking this feature, for messages.
     package var cost: String {
         switch self {
         case .containers: "No container can run."

@@ -1,4 +1,4 @@
-/// The user who has brought a node into the cluster, and whose jobs it takes.
+/// The owner of an owned node, which is a machine that a user has added to the cluster to run their own jobs.
 ///
 /// That user has the node's key and can change its programs, so the cluster does not trust the node.
 package struct NodeOwner: Sendable, Codable, Hashable {
@@ -6,7 +6,9 @@ package struct NodeOwner: Sendable, Codable, Hashable {
     package static let labelKey = "godwit-owner"
 
     package var user: UserID
-    /// An account whose jobs it takes as well; only an administrator allows that.
+    /// An account whose jobs may also run on the node.
+    ///
+    /// Only an administrator can allow this.
     package var account: AccountID?
 
     package init(user: UserID, account: AccountID? = nil) {
@@ -16,14 +18,18 @@ package struct NodeOwner: Sendable, Codable, Hashable {
 }
 
 extension NodeID {
-    /// The name of an owned node, `USER--NAME`, with which no user can take the name of another's node.
+    /// Builds the name of an owned node, `USER--NAME`.
     ///
-    /// A name that begins so already stays as it is.
+    /// The prefix keeps users from claiming each other's node names.
+    ///
+    /// A name that already has the prefix is left unchanged.
     package init(_ name: String, ownedBy user: UserID) {
         self.init(rawValue: name.hasPrefix("\(user)--") ? name : "\(user)--\(name)")
     }
 
-    /// The user whose owned node may have this name; an administrator may give it to an ordinary node too.
+    /// The user in the name's `USER--` prefix.
+    ///
+    /// This does not prove ownership, because administrators can give ordinary nodes such names too.
     package var owner: UserID? {
         let bytes = Array(rawValue.utf8)
         let hyphen = UInt8(ascii: "-")

@@ -28,7 +28,7 @@ package struct NodePlatform: Sendable, Codable, Equatable {
     package var stateSize: Int
     /// nil when it is not known.
     package var kernel: Version?
-    /// The CRIU that works there; nil when there is none.
+    /// The version of the node's CRIU, or nil if it has no working one.
     package var criu: Version?
 
     /// The page size if it is not 4 KiB, which it always is on amd64.
@@ -59,7 +59,9 @@ package struct NodePlatform: Sendable, Codable, Equatable {
 /// Features that only the kernel uses, and hints that other processors ignore, are omitted because they cannot break a
 /// restored process.
 package struct ProcessorFeatures: Sendable, Equatable {
-    /// 64 features each, the first in the lowest bit; the last is not 0.
+    /// The bit set, with 64 features per word, lowest bit first.
+    ///
+    /// The last word is never zero.
     private(set) var words: [UInt64]
 
     package init() { words = [] }
@@ -76,9 +78,9 @@ package struct ProcessorFeatures: Sendable, Equatable {
         words[number / 64] |= 1 << UInt64(number % 64)
     }
 
-    /// Whether there are none, as on a machine that does not report it.
+    /// Whether the set is empty, as it is for a machine that reports no features.
     package var isEmpty: Bool { words.isEmpty }
-    /// How many there are.
+    /// The number of features.
     package var count: Int { words.reduce(0) { $0 + $1.nonzeroBitCount } }
 
     /// The features that the other set lacks.
@@ -89,7 +91,9 @@ package struct ProcessorFeatures: Sendable, Equatable {
         return left
     }
 
-    /// The names, in the order of their numbers; one that only a newer program knows is told by its number.
+    /// The feature names in bit order.
+    ///
+    /// A feature known only to a newer release appears as `feature N`.
     package func names(architecture: String) -> [String] {
         let all = Self.names(of: architecture)
         let numbers = (0..<words.count * 64).filter { number in
@@ -99,7 +103,9 @@ package struct ProcessorFeatures: Sendable, Equatable {
         return numbers.map { $0 < all.count ? all[$0] : "feature \($0)" }
     }
 
-    /// The numbered names, as /proc/cpuinfo has them: new ones are added at the end, and none is ever moved.
+    /// The /proc/cpuinfo names by bit position.
+    ///
+    /// Positions are stored, so only append to these lists.
     package static func names(of architecture: String) -> [String] {
         switch architecture {
         case "amd64": amd64

@@ -8,7 +8,7 @@ package struct NotifyRules: Sendable, Equatable {
     /// Allows nothing.
     package init() {}
 
-    /// Whether a text is an http or https URL that leads where it seems to: without a user, and without `..`.
+    /// Whether a text is an http or https URL without user info or `..`, either of which could defeat a prefix check.
     package static func isURL(_ text: String) -> Bool {
         guard let url = URLParts(http: text), text.utf8.count <= 2048, !text.contains("\\"), !text.contains("#")
         else { return false }

@@ -10,7 +10,7 @@ extension Problem {
         let job = name("jobName")
         let detail = name("detail")
         let answering = count("votersAnswering")
-        // 0.4.0 agents read how the lines about a job or a peer begin: "Job '" and "Node ".
+        // Keep the prefixes "Job '" and "Node ": 0.4.0 agents recognize problems of jobs and peers by them.
         switch reason.code {
         case .noQuorum:
             let remedy =
@@ -86,7 +86,9 @@ extension Problem {
         }
     }
 
-    /// The nodes as `a, b and c`; after five, only their number.
+    /// The nodes as `a, b and c`.
+    ///
+    /// At most five are named, and the rest are counted.
     private var list: String {
         var shown = nodes.prefix(5).map(\.rawValue)
         if nodes.count > 5 { shown.append("\(nodes.count - 5) others") }

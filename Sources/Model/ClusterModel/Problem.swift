@@ -1,6 +1,6 @@
 /// Something that `godwit status` reports as wrong with a cluster or an agent.
 package struct Problem: Sendable, Hashable {
-    /// How soon somebody has to act.
+    /// The urgency of a problem.
     package enum Severity: String, Sendable {
         /// The cluster works, but with less capacity or redundancy, or it will need attention soon.
         case warning
@@ -10,7 +10,7 @@ package struct Problem: Sendable, Hashable {
 
     package var reason: Reason
     package var severity: Severity
-    /// What is wrong and what to do about it, for people.
+    /// A human-readable description and remedy.
     package var message: String
     /// The other agents that report it about themselves; empty if the answering agent found it.
     package var reportedBy: [NodeID] = []
@@ -33,10 +33,12 @@ package struct Problem: Sendable, Hashable {
         return reportedBy.isEmpty ? reason.node.map { [$0] } ?? [] : reportedBy
     }
 
-    /// Whether it is a matter of one user's work, and so does not count for the cluster's health.
+    /// Whether the problem concerns only one user's workload, and therefore does not affect the cluster's health.
     package var isOfWorkload: Bool { Self.workloadCodes.contains(reason.code.rawValue) }
 
-    /// Sorted by name, since higher layers declare some of them.
+    /// The codes of workload problems.
+    ///
+    /// They are strings because some are declared in higher-level modules.
     private static let workloadCodes: Set<String> = [
         "instanceUnreachable", "serviceNotReady", "serviceUpdatePaused", "functionStalled", "triggerFailing",
         "mountMissing", "callsFailed", "filesSkipped",
@@ -54,7 +56,7 @@ package enum Health: String, Sendable {
 
     /// The health of a cluster that has these problems.
     package init(of problems: [Problem]) {
-        // A list that is cut off has its worst problems first.
+        // Omitted problems cannot change the result, because a truncated list keeps the most severe ones.
         let counted = problems.filter { !$0.isOfWorkload && $0.reason.code != .moreProblems }
         self = counted.isEmpty ? .healthy : counted.contains { $0.severity == .critical } ? .critical : .degraded
     }

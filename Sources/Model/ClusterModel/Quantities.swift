@@ -137,8 +137,8 @@ extension Duration {
 extension Double {
     /// The number with a fixed count of decimals and a point, whatever the locale; `nan` and `inf` are spelled so.
     ///
-    /// The pure targets have no Foundation, so they cannot use its formatters. Magnitudes beyond 10^15 are printed as
-    /// they are.
+    /// This module does not import Foundation, so its formatters are unavailable. Numbers that need more than 15 digits
+    /// use Swift's default format.
     package func text(decimals: Int) -> String {
         guard isFinite else { return isNaN ? "nan" : (self < 0 ? "-inf" : "inf") }
         var factor = 1.0

@@ -1,4 +1,6 @@
-/// Why a text is not the quantity it should be: what is wrong and what to write, without a full stop.
+/// An error in parsing a quantity.
+///
+/// The description gives the mistake and the remedy, without a full stop.
 package struct QuantityTextError: Error, Sendable, Equatable, CustomStringConvertible {
     package var description: String
 
@@ -11,7 +13,7 @@ package struct QuantityTextError: Error, Sendable, Equatable, CustomStringConver
         let whole = text.trimmed.replacing(",", with: "")
         let part = text.trimmed.replacing(",", with: ".")
         let behind = text.split(separator: ",").last?.prefix(while: \.isDecimalDigit).count
-        // Three digits may be thousands.
+        // A comma before three digits may be a thousands separator.
         return QuantityTextError("'\(text)' has a comma; write \(behind == 3 ? "\(whole) or \(part)" : part)")
     }
 }
@@ -40,10 +42,14 @@ extension Duration {
         self = .nanoseconds(Int64(nanoseconds))
     }
 
-    /// Nanoseconds of a second: lengths are added up in whole nanoseconds, since binary fractions would lose some.
+    /// Nanoseconds per second.
+    ///
+    /// Durations are summed as integers, because floating point would lose precision.
     private static let second: Int128 = 1_000_000_000
 
-    /// A decimal number times a unit, rounded down to whole nanoseconds; nil when the text is no plain decimal number.
+    /// Multiplies a decimal number by a unit, truncating to nanoseconds.
+    ///
+    /// Returns nil unless the text is a plain decimal.
     private static func exact(_ text: Substring, times unit: Int128) -> Int128? {
         let isNegative = text.first == "-"
         let digits = (isNegative ? text.dropFirst() : text).filter { $0 != "_" }
@@ -57,7 +63,9 @@ extension Duration {
         return value * unit / scale * (isNegative ? -1 : 1)
     }
 
-    /// Reads `[days-]hours:minutes:seconds`; two parts could be either, so they are refused.
+    /// Parses `[days-]hours:minutes:seconds`.
+    ///
+    /// A two-part value is refused, because it could mean H:M or M:S.
     private static func clock(_ text: String) throws(QuantityTextError) -> Int128 {
         let parts = text.split(separator: ":", omittingEmptySubsequences: false)
         if parts.count == 2, let first = Int(parts[0]), let last = Int(parts[1]), first >= 0, last >= 0 {
@@ -260,7 +268,7 @@ package func binaryBytes(_ text: String, unit: Double) -> Double? {
 // MARK: Processors
 
 extension VCPUCount {
-    /// Reads an number of vCPUs: `1.5`, `2`, or thousandths as in `500m`.
+    /// Parses a number of vCPUs: `1.5`, `2`, or thousandths as in `500m`.
     package init(text: String) throws(QuantityTextError) {
         let trimmed = text.trimmed
         let isMilli = trimmed.hasSuffix("m")
@@ -273,8 +281,9 @@ extension VCPUCount {
 
 // MARK: Numbers
 
-/// Reads a decimal number, without the spellings that `Double` knows beside it (`inf`, `nan`, `0x1p3`); `_` separates
-/// digits.
+/// Parses a decimal number, with optional `_` between digits.
+///
+/// Unlike `Double`, it refuses `inf`, `nan` and `0x1p3`.
 package func decimalNumber(_ text: String) -> Double? {
     let allowed = text.allSatisfy { $0.isDecimalDigit || "+-._eE".contains($0) }
     guard allowed, text.contains(where: \.isDecimalDigit), text.last?.isDecimalDigit == true else { return nil }

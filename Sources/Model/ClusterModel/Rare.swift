@@ -1,6 +1,6 @@
 /// Boxes a large optional that is usually nil, so that it takes one word.
 ///
-/// It is compared and stored as the plain optional is, so a property may become rare without a new stored form.
+/// It compares and encodes like a plain optional, so adding `@Rare` to a property does not change the stored format.
 @propertyWrapper @usableFromInline
 package struct Rare<Value: Sendable>: Sendable {
     @usableFromInline var boxed: Boxed<Value>?

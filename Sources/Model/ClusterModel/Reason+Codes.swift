@@ -2,7 +2,7 @@
 extension Reason.Code {
     // MARK: Failures
 
-    /// A job that has not ended has the name.
+    /// The name is in use by a job that has not ended.
     package static let nameTaken = Self(rawValue: "nameTaken")
     /// A job was not submitted, because its deadline cannot be met or it cannot start.
     package static let infeasible = Self(rawValue: "infeasible")
@@ -12,7 +12,7 @@ extension Reason.Code {
     package static let notifyForbidden = Self(rawValue: "notifyForbidden")
     /// The agent does not know the caller's token or login: it has expired or was revoked.
     package static let keyUnknown = Self(rawValue: "keyUnknown")
-    /// The leader lacks a file of a call, as after a change of leader between the upload and the call.
+    /// The leader lacks an input file of a function call, for example because the leader changed after the upload.
     package static let uploadMissing = Self(rawValue: "uploadMissing")
     /// The certificate of the other side has expired.
     package static let certificateExpired = Self(rawValue: "certificateExpired")
@@ -33,7 +33,7 @@ extension Reason.Code {
     package static let migrationResumed = Self(rawValue: "migrationResumed")
     /// The destination has all of the job's memory and files.
     package static let migrationCompleted = Self(rawValue: "migrationCompleted")
-    /// A migration was given up, and the job runs on at the source.
+    /// A migration was aborted, and the job keeps running on the source node.
     package static let migrationFailed = Self(rawValue: "migrationFailed")
 
     /// A webhook or mail about the job's end failed.
@@ -60,9 +60,9 @@ extension Reason.Code {
     package static let fenced = Self(rawValue: "fenced")
     /// The node shut down.
     package static let nodeShutdown = Self(rawValue: "nodeShutdown")
-    /// The container is gone, and nobody saw it end.
+    /// The container disappeared without an exit status.
     package static let containerLost = Self(rawValue: "containerLost")
-    /// It wrote more than `resources.disk`, or the most on a node whose disk was nearly full.
+    /// The container exceeded `resources.disk`, or used the most space on a nearly full disk.
     package static let outOfDisk = Self(rawValue: "outOfDisk")
     /// A volume of the container grew beyond its quota.
     package static let volumeFull = Self(rawValue: "volumeFull")

@@ -1,6 +1,6 @@
-/// Why something failed, waits or was decided, in a form that programs can rely on.
+/// The machine-readable cause of a failure, a wait or a decision.
 ///
-/// A message for people travels beside it and may be reworded at any time.
+/// Codes are stable, whereas the accompanying message may be reworded at any time.
 /// `agents/docs/reference/reason-codes.md` lists the codes.
 package struct Reason: Sendable, Hashable, Codable {
     /// A stable name in lower camel case.
@@ -18,7 +18,7 @@ package struct Reason: Sendable, Hashable, Codable {
     package var job: JobID?
     /// Quantities by name, in lower camel case with the unit last: `neededVCPUs`, `lateSeconds`.
     package var numbers: [String: Double]
-    /// Other things that the reason names, by their kind: `account`, `queue`.
+    /// The names of other objects concerned, keyed by their kind, such as `account` or `queue`.
     package var names: [String: String]
 
     package init(

@@ -1,5 +1,5 @@
-// Products and quotients of valid inputs can exceed every integer, and an overflow would end each agent that computes
-// them. These conversions stop at the ends of the range instead.
+// Products and quotients of valid inputs can overflow, which would crash every agent that computes them. These
+// conversions clamp to the type's range instead.
 
 extension FixedWidthInteger {
     /// The number rounded toward zero and limited to this type's range; 0 for NaN.

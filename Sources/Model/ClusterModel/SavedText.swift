@@ -6,9 +6,9 @@
 package enum SavedText {
     /// The text in plain form: lines end with a line feed, and a no-break space is a space.
     ///
-    /// A document that needs a real no-break space writes `"\_"` in double quotes. Other wide spaces are read as spaces
-    /// where a line begins and after a colon; marks without a width (a byte-order mark in the middle, U+200B) are left
-    /// out. JSON is written by programs, which mean every character: its texts stay as they are.
+    /// A document that needs a real no-break space writes `"\_"` in double quotes. Other Unicode spaces become plain
+    /// spaces at the start of a line and after a colon. Zero-width characters (U+FEFF and U+200B) are removed. Strings
+    /// in a JSON document are left unchanged, because JSON is usually generated and every character is intentional.
     ///
     /// - Throws: the place of what is no text, with the remedy.
     package static func read(_ bytes: [UInt8]) throws(DocumentProblem) -> String {
@@ -20,7 +20,7 @@ package enum SavedText {
         bytes.reduce(0) { $0 | ($1 == 0 || $1 == UInt8(ascii: "\r") ? 0x80 : $1) } < 0x80
     }
 
-    /// Tells the encoding from the first bytes as YAML 1.2.2 does (section 5.2).
+    /// Decodes the bytes, detecting the encoding as YAML 1.2.2 does (section 5.2).
     private static func decoded(_ bytes: [UInt8]) throws(DocumentProblem) -> String {
         let start = (bytes.first, bytes.dropFirst().first)
         let isLittle: Bool
@@ -107,7 +107,7 @@ package enum SavedText {
     }
 
     private static func firstInvalid(_ bytes: [UInt8]) -> Int {
-        // The longest prefix that is valid but for a character cut in two at its end.
+        // Find the longest valid prefix, allowing an incomplete character at its end.
         var length = bytes.indices.firstSortedIndex { last in
             !(0...3).contains { cut in
                 cut <= last + 1 && String(validating: bytes[..<(last + 1 - cut)], as: UTF8.self) != nil

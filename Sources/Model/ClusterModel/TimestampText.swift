@@ -1,7 +1,7 @@
 /// A moment as people write it: `2027-12-19 18:00`, `2026-01-31T12:00:00.5Z`, `2026-01-31 13:00 +01:00`.
 ///
-/// RFC 3339, without the seconds and the time zone if need be; a space may stand for the `T` and before the zone. The
-/// date must exist.
+/// The format is RFC 3339, except that the seconds and the time zone are optional, and a space may replace the `T` or
+/// precede the zone. The date must exist.
 package struct WrittenMoment: Sendable, Equatable {
     /// The written date and time, read as UTC.
     package let clock: Timestamp
@@ -65,7 +65,7 @@ package struct WrittenMoment: Sendable, Equatable {
 }
 
 extension Timestamp {
-    /// Reads a moment that says its time zone, as `WrittenMoment` does; nil for anything else.
+    /// Parses a time in the syntax of `WrittenMoment`, and returns nil if it is invalid or has no time zone.
     package init?(text: String) {
         guard let moment = WrittenMoment(text: text)?.moment else { return nil }
         self = moment
@@ -73,6 +73,6 @@ extension Timestamp {
 }
 
 extension Timestamp {
-    /// `2027-01-31T12:00:00Z`.
+    /// The time in UTC to the second, as in `2027-01-31T12:00:00Z`.
     package var secondsText: String { "\(description.prefix(19))Z" }
 }

@@ -18,10 +18,10 @@ package struct URLParts: Sendable {
         self = url
     }
 
-    /// Splits an http or https URL for a check that guards a request.
+    /// Splits an http or https URL strictly, for access checks.
     ///
-    /// It refuses the spellings in which libcurl would find another host than ``authority``: a user before an `@`,
-    /// extra slashes after the scheme, and anything but visible ASCII.
+    /// It refuses URLs in which libcurl could find a different host from ``authority``: those with user info, extra
+    /// slashes after the scheme, or characters other than visible ASCII.
     package init?(http text: String) {
         guard let url = URLParts(text), url.isHTTP, text.utf8.allSatisfy({ (33..<127).contains($0) }),
             !url.authority.isEmpty, !url.authority.contains("@")

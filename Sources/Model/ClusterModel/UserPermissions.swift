@@ -1,12 +1,12 @@
-/// What a user's credential allows.
+/// The permissions that a user's credential grants.
 ///
-/// Roles are sets of these and have no order: `read` sees work that `submit` does not.
+/// Each role is a set of permissions. Roles are not a hierarchy: `read` can see work that `submit` cannot.
 package struct UserPermissions: OptionSet, Sendable {
     package let rawValue: UInt8
 
     package init(rawValue: UInt8) { self.rawValue = rawValue }
 
-    /// See the cluster, and the work that privacy shows to the user.
+    /// See the cluster, and the work that the `privacy` setting lets this user see.
     package static let view = Self(rawValue: 1)
     /// See the work of all users.
     package static let viewAll = Self(rawValue: 2)

@@ -1,6 +1,6 @@
 import JobModel
 
-// How a key gets from a document into a specification, and back.
+// Bindings, which read a job file key into a `JobSpecification` and write it back.
 extension JobKey {
     typealias Parser = JobSpecificationParser
 
@@ -88,7 +88,9 @@ extension JobKey {
         var bindings: [(name: String, binding: Binding)] = []
     }
 
-    /// The order in which problems are reported; a reader may use the keys before it.
+    /// The order in which keys are read and their problems reported.
+    ///
+    /// A key's reader may depend on earlier keys.
     static let readOrder = sections(
         """
         function service name image command arguments env workingDirectory user mounts volumes files secrets envFile expandCommand output \

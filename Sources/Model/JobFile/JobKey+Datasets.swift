@@ -49,7 +49,7 @@ extension JobSpecificationParser {
 
     fileprivate mutating func checkDatasets(_ root: DocumentMapping) {
         if job.outputDataset != nil, let place = root["output"]?.place {
-            // A version is the output of one container.
+            // A data set version must come from a single container.
             for key in ["array", "service", "function", "batchScript"] where root[key] != nil {
                 let remedy =
                     "write to a volume, and let a later job with the same `datasets` copy that into the data set"

@@ -79,7 +79,7 @@ extension JobKey {
         JobKey.check("checkFunction") { $0.checkFunction($1) },
     ]
 
-    /// Refuses the key in the file of a job or a service.
+    /// Binds a key that only functions may have, and that is an error in a job or a service.
     private func functionKey(
         read: @escaping @Sendable (inout Parser, DocumentNode) -> Void,
         write: @escaping @Sendable (JobSpecification) -> DocumentNode?

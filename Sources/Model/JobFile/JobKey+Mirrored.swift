@@ -16,7 +16,7 @@ extension JobKey {
 }
 
 extension JobSpecificationParser {
-    /// Keys that a mirrored job cannot have, with the remedy.
+    /// The keys that a mirrored job (one that an external batch system runs) cannot have, each with the reason.
     static let keysOfUnmirroredJobs: KeyValuePairs = [
         "image": "the script uses the site's own software",
         "command": "the script is the command, and `arguments` are its arguments",
@@ -37,17 +37,19 @@ extension JobSpecificationParser {
 
     private static let noContainer = "it has no container"
 
-    /// Makes the job a mirrored one before the other keys are read, since their paths depend on that.
+    /// Marks a job with `batchScript` as mirrored.
+    ///
+    /// This comes first, because it affects how paths in other keys are read.
     mutating func beginMirroredJob(_ root: DocumentMapping) {
         guard root[JobSpecification.batchScriptKey] != nil else { return }
         job.extraKeys[JobSpecification.batchScriptKey] = ExtraKey("", version: 10, isPrivate: false)
-        // Every job has an image. No registry is asked for this one, and it names no path of a node.
+        // Every job needs an image. This placeholder is never pulled, and refers to no path on a node.
         job.image = .registry(reference: "batch:script")
         // No drain or reservation may restart a mirrored job.
         job.checkpoint.recovery = .fail
     }
 
-    /// Adds the script to the input files, and refuses the keys of containers.
+    /// Adds the script to the input files, and refuses keys that apply only to containers.
     fileprivate mutating func batchScript(_ root: DocumentMapping) {
         let key = JobSpecification.batchScriptKey
         let target = JobSpecification.batchScriptPath

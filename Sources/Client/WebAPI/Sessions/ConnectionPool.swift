@@ -14,11 +14,13 @@ import Transport
 actor ConnectionPool {
     static let software = "godwit-web \(productVersion)"
     static let busy = APIError(.tooManyRequests, "too many clients are signing in; try again in a second")
-    /// Beyond this the least recently used one is dropped; it closes when its last request has ended.
+    /// The maximum number of pooled connections.
+    ///
+    /// The least recently used one is evicted, and closes after its last request.
     private static let capacity = 256
-    /// Handshakes at a time, so that made-up tokens cannot keep the agents busy.
+    /// The maximum number of concurrent handshakes, so that bogus tokens cannot keep the agents busy.
     private static let connectingLimit = 16
-    /// Agents that are tried after the configured ones.
+    /// The maximum number of discovered agents that are tried in addition to the configured ones.
     private static let learnedLimit = 4
 
     private let settings: WebSettings
@@ -26,7 +28,7 @@ actor ConnectionPool {
     private var connecting: [String: Task<ControlClient, any Error>] = [:]
     private var learned: [AgentAddress] = []
     private var learnedAt: ContinuousClock.Instant?
-    /// Which agent is tried first; it advances when one fails.
+    /// The index of the agent to try first, which advances after a failure.
     private var firstAgent = 0
 
     init(_ settings: WebSettings) { self.settings = settings }
@@ -66,14 +68,14 @@ actor ConnectionPool {
         try await .connect(credentials(credential), software: Self.software, connectTimeout: .seconds(2))
     }
 
-    /// The next request of the credential connects anew, and tries another agent first.
+    /// Drops a failed connection, so that the credential's next request reconnects and tries another agent first.
     func discard(_ client: ControlClient, of credential: Credential) {
         guard open[credential.id]?.client === client else { return }
         open[credential.id] = nil
         firstAgent += 1
     }
 
-    /// The next request of the credential connects anew, and tries the configured agents first.
+    /// Drops the credential's connection, so that its next request tries the configured agents first.
     func returnToFirstAgent(_ credential: Credential) {
         open[credential.id] = nil
         firstAgent = 0
@@ -111,12 +113,12 @@ actor ConnectionPool {
         return Credentials(identity: own.identity, agents: agents, revocations: own.revocations)
     }
 
-    /// Remembers further agents, voters first, so that the server outlives the only one that it was given.
+    /// Discovers more agents, preferring voters, so that the server can fail over even if only one is configured.
     private func learnAgents(through client: ControlClient, as credential: Credential) {
         guard learnedAt.map({ $0.duration(to: .now) > .seconds(30) }) ?? true else { return }
         learnedAt = .now
         Task(name: "web.agents") {
-            // First, so that a revoked agent cannot take the others off the list.
+            // Do this first, so that a revoked agent cannot replace the list of known agents.
             await closeConnectionsToRevokedAgents(asking: credential)
             guard let members = try? await client.call(.clusterMembers).members else { return }
             let active = members.filter { $0.state == "active" }
@@ -126,7 +128,9 @@ actor ConnectionPool {
         }
     }
 
-    /// Greets every known agent, because a revoked one does not tell of its own revocation.
+    /// Closes connections to revoked agents.
+    ///
+    /// Every known agent is asked, because a revoked one would not report itself.
     private func closeConnectionsToRevokedAgents(asking credential: Credential) async {
         guard agents.count > 1, let all = try? credentials(credential), let revocations = all.revocations else {
             return
@@ -139,7 +143,9 @@ actor ConnectionPool {
     }
 }
 
-/// The cluster as one credential reaches it; a call that is safe to repeat survives the loss of its agent.
+/// One credential's connection from the pool.
+///
+/// If the agent is lost, calls that are safe to repeat fail over to another.
 final class PooledConnection: BorrowedConnection {
     private let credential: Credential
     private let pool: ConnectionPool
@@ -155,7 +161,7 @@ final class PooledConnection: BorrowedConnection {
 
     var client: ControlClient { current.withLock { $0 } }
 
-    /// The same with a connection that is open now.
+    /// A new handle for the same credential, which reconnects if the connection has closed.
     func refreshed() async throws -> PooledConnection { try await PooledConnection(credential, from: pool) }
 
     func call<Request, Reply>(_ method: Method<Request, Reply>, _ request: Request) async throws -> Reply {
@@ -193,7 +199,7 @@ final class PooledConnection: BorrowedConnection {
 }
 
 extension ConnectionPool {
-    /// The identity of a private server's owner.
+    /// The identity of the owner of a private (single-user) server; nil for a shared server.
     nonisolated var owner: PeerIdentity? {
         guard case .owner(let load) = settings.audience else { return nil }
         return try? load().identity.identity

@@ -6,11 +6,13 @@ import Transport
 
 /// The logins that browsers have begun at OpenID Connect providers.
 actor Logins {
-    /// How long a person may take at the provider.
+    /// The time that a user has to complete the login at the provider.
     static let seconds = 600
-    /// The oldest are forgotten first.
+    /// The limit on pending logins.
+    ///
+    /// The oldest are dropped first.
     private static let capacity = 1024
-    /// Logins that ask a provider for its endpoints at one time.
+    /// The maximum number of concurrent discovery requests to providers.
     private static let beginningLimit = 8
 
     private let address: WebSettings.Address?
@@ -24,7 +26,9 @@ actor Logins {
         self.pool = pool
     }
 
-    /// Kept for a moment, because anybody may ask; a private server offers none.
+    /// The cluster's login providers, cached briefly because unauthenticated clients can request them.
+    ///
+    /// A private (single-user) server offers none.
     func providers() async throws -> [WireLoginClient] {
         guard address != nil else { return [] }
         if let options, options.expiry > .now { return try await options.providers.value }
@@ -51,7 +55,7 @@ actor Logins {
         return login
     }
 
-    /// Each login is handed out once.
+    /// Removes and returns a pending login, so that it can be completed only once.
     func take(_ state: String) -> PendingLogin? {
         pending.firstIndex { $0.login.state == state && $0.expiry > .now }.map { pending.remove(at: $0).login }
     }

@@ -12,19 +12,20 @@ import Transport
 struct Credential: Sendable {
     static let owner = Credential(token: nil)
 
-    /// Nil for the certificate of a private server's owner.
+    /// The access token, or nil on a private (single-user) server that uses its owner's certificate.
     let token: AccessToken?
 
-    /// Tells credentials apart, and is no secret.
+    /// A non-secret identifier of the credential.
     var id: String { token.map { $0.key.hash + " " + ($0.user?.rawValue ?? "") } ?? "owner" }
 }
 
 /// Turns links into cookies, and cookies and bearer tokens into credentials.
 ///
-/// Browsers send a cookie to every port of its host. So the cookie is encrypted, and the page keeps its key, where only
-/// its own origin can read it. That also defeats cross-site request forgery, and sessions outlive a restart.
+/// Browsers send a cookie to every port of its host, so other servers there could read it. The cookie is therefore
+/// encrypted, with a key that the page stores where only its own origin can read it. This also prevents cross-site
+/// request forgery, and lets token sessions survive a restart of the server.
 actor Sessions {
-    /// What a cookie holds.
+    /// The decrypted content of a session cookie.
     struct Content: Sendable {
         enum Kind: Character {
             /// The secret is one of `ownerSessions`.
@@ -39,17 +40,19 @@ actor Sessions {
         let secret: String
     }
 
-    /// For addresses that the browser requests by itself: event streams and downloads.
+    /// The query parameter for the cookie's key in event streams and downloads, where the page cannot set a header.
     static let keyParameter = "sessionKey"
     static let missing = APIError(
         .unauthorized,
         "sign in, or send 'Authorization: Bearer TOKEN' with a token from 'godwit token create'"
     )
-    /// Of an owner's sessions and of finished logins, the oldest are forgotten first.
+    /// The limit on `ownerSessions` and on `finishedLogins`.
+    ///
+    /// The oldest entries are dropped first.
     private static let capacity = 256
-    /// Links that are checked with agents at one time.
+    /// The maximum number of login links that are verified with agents concurrently.
     private static let openingLimit = 16
-    /// Each key encrypts one cookie.
+    /// A constant nonce is safe, because each key encrypts only one cookie.
     private static let nonce = [UInt8](repeating: 0, count: AuthenticatedCipher.nonceByteCount)
 
     private let settings: WebSettings
@@ -72,14 +75,14 @@ actor Sessions {
         show(link)
     }
 
-    /// A one-time token for a session that a login has opened; the browser's history must not get the session itself.
+    /// Creates a single-use token for a new session, to keep the session's own secret out of the browser history.
     func link(toSession secret: String) throws -> String {
         let link = try base64URL(SecureRandom.bytes(32))
         finishedLogins = finishedLogins.suffix(Self.capacity) + [(link, secret, .now + .seconds(60))]
         return link
     }
 
-    /// Uses up a link, or takes an API token as it is.
+    /// Signs in with a single-use login link or an API token.
     func signIn(with text: String, at cluster: ClusterEndpoint) async throws -> Content {
         if let ownerLink, Self.isSame(text, ownerLink) {
             let secret = try base64URL(SecureRandom.bytes(32))
@@ -115,7 +118,8 @@ actor Sessions {
         return try credential(Content(kind: .token, secret: String(header.dropFirst(7).drop { $0 == " " })))
     }
 
-    /// Also takes a token as the password of a basic login, which is all that some clients of TES can send.
+    /// Also accepts a token as the password of HTTP basic authentication, the only scheme that some TES clients
+    /// support.
     func basicOrBearerCredential(of call: APICall) throws -> Credential {
         guard let header = call.request.headers.first(name: "authorization"), header.lowercased().hasPrefix("basic ")
         else { return try credential(of: call) }
@@ -135,7 +139,7 @@ actor Sessions {
         return Credential(token: token)
     }
 
-    /// Takes the same time wherever two secrets of one length differ.
+    /// Compares two secrets of equal length in constant time.
     private static func isSame(_ one: String, _ other: String) -> Bool {
         one.utf8.count == other.utf8.count && zip(one.utf8, other.utf8).reduce(0) { $0 | ($1.0 ^ $1.1) } == 0
     }
@@ -169,7 +173,7 @@ actor Sessions {
 
     /// A value for `Set-Cookie`; a lifetime of 0 deletes the cookie.
     nonisolated func setting(_ purpose: String, to value: String, seconds: Int, for request: Request) -> String {
-        // A login returns from the provider's site, with which a strict cookie would not be sent.
+        // The login cookie must be Lax: a Strict cookie is not sent when the provider redirects back.
         "\(name(purpose, request))=\(value); Path=\(settings.basePath)api/; Max-Age=\(seconds); HttpOnly; SameSite="
             + (purpose == "session" ? "Strict" : "Lax") + (settings.address?.isSecure == true ? "; Secure" : "")
     }
@@ -180,7 +184,8 @@ actor Sessions {
             .filter { $0.hasPrefix(prefix) }.map { $0.dropFirst(prefix.count) }
     }
 
-    /// With the port, so that two servers on one host do not overwrite each other's cookies.
+    /// The cookie's name, which includes the port so that two servers on one host do not overwrite each other's
+    /// cookies.
     private nonisolated func name(_ purpose: String, _ request: Request) -> String {
         let port = request.host?.split(separator: ":").last.flatMap { UInt16($0) }
         return "godwit-\(purpose)" + (port.map { "-\($0)" } ?? "")

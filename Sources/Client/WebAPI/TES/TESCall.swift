@@ -23,12 +23,16 @@ struct TESCall {
         }
     }
 
-    /// A page ends early after so many jobs were examined, or at this size.
+    /// A page ends early once this many jobs have been examined or this many bytes written.
     private static let pageLimits = (jobs: 2048, bytes: 8 << 20)
     private static let outputTailBytes = 10 << 10
-    /// Engines fail a workflow for one lost request, so a request waits this long for a leader.
+    /// How long a request is retried, for example during an election.
+    ///
+    /// Workflow engines abort after one failed request.
     private static let retryTime = Duration.seconds(30)
-    /// The agent answers a cancellation when the job has ended, and py-tes waits 10 s.
+    /// The grace period of a cancellation.
+    ///
+    /// The agent replies only when the job has ended, and py-tes times out after 10 s.
     private static let graceSeconds = 5.0
     private static let storage: JSON = ["file://", "s3://", "http://", "https://"]
 
@@ -103,7 +107,7 @@ struct TESCall {
         } catch let failure as RPCFailure where !failure.problems.isEmpty {
             throw APIError(.badRequest, conversion.message(for: failure.problems))
         } catch let failure as RPCFailure where failure.code == .notFound {
-            // Something that the task names is missing, and clients take 404 for a wrong route.
+            // The task refers to something missing. Return 400, because clients interpret 404 as a wrong API path.
             throw APIError(.badRequest, failure.message)
         } catch let failure as RPCFailure where failure.reason.code == .infeasible {
             // TES has no option to submit it anyway.
@@ -134,7 +138,7 @@ struct TESCall {
         var tasks = [JSON]()
         var left = Self.pageLimits
         repeat {
-            // No more than fit into the page, so that the search's token is also the page's.
+            // Fetch no more jobs than fit on the page, so that the search's page token can be returned to the client.
             search.pageSize = UInt32(min(query.pageSize - tasks.count, 32))
             let found = try await ask(.jobSearch, search)
             for summary in found.jobs {
@@ -173,7 +177,7 @@ struct TESCall {
         return try (route.isLegacy ? task.legacy : task).json
     }
 
-    /// Nil when the log cannot be read: the task's state matters more.
+    /// The end of a job's output, or nil if it cannot be read, so that the task's state is still returned.
     private func tail(of job: TESJob, isErrors: Bool) async -> String? {
         var request = WireJobLogsRequest()
         var bytes = [UInt8]()
@@ -190,7 +194,7 @@ struct TESCall {
         return String(decoding: bytes, as: UTF8.self)
     }
 
-    /// Every request of this API is safe to repeat.
+    /// Calls a method and retries transient failures, which is safe for every call that this API makes.
     private func ask<Input, Reply>(_ method: Method<Input, Reply>, _ input: Input) async throws -> Reply {
         func isTransient(_ error: any Error) -> Bool {
             guard let failure = error as? RPCFailure else { return false }

@@ -2,7 +2,9 @@ import HTTPClient
 import JobModel
 import NIOHTTP1
 
-/// Turns a task into a job file; the agent checks the values, and ``message(for:)`` words its findings for TES.
+/// Converts a GA4GH TES task into a job file.
+///
+/// The agent validates the values, and ``message(for:)`` maps its errors back to the task's fields.
 struct TESConversion {
     /// The keys of `resources.backend_parameters`.
     enum Parameter: String, CaseIterable {
@@ -21,7 +23,7 @@ struct TESConversion {
         var field: String { "resources.backend_parameters.\(rawValue)" }
     }
 
-    /// Marks the annotation of a job that is a task.
+    /// The annotation prefix that marks a job as a TES task.
     static let annotationPrefix = "tes:"
 
     private var task: TESTask
@@ -76,7 +78,7 @@ struct TESConversion {
         }.joined(separator: "\n")
     }
 
-    /// Without what the job keeps encrypted: inline content, the environment and the queries of URLs.
+    /// The task without the values that the job stores encrypted: inline content, the environment and URL queries.
     private var publicTask: TESTask {
         func visible(_ url: String) -> String { Self.isHTTP(url) ? String(url.prefix { $0 != "?" }) : url }
         var result = task
@@ -131,7 +133,9 @@ struct TESConversion {
         }
     }
 
-    /// Clients that were generated from the API's schema send 0 for a number that is not set.
+    /// Converts the resources.
+    ///
+    /// Zero counts as unset, because clients generated from the API's schema send it that way.
     private mutating func convertResources() throws {
         let wanted = task.resources ?? TESTask.Resources()
         var resources: [String: JSON] = [:]
@@ -183,7 +187,7 @@ struct TESConversion {
     private mutating func convertInputs() throws {
         var entries: [(path: String, field: String, keys: [String: JSON])] = []
         var seen: Set<[String?]> = []
-        // Engines repeat a file that a step takes twice.
+        // Skip duplicates: workflow engines list a file twice if a step uses it twice.
         for (index, input) in (task.inputs ?? []).enumerated()
         where seen.insert([input.path, input.url, input.content]).inserted {
             let field = "inputs[\(index)]"
@@ -214,7 +218,8 @@ struct TESConversion {
         let parents = written.map { path in
             "/" + path.split(separator: "/").dropLast().prefix { !JobOutput.isPattern($0) }.joined(separator: "/")
         }
-        // A stream may be a device, and a wrong path is reported for its own field.
+        // Skip devices such as /dev/null. Normalize paths, so that an invalid one is reported only for the field that
+        // contains it.
         let implied = ([executor.workdir ?? "/"] + parents).map { absolute($0, from: "/") }.filter {
             !($0 + "/").hasPrefix("/dev/")
         }
@@ -246,7 +251,7 @@ struct TESConversion {
 
     private static func isHTTP(_ url: String) -> Bool { URLParts(url)?.isHTTP == true }
 
-    /// Nil unless the URL is a bare path, or a file URL without another host.
+    /// The path on the node for a bare path or a local file URL; nil for any other URL.
     static func nodePath(_ url: String) -> String? {
         if url.hasPrefix("/") { return url }
         guard let scheme = ["file://localhost", "file://", "file:"].first(where: url.hasPrefix),

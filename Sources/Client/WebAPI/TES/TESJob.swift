@@ -4,7 +4,7 @@ import FoundationEssentials
 import HTTPClient
 import Reports
 
-/// A job that was submitted as a task, as an agent has shown it to the caller.
+/// A job that was submitted as a GA4GH TES task, with the details that the caller may see.
 struct TESJob {
     enum View: String, CaseIterable {
         case minimal = "MINIMAL"
@@ -12,7 +12,9 @@ struct TESJob {
         case full = "FULL"
     }
 
-    /// The agent has replaced the private values unless the caller may see them.
+    /// The parts of the job's specification that TES needs.
+    ///
+    /// The agent redacts private values unless the caller may see them.
     private struct Specification: Decodable {
         struct File: Decodable {
             var to: String
@@ -24,12 +26,12 @@ struct TESJob {
         var files: [File]?
     }
 
-    /// As it was submitted, without private values.
+    /// The task as submitted, without private values.
     let submitted: TESTask
     private let shown: WireJobShowReply
     private let specification: Specification
 
-    /// Nil for any other job.
+    /// Returns nil if the job was not submitted through TES.
     init?(_ shown: WireJobShowReply) {
         guard
             let specification = try? JSONDecoder().decode(Specification.self, from: Data(shown.specificationJson.utf8)),
@@ -59,7 +61,7 @@ struct TESJob {
         }
     }
 
-    /// Nil until the job has ended, and if that was not by an end of its program.
+    /// The program's exit code, or nil if the job has not ended or ended without an exit status.
     private var exitCode: Int? {
         guard hasEnded else { return nil }
         let numbers = shown.exitReason.numbers
@@ -68,7 +70,7 @@ struct TESJob {
 
     private var stagedOutput: WireDecision? { shown.recentDecisions.last { $0.reason.code == "outputStaged" } }
 
-    /// Without the executor's output, which needs a request of its own.
+    /// The task in the requested view, without the executor's output, which needs a separate request.
     func task(_ view: View) -> TESTask {
         guard view != .minimal else { return TESTask(id: id, state: state) }
         var task = submitted
@@ -88,7 +90,7 @@ struct TESJob {
         return task
     }
 
-    /// One for all containers of the job: clients read the exit code from the first.
+    /// A single log for all attempts of the job, because clients read the exit code from the first log.
     private var log: TESTask.Log {
         let start = Self.time(shown.job.startedUnixSeconds)
         let end = Self.time(shown.job.endedUnixSeconds)

@@ -2,11 +2,13 @@ import ControlMessages
 import Methods
 import NIOHTTP1
 
-/// The routes of TES; of two that match a request, the earlier one answers.
+/// The routes of the GA4GH TES API.
+///
+/// The first one that matches a request handles it.
 enum TESOperation: CaseIterable {
     case serviceInfo, legacyServiceInfo, list, create, show, cancel
 
-    /// The verb, the path below `/ga4gh/tes/v1`, and the method that decides the role.
+    /// The HTTP method, the path under `/ga4gh/tes/v1`, and the RPC method that determines the required role.
     var declaration: (verb: HTTPMethod, path: String, method: MethodFacts?) {
         switch self {
         case .serviceInfo: (.GET, "/service-info", nil)

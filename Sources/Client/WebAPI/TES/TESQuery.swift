@@ -47,7 +47,7 @@ struct TESQuery {
         )
     }
 
-    /// Finds the jobs of all matching tasks, and some others.
+    /// A job search that returns a superset of the matching tasks, which ``matches(_:)`` then filters.
     var search: WireJobSearchRequest {
         var request = WireJobSearchRequest()
         request.name = TESConversion.jobNamePrefix(for: namePrefix)

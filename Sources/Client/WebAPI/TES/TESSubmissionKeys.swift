@@ -1,6 +1,7 @@
-/// The idempotency keys of submissions whose client has no clear answer yet.
+/// The idempotency keys of TES submissions whose success the client has not been told yet.
 ///
-/// After a timeout or a 5xx, py-tes sends its task again to the older route. With the same key it runs only once.
+/// After a timeout or a 5xx response, the py-tes client resubmits its task to the legacy API path. Reusing the first
+/// request's key keeps the task from running twice.
 actor TESSubmissionKeys {
     /// The oldest is forgotten first.
     private static let capacity = 2000

@@ -34,7 +34,9 @@ struct TESTask: Codable, Equatable, Sendable {
         var content: String?
         var streamable: Bool?
 
-        /// Whether `content` is the file; an empty one yields to a URL.
+        /// Whether the file comes from `content`.
+        ///
+        /// If that is empty, a URL takes precedence.
         var isInline: Bool { content.map { !$0.isEmpty || (url ?? "").isEmpty } ?? false }
     }
 
@@ -107,7 +109,9 @@ struct TESTask: Codable, Equatable, Sendable {
 }
 
 extension TESTask {
-    /// An error names the field, and never quotes a value: that may be private.
+    /// Decodes a task.
+    ///
+    /// Errors name the field but never quote its value, which may be private.
     init(json: [UInt8]) throws {
         let decoder = JSONDecoder()
         decoder.keyDecodingStrategy = .convertFromSnakeCase
@@ -154,7 +158,7 @@ extension TESTask {
         }
     }
 
-    /// Without the fields that TES 1.1 added, for the clients of the older routes.
+    /// The task without the fields that TES 1.1 added, for clients of the legacy API path.
     var legacy: TESTask {
         var task = self
         for index in (inputs ?? []).indices { task.inputs?[index].streamable = nil }

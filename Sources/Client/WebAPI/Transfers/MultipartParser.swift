@@ -2,7 +2,7 @@ import Glibc
 import NIOCore
 import NIOHTTP1
 
-/// Reads `multipart/form-data` (RFC 7578) piece by piece, and holds little more than one piece.
+/// A streaming parser for `multipart/form-data` (RFC 7578), which buffers little more than one chunk of input.
 struct MultipartParser {
     enum Event: Equatable {
         case part(String, fileName: String?)
@@ -79,7 +79,7 @@ struct MultipartParser {
         return true
     }
 
-    /// The standard library's search is too slow for gigabytes.
+    /// Finds a pattern in the buffer with `memchr`, because the standard library's search is too slow for gigabytes.
     private func position(of pattern: [UInt8]) -> Int? {
         unsafe buffer.withUnsafeBytes { bytes in
             guard let base = bytes.baseAddress else { return nil }

@@ -32,8 +32,8 @@ final class UploadSpace: Sendable {
 
 /// The files of one request, in a private temporary folder that is deleted with this object.
 ///
-/// The cluster wants a file's digest before its content, so a file must be read twice. The folder holds only regular
-/// files and folders, and no path leads out of it.
+/// The files are stored because they are read twice: the cluster needs each digest before the content. The folder
+/// contains only regular files and folders, so no path can escape from it.
 final class UploadedFiles: SubmitterFiles {
     private struct State {
         var root: String?
@@ -46,7 +46,7 @@ final class UploadedFiles: SubmitterFiles {
     private let state = Mutex(State())
     private let disk = LocalFiles()
 
-    /// A job file sees the files in the folder `base`.
+    /// `base` is the folder in which the files appear to be, as seen from the job file.
     init(in space: UploadSpace, seenAt base: [String] = []) {
         self.space = space
         self.base = base
@@ -58,7 +58,7 @@ final class UploadedFiles: SubmitterFiles {
         space.release(count)
     }
 
-    /// Nil for a path with `..` or a NUL.
+    /// Splits a path into components, or returns nil if it contains `..` or a NUL.
     static func parts(of path: String) -> [String]? {
         let parts = path.utf8.split(separator: UInt8(ascii: "/")).map { String(decoding: $0, as: UTF8.self) }
         return parts.contains("..") || path.utf8.contains(0) ? nil : parts.filter { $0 != "." }
@@ -96,7 +96,7 @@ final class UploadedFiles: SubmitterFiles {
             return (state.current ?? "", FileSystem.status(state.current ?? "")?.size == .zero)
         }
         try storing { try OwnedDescriptor(opening: path, O_WRONLY | O_APPEND).write(bytes) }
-        // A form carries no file modes.
+        // A form carries no file modes, so executables are recognized by their content.
         if isFirst, bytes.starts(with: "#!".utf8) || bytes.starts(with: "\u{7F}ELF".utf8) { unsafe chmod(path, 0o755) }
     }
 

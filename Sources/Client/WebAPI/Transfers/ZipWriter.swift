@@ -1,7 +1,9 @@
 import NIOCore
 import NIOHTTP1
 
-/// Writes an uncompressed ZIP archive of files whose sizes are not known beforehand, which a tar cannot hold.
+/// Streams an uncompressed ZIP archive.
+///
+/// ZIP is used because tar needs each file's size in advance.
 struct ZipWriter {
     /// The file types of `st_mode`.
     enum Kind: UInt32 {
@@ -18,7 +20,7 @@ struct ZipWriter {
         var checksum = UInt32.max
     }
 
-    /// The directory is kept in memory until the end.
+    /// The size limit of the central directory, which is kept in memory until the archive ends.
     private static let directoryLimit = 32 << 20
     private static let table = (0..<256).map { byte in
         (0..<8).reduce(UInt32(byte)) { value, _ in value >> 1 ^ (value & 1 == 0 ? 0 : 0xEDB8_8320) }
@@ -29,7 +31,9 @@ struct ZipWriter {
     private var entryCount: UInt64 = 0
     private var offset: UInt64 = 0
 
-    /// Each function returns the next bytes of the archive.
+    /// Starts an entry.
+    ///
+    /// Like `append` and `finish`, it returns the next bytes of the archive.
     mutating func begin(_ path: String, _ kind: Kind, mode: UInt32) throws -> ByteBuffer {
         guard let parts = UploadedFiles.parts(of: path), path.utf8.count < 0xFFFF,
             directory.readableBytes < Self.directoryLimit
@@ -88,7 +92,7 @@ struct ZipWriter {
         offset += UInt64(descriptor.readableBytes)
         let large = [entry.size, entry.size, entry.offset].filter { $0 >= 0xFFFF_FFFF }
         directory.put(4, 0x0201_4B50)
-        // Made on Unix, so that the mode counts.
+        // Declare Unix as the creating system, so that unzip tools apply the file mode.
         directory.put(2, 3 << 8 | 45)
         directory.putFormat(isLarge: !large.isEmpty)
         directory.put(4, UInt64(~entry.checksum), entry.size, entry.size)
@@ -103,7 +107,9 @@ struct ZipWriter {
 }
 
 extension ByteBuffer {
-    /// Little-endian; a value that does not fit becomes the largest, which tells readers to look for ZIP64 fields.
+    /// Appends little-endian integers.
+    ///
+    /// Oversized values saturate, which tells readers to use the ZIP64 fields.
     fileprivate mutating func put(_ width: Int, _ values: UInt64...) {
         for value in values {
             let fitting = Swift.min(value, .max >> (64 - 8 * width))

@@ -9,7 +9,7 @@ import Transport
 
 /// Carries one request or WebSocket over a connection to a work space's port.
 struct ProxyExchange: Sendable {
-    /// An upload or download counts as use of the work space each time that so many bytes have passed.
+    /// A transfer counts as activity in the work space once per this many bytes.
     private static let transferBytes = 1 << 20
 
     let request: Request
@@ -41,7 +41,7 @@ struct ProxyExchange: Sendable {
             if let carrier { Task(name: "web.carrier") { await carrier.close() } }
         }
         guard reply.status == .switchingProtocols else { return try await receiveBody(reply, first, write) }
-        // A read from the browser ends only with its connection, which ends with this function.
+        // Do not await this task: its read ends only when the browser's connection closes, after this function returns.
         let sending = Task(name: "web.socket") {
             defer { connection.cancel() }
             try await sendBody()
@@ -54,14 +54,15 @@ struct ProxyExchange: Sendable {
         var count = 0
         while let piece = try await request.readBody() {
             try await check(piece.readableBytes, after: &count)
-            // A program may answer before it has read the body; the replies tell that, and any failure.
+            // The program may answer before reading the whole body. Its response, or any failure, arrives on the reply
+            // stream.
             guard (try? await connection.send(.with { $0.data = Data(piece.readableBytesView) })) == true else {
                 return
             }
         }
     }
 
-    /// Writes exactly as much as the head has announced, since a reverse proxy in front may reuse the connection.
+    /// Relays exactly the declared length of the body, because a reverse proxy in front may reuse the connection.
     private func receiveBody(_ reply: ProxyRules.Reply, _ first: Data, _ write: Response.Writer) async throws {
         var count = 0
         var next = Optional(first)

@@ -2,11 +2,15 @@ import HTTPServer
 import NIOCore
 import NIOHTTP1
 
-/// What the proxy of work spaces lets through, and how it rewrites it; a work space's program is not trusted.
+/// Filters and rewrites HTTP traffic between browsers and work spaces (interactive apps such as notebooks).
+///
+/// A work space's program is untrusted.
 enum ProxyRules {
     /// The first segment of the paths that the proxy answers itself.
     static let ownPath = ".godwit"
-    /// Appended to each page, since only the browser can tell a person's input from a page that polls.
+    /// A script that is appended to each page to report activity.
+    ///
+    /// Only the browser can distinguish user input from polling.
     static let script = #"<script type="module" src="/\#(ownPath)/workspace-tab.js"></script>"#
     static let headLimitBytes = 32 << 10
 
@@ -26,7 +30,9 @@ enum ProxyRules {
         request.method == .GET && request.headers["upgrade"].map { $0.lowercased() } == ["websocket"]
     }
 
-    /// Work spaces are one site to a browser, so `SameSite` does not keep one from using the cookie of another.
+    /// Whether a request is same-origin or a navigation.
+    ///
+    /// `SameSite` cookies are not enough, because browsers treat all work spaces as one site.
     static func isAllowed(_ request: Request, origin: String) -> Bool {
         request.headers["origin"].allSatisfy { $0 == origin }
             && (isNavigation(request)
@@ -41,7 +47,9 @@ enum ProxyRules {
         text.hasPrefix("godwit-") || text.hasPrefix("__Host-godwit-")
     }
 
-    /// The head of a request as the program gets it; with HTTP/1.0 the response is never chunked.
+    /// The request head to send to the program.
+    ///
+    /// Plain requests use HTTP/1.0, so that the response is never chunked.
     static func head(of request: Request, isSecure: Bool) throws -> String {
         guard !request.headers.contains(name: "transfer-encoding") else {
             throw APIError(.lengthRequired, "a request to a work space needs a Content-Length")

@@ -5,7 +5,10 @@ import NIOHTTP1
 import SwiftProtobuf
 import Transport
 
-/// Connects to the ports of work spaces as `godwit forward` does; requests share a pass, since each is audited.
+/// Connects to the ports of work spaces, as `godwit forward` does.
+///
+/// A pass is a short-lived permission to connect to a port. Requests share one, because each new pass is recorded in
+/// the audit log.
 actor WorkspacePasses {
     typealias Connection = RPCExchange<WirePortConnectRequest, WirePortConnectReply>
     private typealias Attempt = Task<WirePortOpenReply, any Error>
@@ -15,7 +18,7 @@ actor WorkspacePasses {
     /// By the ID of the work space.
     private var passes: [String: (attempt: Attempt, nextNumber: UInt32)] = [:]
 
-    /// A connection whose first reply has been read; it is carried by `carrier`, or else by `agent`.
+    /// Opens a connection through `carrier`, or through `agent` if that is nil, and reads its first reply.
     func connect(
         to workspace: String,
         through agent: PooledConnection,
@@ -60,7 +63,7 @@ actor WorkspacePasses {
     }
 
     private static func pass(to id: String, _ agent: PooledConnection) async throws -> WirePortOpenReply {
-        // The wait covers a migration.
+        // Wait in case the work space is being migrated.
         let workspace = try await agent.call(
             .workspaceShow,
             .with {

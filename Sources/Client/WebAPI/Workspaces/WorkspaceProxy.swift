@@ -12,7 +12,9 @@ import TLS
 import Transport
 import Waiting
 
-/// Serves each work space at a host name of its own, to browsers that have followed a link of its owner.
+/// A reverse proxy that serves each work space (an interactive app such as a notebook) under its own host name.
+///
+/// A browser signs in with a single-use link that only the work space's owner can create.
 final class WorkspaceProxy: Sendable {
     private typealias Session = WorkspaceSessions.Session
 
@@ -31,16 +33,18 @@ final class WorkspaceProxy: Sendable {
 
     private var isSecure: Bool { settings.address?.isSecure == true }
     private var scheme: String { isSecure ? "https://" : "http://" }
-    /// Browsers resolve every name below `localhost` themselves.
+    /// The parent domain of work spaces.
+    ///
+    /// Without HTTPS it is `localhost`, whose subdomains browsers resolve without DNS.
     private var domain: String? { isSecure ? settings.workspaceDomain : "localhost" }
-    /// The prefix keeps other work spaces from setting it.
+    /// The `__Host-` prefix keeps other work spaces from setting this cookie.
     private var cookieName: String { isSecure ? "__Host-godwit-workspace" : "godwit-workspace" }
 
     private func host(of request: Request) -> String {
         WebSettings.Address.withoutUsualPort(request.host?.lowercased() ?? "", isSecure: isSecure)
     }
 
-    /// With its colon; empty for the scheme's own.
+    /// The request's port as `:PORT`, or an empty string for the scheme's default port.
     private func port(of request: Request) -> String {
         host(of: request).split(separator: ":").last.flatMap { UInt16($0) }.map { ":\($0)" } ?? ""
     }
@@ -58,7 +62,8 @@ final class WorkspaceProxy: Sendable {
         guard try call.agent.user == workspace.user else {
             throw APIError(.forbidden, "only its owner can enter a work space")
         }
-        // Any user of this machine could listen on another port of a known host name, and would get its cookie.
+        // On localhost the host name must be unguessable. Otherwise any local user could listen on another port and
+        // receive the cookie.
         let suffix = isSecure ? "" : "-\(try WorkspaceSessions.digest(hostSecret + workspace.id).prefix(24))"
         let session = Session(
             credential: try call.credential,
@@ -145,7 +150,7 @@ final class WorkspaceProxy: Sendable {
     }
 
     private static func wake(_ session: Session, _ agent: PooledConnection) async throws {
-        // A running work space needs no leader.
+        // Check the state first, so that a running work space stays reachable without a leader.
         guard try await state(session, agent, isUsed: true) != "running" else { return }
         let workspace = try await agent.call(
             .workspaceOpen,
@@ -158,7 +163,9 @@ final class WorkspaceProxy: Sendable {
         throw APIError(.serviceUnavailable, "The work space is \(workspace.state). \(workspace.message)")
     }
 
-    /// Repeats a GET that a migration has cut off; to the program's page, 404 would mean that a file is missing.
+    /// Forwards a request, and retries a GET that a migration interrupted.
+    ///
+    /// If that fails, the status is 503, because the app would take a 404 to mean a missing file.
     private func forward(
         _ request: Request,
         _ session: Session,
@@ -183,7 +190,8 @@ final class WorkspaceProxy: Sendable {
         isSignedIn: @escaping @Sendable () -> Bool
     ) async throws -> Response {
         let head = try ProxyRules.head(of: request, isSecure: isSecure)
-        // An agent carries few streams on one connection, and each open notebook keeps several WebSockets.
+        // Each WebSocket gets its own connection, because agents limit the streams per connection and each open
+        // notebook keeps several.
         let carrier = ProxyRules.isWebSocket(request) ? try await pool.separateClient(for: session.credential) : nil
         do {
             let exchange = ProxyExchange(
@@ -202,7 +210,9 @@ final class WorkspaceProxy: Sendable {
         }
     }
 
-    /// What a person sees in place of the work space; it reloads itself while waiting may help.
+    /// The error page shown in place of the work space.
+    ///
+    /// It reloads itself if the error is temporary.
     private static func page(for problem: APIError, signIn: String) -> Response {
         let status = HTTPResponseStatus(statusCode: Int(problem.details.status))
         let text =

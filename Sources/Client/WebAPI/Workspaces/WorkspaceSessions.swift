@@ -3,7 +3,7 @@ import Digests
 import Joining
 import TLS
 
-/// Which browsers are signed in at the origins of work spaces; kept in memory only.
+/// The in-memory record of the browsers that are signed in to each work space.
 struct WorkspaceSessions {
     /// One browser's access to one work space.
     struct Session: Sendable {
@@ -11,13 +11,13 @@ struct WorkspaceSessions {
         let user: String
         /// The ID of the work space.
         let workspace: String
-        /// With the port, unless that is the scheme's own.
+        /// The work space's host, with the port unless it is the scheme's default.
         let host: String
         /// The path of the first page.
         let path: String
     }
 
-    /// What a secret is.
+    /// The kinds of secret that identify a session.
     enum Kind {
         /// Part of a link; it is exchanged once for a cookie.
         case ticket
@@ -26,7 +26,9 @@ struct WorkspaceSessions {
         var lifetime: Duration { .seconds(self == .ticket ? 60 : 24 * 3600) }
     }
 
-    /// Beyond it a user's entry that would expire first is dropped.
+    /// The maximum number of entries per user.
+    ///
+    /// At the limit, the entry closest to expiry is dropped.
     private static let userLimit = 64
 
     /// Keyed by the digest of the secret, which prevents timing attacks on the lookup.
@@ -44,7 +46,9 @@ struct WorkspaceSessions {
         return secret
     }
 
-    /// The session of a secret that was shown at `host`; a ticket is used up.
+    /// Looks up the session for a secret that was presented at `host`.
+    ///
+    /// A ticket works only once.
     mutating func session(
         _ kind: Kind,
         _ secret: String,
