@@ -2,13 +2,13 @@ package import ClusterModel
 
 /// The state of one scheduling pass, from ``SchedulingQueue/beginPass(now:)`` to ``SchedulingQueue/end(_:)``.
 ///
-/// A pass implements EASY backfill for each pool. It visits jobs with admitted deadlines first, and then merges the
-/// subqueues by priority, fair share and rank. A job is offered to the caller if it fits on a node and in its quota for
-/// its whole duration. Otherwise, if it has an admitted deadline or is the first blocked job of its pool, it books the
-/// earliest capacity that fits.
+/// A pass implements EASY backfill for each pool (set of eligible nodes). It visits jobs with admitted deadlines first,
+/// and then merges the subqueues by priority, fair share and rank. A job is offered to the caller if it fits on a node
+/// and in its quota for its whole duration. A job that does not fit books (reserves) the earliest capacity that
+/// suffices, but only if it has an admitted deadline or is the first blocked job of its pool.
 ///
-/// The invariant is that no job is offered whose run, up to its time limit, would delay a booking made earlier in the
-/// pass. Bookings are discarded when the pass ends.
+/// The invariant is that an offered job delays no earlier booking of the pass, even if it runs to its time limit.
+/// Bookings are discarded when the pass ends.
 package struct SchedulingPass: Sendable {
     /// A job that can start now, with the nodes that the caller may choose from.
     package struct Offer: Sendable {
@@ -32,7 +32,9 @@ package struct SchedulingPass: Sendable {
         package var start: Double
     }
 
-    /// The most admitted deadlines, and the most pools, for which one pass books; each booking scans the pool's nodes.
+    /// One pass makes bookings for at most this many admitted deadlines and this many pools.
+    ///
+    /// Each booking is costly, because it scans the pool's nodes.
     package static let bookingLimit = 32
 
     /// A subqueue's position in the merge: a lower bound on the sort key of its remaining jobs.
@@ -41,7 +43,9 @@ package struct SchedulingPass: Sendable {
         var share: Double
         var rank = Rank()
         var subqueue: Int
-        /// Whether the subqueue's first job, which alone may book, has yet to be considered.
+        /// Whether the subqueue's first job has yet to be considered.
+        ///
+        /// Only that job may book capacity.
         var isAtHead: Bool
 
         static func < (left: Cursor, right: Cursor) -> Bool {
@@ -71,7 +75,7 @@ package struct SchedulingPass: Sendable {
 extension SchedulingQueue {
     /// Begins a pass.
     ///
-    /// Until it ends, the only entry that may be added is the next task of an array whose task the pass has started.
+    /// During the pass, the caller may add no entries, except an array's next task after one of its tasks has started.
     package func beginPass(now: Double) -> SchedulingPass { SchedulingPass(now: now) }
 
     /// Returns the next job that can start, which the caller must either run or decline.

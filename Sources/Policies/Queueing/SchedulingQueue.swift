@@ -49,7 +49,9 @@ package struct SchedulingQueue: Sendable {
         var rank: Rank
     }
 
-    /// The seconds of future usage that running jobs add to fair share, so that one account cannot take a whole pass.
+    /// The seconds of future usage that running jobs add to their account's fair-share usage.
+    ///
+    /// Without this, one account could take all free capacity in a single pass.
     static var usageLookahead: Double { 60 }
 
     /// The half-life of fair-share usage, in seconds.
@@ -330,9 +332,9 @@ package struct SchedulingQueue: Sendable {
 
     /// The sort key of an admitted job: earliest deadline first, as far as that endangers no earlier admission.
     ///
-    /// A job overtakes older admitted jobs only if they would all still be on time when run one after another from its
-    /// deadline. Array tasks sort behind all other admitted jobs, because they would otherwise take every vCPU. Their
-    /// admission allows for that.
+    /// A new job overtakes older admitted jobs only if they would still be on time when run one by one after the new
+    /// job's deadline. Array tasks sort behind all other admitted jobs, because they would otherwise take every vCPU.
+    /// The admission of arrays assumes this order.
     private func effectiveDeadline(of entry: QueueEntry) -> Double {
         guard entry.array == nil else { return entry.deadline + 1000 * QueueEntry.unknownDuration }
         var latest = Double.infinity

@@ -64,7 +64,7 @@ extension SchedulingQueue {
         }.map(\.entry.id).sorted()
     }
 
-    /// Whether a node has the capacity and the devices for a job, or for some members, if only services run there.
+    /// Whether a job, or `members` members of a gang, would fit on a node and its GPUs if only services ran there.
     func fitsBesideServices(_ size: ResourceVector, _ key: Subqueue.Key, on node: Int, members: Int = 1) -> Bool {
         let need = nodes[node].clamped(key.need(size)) * members
         guard let held = services.nodes[node] else { return need.fits(nodes[node].capacity) }

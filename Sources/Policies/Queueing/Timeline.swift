@@ -57,7 +57,9 @@ struct Timeline: Sendable {
     /// Whether a request fits now, ignoring bookings.
     func hasCapacity(for need: ResourceVector) -> Bool { clamped(need).fits(free) }
 
-    /// A quick test that rules out most nodes: whether the last job to end alone blocks a request until `limit`.
+    /// Whether the running job that ends last is enough to block a request until `limit`.
+    ///
+    /// This quick test rules out most nodes.
     func isTooFull(for need: ResourceVector, before limit: Double) -> Bool {
         lastEnd.time >= limit && !need.fits(capacity - lastEnd.resources)
     }

@@ -14,7 +14,7 @@ extension Rollout {
 
     /// The instances of a service, matched with its slots.
     struct Matching {
-        /// How many instances should be available; canaries come on top.
+        /// The number of instances that should be available, not counting canaries.
         var required = 0
         /// The instances that fill a slot, including sleeping ones.
         var kept: [JobRecord] = []
@@ -71,7 +71,9 @@ extension Rollout {
         service.bounds == .everyNode ? job.specification.constraints.nodes.first ?? job.node : nil
     }
 
-    /// One entry for each instance that should be available: its node with `everyNode`, and else nil.
+    /// One entry for each instance that should be available.
+    ///
+    /// The entry is its node with `everyNode`, and otherwise nil.
     private func places(of candidates: [JobRecord]) -> [NodeID?] {
         guard !service.isRemoving else { return [] }
         guard service.bounds == .everyNode else { return Array(repeating: nil, count: max(0, status.desired)) }
@@ -90,13 +92,14 @@ extension Rollout {
         let all = places.map { Slot(version: status.target, node: $0) }
         guard let update = status.update, !places.isEmpty || isIdle else { return all }
         guard let stable = fallback, update.phase != .rolling else {
-            // A sleeping service tries its new version before a request depends on it.
+            // A service that is scaled to zero starts one instance, to test the new version before a request depends on
+            // it.
             return isIdle && update.phase != .paused ? [Slot(version: status.target)] : all
         }
         var started = candidates.filter { $0.instance?.version == status.target }.map(place)
         let isStarted = places.map { place in started.firstIndex(of: place).map { started.remove(at: $0) } != nil }
         guard update.phase == .canary else {
-            // Paused: nothing is replaced any more, and what is missing gets the version that is known to work.
+            // The update is paused: replace no more instances, and start missing ones with the stable version.
             var old = candidates.filter { $0.instance?.version == stable }.map(place)
             let kept = zip(places, isStarted).reversed().filter { place, isStarted in
                 old.firstIndex(of: place).map { old.remove(at: $0) } != nil || !isStarted
@@ -115,7 +118,8 @@ extension Rollout {
 
     /// Sorts instances by how much they are worth keeping.
     ///
-    /// Healthy ones come first; then those that keep the service spread, and that hold no autoscaled machine.
+    /// Healthy instances come first. Ties favour those that keep the service spread out and do not keep an autoscaled
+    /// machine running.
     private func byValue(_ jobs: [JobRecord]) -> [JobRecord] {
         var onNode = [Slot: Int]()
         var onSite = [SiteID?: Int]()

@@ -3,12 +3,12 @@ import ClusterState
 
 // Decides when an update is promoted, finished, failed or started.
 extension Rollout {
-    /// Restarts of one new instance after which its version has failed.
+    /// A version has failed once one of its new instances has restarted this many times.
     static let restartLimit = 3
-    /// A new leader gives instances this long before it fails an update: none could start while there was no leader.
+    /// How long a new leader waits before it times out an update, because no instance could start without a leader.
     private static let leaderGrace = Duration.seconds(10)
 
-    /// The command that ends the present phase of the update; nil while that goes on.
+    /// The command that ends the update's current phase, or nil if the phase continues.
     func verdict(_ matching: Matching) -> ServiceCommand? {
         guard let update = status.update else { return nil }
         let id = service.record.id
@@ -54,20 +54,22 @@ extension Rollout {
                 return .noProgress(after: timeout(of: stuck), cause: stuck.notReadyReason + remedy)
             }
         }
-        // The errors before a rollback are those of the version that it removes.
+        // Do not judge a rollback by error rates, because the recent errors came from the version that it removes.
         return update.isRollback || fallback == nil ? nil : errors()
     }
 
-    /// How long a new instance may take to become ready; a start period that the file has chosen extends it.
+    /// How long a new instance may take to become ready.
+    ///
+    /// A health check with a custom start period can extend this.
     private func timeout(of job: JobRecord) -> Duration {
         guard job.state == .running else { return policy.progressTimeout }
         let periods = [service.settings.readiness, service.settings.liveness].compactMap { $0?.startPeriod }
         return periods.filter { $0 != HealthCheck(.tcp).startPeriod }.reduce(policy.progressTimeout, max)
     }
 
-    /// Compares the last minute of the new version's requests with that of all others.
+    /// Fails the update if the new version's error rate in the last minute is clearly above that of the other versions.
     private func errors() -> UpdateFailure? {
-        // The errors of a version that has just failed must not excuse those of the next.
+        // Leave failed versions out of the baseline, because their errors would make the new version look acceptable.
         let failed: [Int?] = status.versions.filter { $0.failure != nil }.map(\.number)
         var new = ServiceLoad.Counts()
         var old = ServiceLoad.Counts()
@@ -78,7 +80,9 @@ extension Rollout {
         return new.isClearlyWorse(than: old) ? .errors(new: new.errorRate, old: old.errorRate) : nil
     }
 
-    /// Starts an update when a secret is newer than every version, so that a failed version is not retried.
+    /// Starts an update after a secret has changed.
+    ///
+    /// The secret must be newer than every version, so that a failed update is not repeated.
     func restartForSecret() -> ServiceCommand? {
         guard policy.followsSecrets, status.update == nil, let newest = status.versions.last?.created else {
             return nil
@@ -94,10 +98,10 @@ extension Rollout {
 extension ServiceLoad.Counts {
     fileprivate var errorRate: Double { requests > 0 ? min(1, Double(errors) / Double(requests)) : 0 }
 
-    /// Whether the error rate is higher by a margin that matters, and by more than chance explains.
+    /// Whether this error rate is both substantially and significantly higher than the other.
     ///
-    /// The margin is two percentage points and a factor of two. The test is that of two proportions; it asks for four
-    /// standard deviations because it is repeated in every pass.
+    /// The rate must be higher by two percentage points and by a factor of two. The two-proportion z-test requires four
+    /// standard deviations, because it is repeated in every pass.
     func isClearlyWorse(than other: Self) -> Bool {
         guard errors >= 5, other.requests >= 10, errorRate >= max(other.errorRate + 0.02, 2 * other.errorRate) else {
             return false

@@ -4,17 +4,18 @@ import Placement
 
 /// Reconciles a service's instances with its desired version and count, like a Kubernetes Deployment controller.
 ///
-/// Each pass matches instances to slots, adds missing instances within `surge`, and retires surplus ones. An available
-/// instance is retired only if enough others remain for `unavailable`, and is stopped only after its requests have
-/// drained or timed out. Rolling updates, canaries and scale to zero differ only in their slots.
+/// Each pass matches instances to slots (desired instances), adds missing instances within `surge`, and retires surplus
+/// ones, which then get no new traffic. An available instance is retired only if enough others remain for
+/// `unavailable`, and is stopped only after its requests have drained or timed out. Rolling updates, canaries and scale
+/// to zero differ only in their slots.
 ///
 /// The rollout is stateless, so a new leader continues where the last one stopped.
 struct Rollout {
-    /// How long clients that have looked an instance up by name may still connect to it.
+    /// How long clients may still connect to a retired instance whose name they have already resolved.
     private static let nameGrace = Duration.seconds(2)
     /// How long open connections may delay the stop of an instance whose successor waits for it.
     private static let outageDrainTimeout = Duration.seconds(2)
-    /// The least time that an instance gets to wake for its stop signal.
+    /// The minimum time to wait for a sleeping instance to resume, so that it can handle its stop signal.
     private static let wakeTimeout = Duration.seconds(300)
 
     let service: ServiceView
@@ -56,7 +57,9 @@ struct Rollout {
             + service.instances.filter { !matching.keeps($0) }.compactMap(disposal)
     }
 
-    /// A locked service stays as it is, but its instances must not hold up a drain or a reservation.
+    /// The next command for an instance of a locked service.
+    ///
+    /// Such a service is not updated or scaled, but its instances must not block a drain or a reservation.
     private func stepWhileLocked(of job: JobRecord) -> ServiceCommand? {
         guard let instance = job.instance, !instance.isStopping,
             job.state.mayHaveContainer || instance.retirement?.purpose == .stop
@@ -73,9 +76,9 @@ struct Rollout {
 
     // MARK: Retiring
 
-    /// The surplus instances that can go now without leaving too few.
+    /// The surplus instances that can be retired now without leaving too few available.
     private func retirements(_ matching: Matching) -> [JobRecord] {
-        // Outside of an update, an instance is replaced before it goes if there may be a surge.
+        // Outside an update, an instance is retired only after its replacement is available, unless `surge` is 0.
         let floor = matching.required - (status.update != nil || policy.surge == 0 ? policy.unavailable : 0)
         var available = (matching.kept + matching.surplus).count(where: isAvailable)
         // Counts the surplus instances even if they are unavailable, since they may recover before their replacements.
@@ -122,14 +125,14 @@ struct Rollout {
 
     // MARK: Stopping and waking
 
-    /// What happens to an instance that has no slot and is retired or asleep.
+    /// The next command for an instance that has no slot and is retired or asleep.
     private func disposal(of job: JobRecord) -> ServiceCommand? {
         guard let instance = job.instance, !instance.isStopping else { return nil }
         let discard = ServiceCommand.retireInstance(job: job.id, purpose: .stop, time: now)
         // An instance that a user has stopped with a checkpoint cannot be woken.
         guard job.isDormant else { return job.isAsleep ? discard : stop(job) }
-        // While an update is open, the stable version's checkpoint is what answers the next request, unless it
-        // must not overlap with the new version, or that may change its files.
+        // During an update, keep the stable version's checkpoint to serve the next request. That is unsafe if the two
+        // versions may not overlap, or if the new version could change the files that the checkpoint relies on.
         let isFallback =
             status.update != nil && instance.version == fallback && !service.isRemoving
             && policy.surge > 0 && !job.specification.hasWritableStorage
@@ -151,22 +154,25 @@ struct Rollout {
         if mustKeepMemory(job), job.state != .running || job.request != nil { return nil }
         let proxies = service.settings.routes.isEmpty ? [] : nodes.ingress
         let isDrained = load.isDrained(job.id, of: service.record.id, on: proxies, since: since)
-        // A proxy that has not confirmed may still send requests, and could not wake the instance again.
+        // A proxy that has not confirmed the drain may still send requests directly to the instance, which would not
+        // wake it.
         if job.isDormant, !isDrained { return nil }
         let isUnused = load.hasNoConnections(job.id, since: job.isDormant ? since : since + Self.nameGrace)
-        // Only with HTTP can a request be told from an idle connection.
+        // Only HTTP routes distinguish a request in flight from an idle connection.
         let hasRequests = !isDrained && service.settings.routes.contains { if case .http = $0 { true } else { false } }
         let timeout = isDownUntilStop && !hasRequests ? Self.outageDrainTimeout : policy.drainTimeout
         return isDrained && isUnused || now - since >= timeout ? command : nil
     }
 
-    /// Whether draining prolongs an outage, and the file has not chosen how long it may take.
+    /// Whether the service is down until its old instance stops, and uses the default drain timeout.
     private var isDownUntilStop: Bool {
         policy.surge == 0 && policy.drainTimeout == UpdatePolicy().drainTimeout && status.desired > 0
             && !service.isRemoving && !service.instances.contains(where: \.isServing)
     }
 
-    /// Brings back an instance that sleeps or was about to; one that is being checkpointed is woken afterwards.
+    /// Wakes a sleeping instance, or cancels its retirement if it is not asleep yet.
+    ///
+    /// An instance that is being checkpointed is woken in a later pass.
     private func revival(of job: JobRecord) -> ServiceCommand? {
         guard job.isDormant, job.instance?.isStopping == false else { return nil }
         return job.isAsleep
@@ -180,8 +186,9 @@ struct Rollout {
         let leaving = service.instances.count { $0.instance?.retirement?.purpose == .stop } + retired.count
         let staying = matching.kept + matching.surplus.filter { job in !retired.contains { $0.id == job.id } }
         let limit = matching.kept.count + matching.missing.count + policy.surge
-        // Without a surge, instances may not overlap at all, as when they share a volume. With one, terminating and
-        // unreachable instances do not block their successors, up to twice the limit in total.
+        // With a `surge` of 0, old and new instances must never overlap, for example because they share a volume.
+        // Otherwise, terminating and unreachable instances do not block their successors, up to twice the limit in
+        // total.
         let headroom =
             policy.surge == 0
             ? limit - service.instances.count
@@ -213,7 +220,10 @@ struct Rollout {
         return "node \(node) is \(nodes.reservedInstances.contains(job.id) ? "reserved" : "being drained")"
     }
 
-    /// Whether an instance must be replaced because its node is silent, or is drained or reserved without a migration.
+    /// Whether an instance must be replaced on another node.
+    ///
+    /// That is the case if its node is unresponsive, or if the node is draining or reserved and the instance cannot
+    /// migrate.
     func isDisplaced(_ job: JobRecord) -> Bool {
         guard service.bounds != .everyNode, job.isReplaceable else { return false }
         if isOnSilentNode(job) { return policy.surge > 0 }
@@ -226,6 +236,6 @@ struct Rollout {
 }
 
 extension JobRecord {
-    /// Whether it is an instance that sleeps, or is retired in order to sleep.
+    /// Whether the job is a service instance that is asleep (checkpointed and stopped) or about to sleep.
     var isDormant: Bool { instance?.retirement?.purpose == .sleep }
 }

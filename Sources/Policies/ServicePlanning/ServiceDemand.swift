@@ -3,7 +3,9 @@ import JobModel
 
 /// The recent load of one service; instances that are still starting do not count.
 struct ServiceReading {
-    /// Fewer requests than these give no percentile, so a longer period is read.
+    /// The minimum number of requests for a meaningful percentile.
+    ///
+    /// With fewer, a longer period is used.
     private static let leastRequests = 5
 
     let desired: Int
@@ -13,7 +15,7 @@ struct ServiceReading {
     /// Why the target was last found to be out of reach.
     let limit: ScalingLimit?
     let serving: Int
-    /// How many of the desired instances are not ready, and not worth waiting for.
+    /// The number of desired instances that keep failing, and are not expected to become ready.
     let stuck: Int
     let lastReady: Timestamp?
     let usages: [InstanceUsage]
@@ -41,7 +43,9 @@ struct ServiceReading {
         traffic = recent.requests >= Self.leastRequests ? recent : load.traffic(of: id, within: .seconds(10), now: now)
     }
 
-    /// Whether an instance keeps exiting or fails its check after its start; a queued one only waits for a node.
+    /// Whether an instance keeps exiting, or has run too long without becoming ready.
+    ///
+    /// Waiting for a node does not count.
     private static func isStuck(_ job: JobRecord, startTimeout: Duration, now: Timestamp) -> Bool {
         guard let instance = job.instance, instance.retirement == nil, !job.isServing else { return false }
         let allowance = instance.wasReady ? ServiceView.startAllowance : startTimeout
@@ -59,7 +63,7 @@ struct ServiceReading {
         return used * traffic.seconds / Double(traffic.requests)
     }
 
-    /// Whether an instance uses what its node gives it, and that is less than its guarantee.
+    /// Whether some instance uses most of its CPU allocation while that allocation is well below its guarantee.
     var isStarved: Bool {
         usages.contains { usage in
             usage.allocation.map { $0.rawValue < 0.8 * guarantee && bounded(usage) >= 0.8 * $0.rawValue } ?? false
@@ -70,16 +74,18 @@ struct ServiceReading {
     private func bounded(_ usage: InstanceUsage) -> Double { min(max(0, usage.used.rawValue), 4096) }
 }
 
-/// What has been learned about a service with a latency objective.
+/// Measurements of a service with a latency target, which are kept between passes.
 struct LatencyModel {
     /// The CPU seconds that a request takes.
     var cost = 0.0
     /// The most vCPUs that an instance has used.
     var peak = 0.0
-    /// Whether busy instances have been too slow with their full guarantee.
+    /// Whether busy instances have missed the latency target even with the largest CPU guarantee.
     var wasOverloaded = false
 
-    /// The vCPUs that an instance can really use, which a global lock may keep far below its limit.
+    /// The vCPUs that an instance can really use.
+    ///
+    /// A global lock in the program can keep this far below its CPU limit.
     var ceiling: Double { wasOverloaded ? peak : .infinity }
 }
 
@@ -153,7 +159,7 @@ struct ServiceDemand {
         if reading.isStarved {
             limit = .noCapacity
         } else if model.cost >= objective, reading.peak < 0.85 || busiest >= 0.85 && reading.traffic.meanInFlight < 2 {
-            // Each request alone takes too long, and none waits for another.
+            // A single request already exceeds the latency target, without any queueing.
             limit = .singleThread
         } else if !isBusy {
             limit = .notCPUBound
@@ -164,7 +170,7 @@ struct ServiceDemand {
             }
             if busiest >= 0.85, reading.width > 1.1 { limitAtMaximum = .singleThread }
         }
-        // Once the full guarantee has not helped, the part that cannot be used is left for deadlines.
+        // If the largest guarantee did not help, release the CPU that the instances cannot use to jobs with deadlines.
         let cause = limit ?? limitAtMaximum
         let isFutile = cause == reading.limit && (cause == .notCPUBound || cause == .singleThread)
         guarantee = isFutile ? min(guarantee, max(1, 1.2 * reading.peak)) : reading.width

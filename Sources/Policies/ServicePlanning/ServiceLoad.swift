@@ -1,16 +1,16 @@
 package import JobModel
 
-/// The recent reports of all nodes about all services, as one leader has received them.
+/// The service metrics that the current leader has recently received from all nodes.
 package struct ServiceLoad: Sendable {
     /// The requests of one service in some period, summed over all proxies.
     package struct Traffic: Sendable, Equatable {
-        /// The length of the period; shorter than asked for while the leader is new.
+        /// The length of the period, which is shorter than requested if the leader was elected recently.
         package var seconds = 0.0
         /// The requests and errors of each instance that had any.
         package var byInstance: [JobID: Counts] = [:]
-        /// How many requests took how many milliseconds.
+        /// The number of requests by latency in milliseconds.
         package var latencies: [Int: Int] = [:]
-        /// Requests that were in flight or waiting, times the seconds for which they were.
+        /// The total seconds that requests spent in flight or waiting.
         var busySeconds = 0.0
 
         /// Requests that were answered, or have failed.
@@ -41,7 +41,7 @@ package struct ServiceLoad: Sendable {
     package struct Counts: Sendable, Equatable {
         /// All requests, including the failed ones.
         package var requests = 0
-        /// Requests that got a status from 500, or no answer.
+        /// Requests that got a status of 500 or above, or no response.
         package var errors = 0
 
         static func + (left: Counts, right: Counts) -> Counts {
@@ -56,7 +56,9 @@ package struct ServiceLoad: Sendable {
     /// A proxy that has not reported for this long counts as having nothing in flight.
     private static let staleAfter = Duration.seconds(10)
 
-    /// When this leader began to collect; nothing is known of the time before.
+    /// The time at which this leader began to collect reports.
+    ///
+    /// It has no earlier data.
     package let since: Timestamp
     private var proxies: [NodeID: (time: Timestamp, services: [JobID: ProxyTraffic])] = [:]
     private var history: [JobID: [(time: Timestamp, traffic: Traffic)]] = [:]
@@ -87,14 +89,15 @@ package struct ServiceLoad: Sendable {
     }
 
     private mutating func record(_ proxy: ProxyTraffic, of service: JobID, period: Duration, now: Timestamp) {
-        // Another node wrote these numbers, and sums of them must not overflow.
+        // Clamp the counts, which come from another node, so that their sums cannot overflow.
         func bounded(_ count: Int) -> Int { min(max(0, count), 1 << 30) }
         var traffic = Traffic(latencies: proxy.latencies.mapValues(bounded))
         for (instance, server) in proxy.servers where server.requests > 0 {
             traffic.byInstance[instance] = Counts(requests: bounded(server.requests), errors: bounded(server.errors))
         }
         let busy = proxy.servers.values.reduce(bounded(proxy.waiting)) { $0 + bounded($1.inFlight) }
-        // The first report after an idle time covers all of that time, and its gauges do not.
+        // Cap the period: the first report after an idle time spans all of that time, but its in-flight count describes
+        // only the end.
         traffic.busySeconds = Double(busy) * min(max(0, period.inSeconds), 2)
         guard busy > 0 || !traffic.byInstance.isEmpty || !traffic.latencies.isEmpty else { return }
         activity[service] = now
@@ -170,7 +173,8 @@ package struct ServiceLoad: Sendable {
         usages[instance]?.last.map { $0.time >= moment && $0.usage.connections == 0 } ?? false
     }
 
-    /// Whether each of these proxies has said, at `moment` or later, that an instance has and gets no requests.
+    /// Whether all these proxies have reported, at `moment` or later, that an instance is disabled and has no open
+    /// requests.
     package func isDrained(_ instance: JobID, of service: JobID, on nodes: [NodeID], since moment: Timestamp) -> Bool {
         nodes.allSatisfy { node in
             guard let proxy = proxies[node], proxy.time >= moment else { return false }

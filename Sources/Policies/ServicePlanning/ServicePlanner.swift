@@ -37,7 +37,7 @@ package struct ServicePlanner: Sendable {
                 let command = scaler.command(for: service, load: load, isLoadKnown: isLoadKnown, now: now)
             {
                 commands.append(command)
-                // A request that waits gets its instance in the same write.
+                // Apply the new count now, so that the instance for a waiting request is started in the same write.
                 if case .scaleService(_, let desired, _, _, _, _) = command { service.status.desired = desired }
             }
             commands += Rollout(service: service, state: state, load: load, nodes: nodes, now: now).steps()

@@ -3,8 +3,9 @@ package import JobModel
 
 /// Decides how many instances a service should have, and how much CPU each is guaranteed.
 ///
-/// CPU comes first, because raising a weight costs nothing and takes effect at once. Both go up quickly and down
-/// slowly. A new scaler remembers nothing, so after a change of leader every step down waits its full time again.
+/// The scaler raises the CPU guarantee before it adds instances, because a cgroup weight is free to change and takes
+/// effect at once. Both values rise quickly and fall slowly. The scaler's state is not replicated, so scale-down delays
+/// restart under a new leader.
 package struct ServiceScaler: Sendable {
     /// The stabilization window for adding instances.
     static let upDelay = Duration.seconds(2)
@@ -14,7 +15,9 @@ package struct ServiceScaler: Sendable {
     static let instanceDelay = Duration.seconds(60)
     /// The least time for which a ``ScalingLimit`` is shown, so that it does not flood the history.
     private static let limitDelay = Duration.seconds(10)
-    /// The least guarantee; with less, a single request waits long beside busy jobs.
+    /// The minimum guarantee in vCPUs.
+    ///
+    /// With less, even a single request would be slow on a busy node.
     private static let leastGuarantee = 0.1
 
     private struct Memory {
@@ -24,7 +27,9 @@ package struct ServiceScaler: Sendable {
         var guarantee = Surplus()
         var instances = Surplus()
         var limitChanged: Timestamp
-        /// When the load was last unknown, or a work space was working; both count as a request.
+        /// The last time that the load was unknown or a work space was busy.
+        ///
+        /// Both reset the idle timer, as a request does.
         var lastBusy: Timestamp?
     }
 
@@ -33,7 +38,7 @@ package struct ServiceScaler: Sendable {
         private var since: Timestamp?
         private var peak = 0.0
 
-        /// The most that was needed during `delay`, once there has been a surplus for that long.
+        /// Returns the peak need during the surplus once the surplus has lasted for `delay`, and otherwise nil.
         mutating func settled(need: Double, isSurplus: Bool, for delay: Duration, now: Timestamp) -> Double? {
             guard isSurplus else {
                 since = nil
@@ -56,7 +61,7 @@ package struct ServiceScaler: Sendable {
 
     /// The `scaleService` command for a service; nil while nothing is to change.
     ///
-    /// Unless `isLoadKnown`, `load` may lack requests, so the service neither shrinks nor goes to sleep.
+    /// If `isLoadKnown` is false, `load` may be missing requests, so the service neither shrinks nor goes to sleep.
     package mutating func command(
         for service: ServiceView,
         load: ServiceLoad,
@@ -84,7 +89,7 @@ package struct ServiceScaler: Sendable {
             if status.desired == 0 {
                 // An idle proxy reports a long connection, such as a WebSocket, only once its instance retires.
                 let hasRequests = load.waiting(for: id) + load.inFlight(of: id) > 0
-                // The agent of a proxy may have ended just before the service seemed idle.
+                // The service may only have seemed idle because a proxy's agent stopped reporting.
                 let staysAwake = !isLoadKnown && service.instances.contains { $0.state.mayHaveContainer }
                 desired = min(maximum, hasRequests || staysAwake ? 1 : 0)
                 if hasRequests { cause = .request }
@@ -124,7 +129,7 @@ package struct ServiceScaler: Sendable {
         let present = reading.guarantee
         let need = bounded(demand.guarantee)
         let lower = memory.guarantee.settled(need: need, isSurplus: need < 0.7 * present, for: guaranteeDelay, now: now)
-        // A margin on the way up saves a write for each small rise.
+        // Add a margin, so that each small further rise does not need another write.
         if need > present { return bounded(1.2 * demand.guarantee) }
         return min(reading.width, lower ?? present)
     }
@@ -164,7 +169,9 @@ package struct ServiceScaler: Sendable {
         return (min(most, wanted), mayChangeLimit ? limit : status.limit)
     }
 
-    /// Whether an instance is a work space that is computing; an open but unused browser tab needs far less CPU.
+    /// Whether an instance is a work space that is computing.
+    ///
+    /// The CPU threshold is far above the load from an open but unused browser tab.
     private static func isWorking(_ job: JobRecord, load: ServiceLoad, now: Timestamp) -> Bool {
         guard !job.isReplaceable, let usage = load.usage(of: job.id, within: .seconds(10), now: now) else {
             return false
@@ -172,7 +179,9 @@ package struct ServiceScaler: Sendable {
         return usage.isBusy == true || usage.used.rawValue >= 0.1
     }
 
-    /// Whether a service has had no request for its `sleep.after`; one that is starting or updating is not idle.
+    /// Whether a service has had no request for its `sleep.after`.
+    ///
+    /// A service that is starting or updating is never idle.
     private static func isIdle(_ service: ServiceView, load: ServiceLoad, since: Timestamp?, now: Timestamp) -> Bool {
         let id = service.record.id
         guard service.status.update == nil, load.inFlight(of: id) == 0, load.waiting(for: id) == 0,

@@ -5,7 +5,7 @@ extension ServiceView {
     /// How long an instance may take to become ready before `godwit status` reports it.
     static let startAllowance = Duration.seconds(30)
 
-    /// Says why the service lacks instances or its update is paused; nil if neither is so.
+    /// Describes the problem if the service lacks ready instances or its update is paused, and otherwise returns nil.
     package func problem(now: Timestamp) -> Problem? {
         guard !isRemoving, record.lock == nil else { return nil }
         let name = record.specification.name

@@ -6,7 +6,7 @@ import Placement
 extension ServiceView {
     /// The configured update policy, except that the sole writer of a volume stops before its successor starts.
     package var updatePolicy: UpdatePolicy {
-        // The first condition also covers versions that were applied before the state knew exclusive volumes.
+        // The first condition also covers service versions that were stored before volumes could be marked exclusive.
         let hasOneWriter =
             !bounds.allowsSeveral && !record.specification.unsharedVolumes.isEmpty
             || instances.contains(where: \.specification.hasExclusiveVolume)
@@ -18,7 +18,7 @@ extension ServiceView {
         return policy
     }
 
-    /// What the owner should know about the version that has just become the target.
+    /// The warnings to show the owner about a newly applied version.
     package func updateWarnings(in state: ClusterState, now: Timestamp) -> [String] {
         let job = record.specification
         var warnings = job.unsharedVolumes.filter { $0.isExclusive == nil }.map { mount in

@@ -4,9 +4,9 @@ import Placement
 
 /// Rebalances service instances that failures or drains have concentrated on few nodes.
 ///
-/// A migration needs a difference of two instances, so no instance moves back and forth.
+/// The source node must have at least two more instances than the destination, so no instance moves back and forth.
 package struct SpreadPlan: Sendable {
-    /// How long a service must be healthy and uneven before each attempt.
+    /// How long a service must be healthy but unevenly spread before each migration attempt.
     private static let delay = Duration.seconds(20)
 
     private var unevenSince: [JobID: Timestamp] = [:]
@@ -15,7 +15,7 @@ package struct SpreadPlan: Sendable {
 
     /// Returns at most one migration; `suspects` are the nodes that currently do not respond.
     package mutating func command(_ state: ClusterState, suspects: Set<NodeID>, now: Timestamp) -> Command? {
-        // Autoscaled machines are no destinations, because an instance would keep them running.
+        // Never migrate to an autoscaled machine, because the instance would keep it running.
         let open = state.members.filter {
             $0.acceptsAssignments && $0.takesJobs && $0.machineRank == nil && !suspects.contains($0.node)
         }

@@ -6,7 +6,7 @@ internal import CPOSIX
 /// The agent writes lines `END WARNING SIGNAL [STOP SIGNAL]` to the FIFO `alarm`, which needs no polling and works on a
 /// full disk. Times are wall-clock nanoseconds, as in the job's record; 0 means never.
 struct Alarm {
-    /// A signal before the kill.
+    /// A signal that is sent once, some time before SIGKILL.
     private struct Notice {
         var time: Int64 = 0
         var signal: Int32 = 0
@@ -28,7 +28,7 @@ struct Alarm {
         }
     }
 
-    /// Readable when there is a new line.
+    /// The FIFO's descriptor, which is readable when the agent has written a line.
     let event: Int32
     private var end: Int64 = 0
     private var warning = Notice()

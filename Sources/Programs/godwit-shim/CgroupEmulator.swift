@@ -4,9 +4,9 @@ internal import Synchronization
 
 /// Emulates a cgroup for a container that has none: it measures, limits and freezes the shim's descendants.
 ///
-/// A dedicated thread keeps a CPU budget that grows at the allowed rate and shrinks with use, and stops the processes
-/// with SIGSTOP while it is negative. Limits and the lease therefore hold without an agent. Limits and readings are
-/// exchanged through the file `control` (`godwit_control_slot` in CLinux.h).
+/// A dedicated thread keeps a CPU budget that grows at the allowed rate and shrinks with use. It stops the processes
+/// with SIGSTOP while the budget is negative. The limits and the node's lease are therefore enforced even if the agent
+/// is down. Limits and readings are exchanged through the file `control` (`godwit_control_slot` in CLinux.h).
 final class CgroupEmulator: Sendable {
     private let file: Int32
     /// The named pipe that makes the thread read `control` at once.
@@ -16,7 +16,7 @@ final class CgroupEmulator: Sendable {
     private let isEnding = Atomic(false)
     private let thread = Atomic<UInt>(0)
 
-    /// Nil when the container has a cgroup.
+    /// Fails if there is no `control` file, which means that the container has a real cgroup.
     init?() {
         let file = unsafe godwit_open("control", O_RDWR | O_CLOEXEC, 0)
         guard file >= 0 else { return nil }
@@ -38,14 +38,16 @@ final class CgroupEmulator: Sendable {
         thread.store(startThread { [self] in run(runtime: runtime) }, ordering: .relaxed)
     }
 
-    /// Takes the last reading.
+    /// Stops the thread after a final reading of the CPU time.
     func finish() {
         isEnding.store(true, ordering: .releasing)
         writeAll([1], to: wakePipe)
         pthread_join(thread.load(ordering: .relaxed), nil)
     }
 
-    /// Freezes the container for the lease; the agent thaws it.
+    /// Freezes the container because the node's lease has expired.
+    ///
+    /// Only the agent thaws it.
     func freeze() {
         guard self[GODWIT_FREEZE] == 0 else { return }
         self[GODWIT_FREEZE] = bootNanoseconds()

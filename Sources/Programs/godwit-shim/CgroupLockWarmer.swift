@@ -3,9 +3,10 @@ internal import CPOSIX
 
 /// Warms up the kernel's cgroup migration lock, so that runc does not wait for it.
 ///
-/// After a quiet period, the first move of a process into a cgroup waits for an RCU grace period, 8 to 20 ms at 250 Hz;
-/// moves that follow closely do not (`cgroup_threadgroup_rwsem`). A child therefore requests moves while runc is still
-/// loading. It names a zombie, so nothing moves; if it named itself, newer kernels would skip the lock.
+/// After a quiet period, the first move of a process into a cgroup waits for an RCU grace period, 8 to 20 ms at 250 Hz
+/// (`cgroup_threadgroup_rwsem`). Moves that follow closely do not wait. A child process therefore requests moves while
+/// runc is still loading. It writes the PID of a zombie, so nothing really moves. If it moved itself, newer kernels
+/// would skip the lock.
 struct CgroupLockWarmer {
     /// The interval between moves; a grace period lasts at least two ticks.
     private static let pauseMicroseconds: UInt32 = 4000
@@ -14,8 +15,9 @@ struct CgroupLockWarmer {
 
     private var children: [pid_t] = []
 
-    /// Starts writing to the parent of the cgroup whose `cgroup.procs` is `processes`; a failure only loses the
-    /// speedup.
+    /// Starts requesting moves into the parent of the container's cgroup.
+    ///
+    /// `processes` is the container's `cgroup.procs` file. A failure only loses the speedup.
     init(before processes: String?) {
         guard let names = processes?.utf8.split(separator: UInt8(ascii: "/")), names.count > 2 else { return }
         let parent = names.dropLast(2).reduce("") { $0 + "/" + String(decoding: $1, as: UTF8.self) }

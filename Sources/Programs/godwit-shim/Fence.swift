@@ -2,7 +2,7 @@ internal import CLinux
 internal import CPOSIX
 internal import Synchronization
 
-/// Keeps the container from running while the node's lease has expired.
+/// Keeps the container from running while the node's lease has expired, since the leader may restart the job elsewhere.
 ///
 /// The agent may be dead or stuck at that moment, so the expiry comes from a file that it wrote earlier. A separate
 /// thread reads the file, because the main thread writes the log and can block on a hung disk. The clock and the timer
@@ -13,7 +13,8 @@ internal import Synchronization
 final class Fence: Sendable {
     /// The seconds that the main thread has to kill the container before the fence's thread does.
     ///
-    /// Both are within the 5 s that a leader counts on (`FencingConfiguration.stopTime`).
+    /// Either kill happens within the 5 s that the leader allows for stopping a container
+    /// (`FencingConfiguration.stopTime`).
     private static let grace: UInt32 = 2
     /// How often a freeze is repeated: CRIU thaws what it dumps, and a cgroup v1 freeze can miss a forking process.
     private static let repeatMicroseconds: UInt32 = 100_000
@@ -106,7 +107,7 @@ final class Fence: Sendable {
     }
 }
 
-/// The freezer of the container's cgroup, and the mark by which the agent learns that the lease has frozen it.
+/// Freezes the container, and writes a marker file that tells the agent that an expired lease was the cause.
 private struct Freezer {
     let file: String?
     /// Freezes a container that has no cgroup.
@@ -130,8 +131,9 @@ private struct Freezer {
         return writeAll(Array((isUnified ? "1" : "FROZEN").utf8), to: descriptor)
     }
 
-    /// Creates the marker after the freeze; the agent removes it before the thaw, so no frozen container stays
-    /// unmarked.
+    /// Creates the marker file.
+    ///
+    /// It is created after the freeze and removed by the agent before the thaw, so no frozen container stays unmarked.
     func mark() -> Bool {
         let descriptor = unsafe godwit_open(markFile, O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
         if descriptor >= 0 { close(descriptor) }

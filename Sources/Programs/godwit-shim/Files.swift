@@ -66,7 +66,7 @@ func replaceFile(_ path: String, from temporary: String, with bytes: [UInt8], du
     return true
 }
 
-/// The fields of a `stat` file of /proc from the third on, which is the state (proc(5)); nil when the process is gone.
+/// The fields of a /proc `stat` file, starting at field 3, the state (proc(5)); nil if the process is gone.
 func statusFields(_ path: String) -> [ArraySlice<UInt8>]? {
     // The name in field 2 may hold blanks and brackets: count from the last bracket.
     guard let text = readFile(path, limit: 4096), let bracket = text.lastIndex(of: UInt8(ascii: ")")) else {
@@ -97,7 +97,7 @@ func nanoseconds(_ clock: clockid_t) -> Int64 {
     return Int64(moment.tv_sec) * 1_000_000_000 + Int64(moment.tv_nsec)
 }
 
-/// Ends the shim before it has started anything.
+/// Reports a startup error to the agent and on stderr, and exits.
 func fail(_ reason: String) -> Never {
     writeAll(Array("failed -1 \(reason)\n".utf8), to: 3)
     writeAll(Array("godwit-shim: \(reason)\n".utf8), to: 2)

@@ -3,7 +3,7 @@ struct Lease {
     /// The longest interval between reads of the file.
     static let interval: Int64 = 5_000_000_000
 
-    /// The boot in which the container began.
+    /// The kernel's boot ID at the container's start.
     let boot: String
     private var end = Int64.max
     /// When to check next: at the next read of the file or at the expiry, whichever comes first.

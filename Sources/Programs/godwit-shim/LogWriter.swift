@@ -9,7 +9,9 @@ struct LogBatch {
 
     init(stream: String, nanoseconds: Int64) { prefix = Array("\(nanoseconds) \(stream) ".utf8) }
 
-    /// Adds one line; `isPartial` says that the next one of this stream continues it.
+    /// Adds one line.
+    ///
+    /// `isPartial` means that the stream's next line continues it.
     mutating func append(_ text: ArraySlice<UInt8>, isPartial: Bool) {
         bytes += prefix
         bytes.append(UInt8(ascii: isPartial ? "P" : "F"))
@@ -20,8 +22,9 @@ struct LogBatch {
     }
 }
 
-/// The container's log, in files of a bounded size of which the newest are kept: `0000000001.log`, `0000000002.log` and
-/// so on.
+/// Writes the container's log to files of limited size, and deletes the oldest.
+///
+/// The files are named `0000000001.log`, `0000000002.log` and so on.
 ///
 /// No file is ever renamed, so a following reader keeps its position. A full disk must not stop the container, so lines
 /// that cannot be written are dropped, and their count is logged once writing works again.
@@ -33,7 +36,7 @@ struct LogWriter {
     private var number = 0
     private var size = 0
     private var unreportedLineCount = 0
-    /// Lines that could not be written, in all.
+    /// The total number of lines that could not be written.
     private(set) var droppedLineCount = 0
 
     init(folder: String, fileBytes: Int, fileCount: Int) {

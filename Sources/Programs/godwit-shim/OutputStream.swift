@@ -2,7 +2,9 @@ internal import CPOSIX
 
 /// Reads the container's stdout or stderr pipe, and splits it into log lines.
 struct OutputStream {
-    /// The longest text that is kept as one line; more is cut into partial lines, as the CRI log format does.
+    /// The maximum line length in bytes.
+    ///
+    /// Longer lines are split into partial lines, as in the CRI log format.
     static let lineLimit = 16 << 10
 
     /// The stream's name in the log.
@@ -61,13 +63,14 @@ struct OutputStream {
         return true
     }
 
-    /// Writes all that is in the pipe, which stays open.
+    /// Copies all pending data from the pipe, and leaves it open.
     mutating func flush(to log: inout LogWriter, and recorder: inout StreamRecorder?) {
-        // A pipe holds 1 MiB at most; more would come from a writer outside the container.
+        // Stop after just over 1 MiB, the most that a pipe holds. Any further data would come from a writer outside the
+        // container.
         for _ in 0..<17 { guard copy(to: &log, and: &recorder) else { break } }
     }
 
-    /// Writes what came after the last line end.
+    /// Closes the pipe, and logs any text after the last newline.
     mutating func finish(in log: inout LogWriter) {
         if isOpen {
             close(descriptor)
@@ -80,7 +83,8 @@ struct OutputStream {
 
     mutating func endLine(in log: inout LogWriter, isPartial: Bool = false) {
         if pending.isEmpty { return }
-        // The rest of a partial line may have been printed on another node by now.
+        // A partial line keeps the time at which it was read, because its continuation may already have been logged on
+        // another node.
         var batch = LogBatch(stream: name, nanoseconds: isPartial ? lastRead : wallClockNanoseconds())
         batch.append(pending[...], isPartial: isPartial)
         pending = []

@@ -12,7 +12,7 @@ struct PageFetcher {
     private static let ready: Int32 = 5
     /// The timeout for the daemon's startup, in milliseconds.
     private static let readyLimit: Int64 = 20_000
-    /// Exists in the container's folder until all pages have arrived.
+    /// A marker file that exists in the container's folder until all pages have arrived.
     private static let mark = "pages"
 
     private let process: pid_t

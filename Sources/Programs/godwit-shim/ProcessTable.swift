@@ -17,7 +17,7 @@ struct ProcessTable {
     /// The CPU time of the processes and their reaped children, in microseconds.
     private(set) var cpuTime: Int64 = 0
 
-    /// The process whose memory is not the job's.
+    /// The container runtime's process, whose memory is not charged to the job.
     private let runtime: pid_t?
 
     init(runtime: pid_t?) {

@@ -7,8 +7,8 @@ struct Shim {
     private static let reportDescriptor: Int32 = 3
     /// How long output is still read after the container has ended, in milliseconds.
     ///
-    /// All its processes are gone by then, so the
-    /// pipes normally end at once; a descriptor that was passed out of the container must not keep the shim.
+    /// All the container's processes are gone by then, so the pipes normally close at once. The limit keeps the shim
+    /// from hanging if a descriptor was passed out of the container.
     private static let drainLimit: Int64 = 1000
 
     private let specification: ShimSpecification
@@ -17,11 +17,11 @@ struct Shim {
     private var recorder: StreamRecorder?
     /// Enforces the node's lease; nil if the container has none.
     private let fence: Fence?
-    /// nil when the container has a cgroup.
+    /// Enforces limits without a cgroup; nil if the container has a real one.
     private let emulator: CgroupEmulator?
     /// The page daemon of a post-copy restore, if any.
     private var fetcher: PageFetcher?
-    /// nil unless the container is reused.
+    /// Passes array tasks to a reused container; nil for other containers.
     private var relay: TaskRelay?
     private var alarm = Alarm()
     private var shutdown = ShutdownNotice()
@@ -180,15 +180,15 @@ struct Shim {
 
     /// How a child ended.
     private struct End {
-        /// Its wait status, or nil when someone else was its parent.
+        /// The wait status, or nil if the process was not the shim's child.
         var status: Int32?
-        /// Whether it was the fence that killed it.
+        /// Whether the process was killed because the node's lease expired.
         var isFenced: Bool
         /// Whether it was killed because a post-copy restore lost its page source.
         var isLost: Bool
     }
 
-    /// Copies output until the child exits, and kills it if the fence closes or the page daemon fails.
+    /// Copies output until the child exits, and kills the child if the fence demands it or the page daemon fails.
     private mutating func wait(for child: pid_t) -> End {
         let watch = godwit_pidfd_open(child)
         defer { if watch >= 0 { close(watch) } }

@@ -18,7 +18,7 @@ struct ShimSpecification {
     var lease: String?
     /// The cgroup file that freezes the container when the lease expires (`cgroup.freeze` or `freezer.state`).
     var freezer: String?
-    /// The file to create while the lease has the container frozen.
+    /// The marker file to create when the container is frozen because the lease expired.
     var leaseMark: String?
     /// The command of the page daemon; empty unless this is a post-copy restore.
     ///

@@ -1,15 +1,17 @@
 internal import CLinux
 internal import CPOSIX
 
-/// Tells whether the machine is shutting down, by the SIGTERM that the shim gets.
+/// Detects a shutdown of the machine from the SIGTERM that the shim receives.
 ///
 /// An init system sends that signal to every process at once. A container that ends then has not failed or completed by
 /// itself, whatever its exit code.
 struct ShutdownNotice {
-    /// systemd sends SIGKILL 90 s after SIGTERM, so after an older signal the machine has stayed up.
+    /// How long a SIGTERM counts as a sign of shutdown.
+    ///
+    /// systemd sends SIGKILL 90 s later, so a shim that survives this long was not being shut down.
     private static let validMilliseconds: Int64 = 120_000
 
-    /// Readable when the signal has come.
+    /// A signalfd that becomes readable when SIGTERM arrives.
     let event: Int32
     private var received: Int64?
 

@@ -3,13 +3,15 @@ internal import CPOSIX
 
 /// Appends the container's output, byte for byte, to the files that the agent has prepared in `streams`.
 struct StreamRecorder {
-    /// Readable while the agent waits for the pipes to be emptied.
+    /// A FIFO that becomes readable when the agent asks the shim to flush the output pipes.
     let flushRequest: Int32
     private let output: Int32
     private let errors: Int32
     private var bytesLeft: Int
 
-    /// `byteLimit` holds for both files together.
+    /// Opens the files.
+    ///
+    /// `byteLimit` applies to stdout and stderr together.
     init(byteLimit: Int) {
         _ = unsafe mkfifo("streams/flush", 0o600)
         // Open for writing too; otherwise the FIFO would stay readable after the agent closes it.
@@ -29,6 +31,6 @@ struct StreamRecorder {
         for file in [output, errors] where lseek(file, 0, SEEK_END) > 0 && fsync(file) != 0 { markIncomplete() }
     }
 
-    /// Deletes the `complete` marker, which works on a full disk.
+    /// Marks the output as incomplete by deleting the `complete` file, because deleting works even on a full disk.
     private func markIncomplete() { _ = unsafe unlink("streams/complete") }
 }

@@ -11,7 +11,7 @@ struct TaskRelay {
     private let requests: Int32
     private let results: Int32
     private let journal: Int32
-    /// The task that runs.
+    /// The name of the running task, if any.
     private var task: String?
 
     init() {
@@ -34,7 +34,7 @@ struct TaskRelay {
 
     var isBusy: Bool { if case .some = task { true } else { false } }
 
-    /// Readable when a task is to begin or has ended.
+    /// The descriptor to poll, which becomes readable when a task arrives or the running task ends.
     var event: Int32 { isBusy ? socket : requests }
 
     /// Begins the task that the agent has sent, and returns its name.
@@ -61,12 +61,14 @@ struct TaskRelay {
     mutating func end(status: Int32, isShutdown: Bool) {
         guard let name = task.take() else { return }
         let line = Array("\(isShutdown ? "shutdown" : "ended") \(name) \(wallClockNanoseconds()) \(status) .\n".utf8)
-        // A full disk costs only the journal's copy.
+        // On a full disk the journal entry is lost, but the agent still gets the result through the FIFO.
         writeAll(line, to: journal)
         writeAll(line, to: results)
     }
 
-    /// Makes the init exit; the end of the container is then the end of its task.
+    /// Closes the socket, which makes the init exit.
+    ///
+    /// The container's exit then counts as the end of its task.
     private mutating func hangUp() {
         close(socket)
         socket = -1

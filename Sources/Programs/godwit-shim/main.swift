@@ -1,7 +1,8 @@
 // godwit-shim FOLDER: the parent of one container, which outlives the agent that started it.
 //
-// There is one of these per container, so start-up time and memory count: it has threads only for a lease and
-// limits, and on x86-64 it is Embedded Swift, which has no run-time library, no `any` and no reflection.
+// One shim runs per container, so its startup time and memory use matter. It starts threads only to enforce the node's
+// lease and to emulate a cgroup. On x86-64 it is built as Embedded Swift, which has no runtime library, no `any` and no
+// reflection.
 
 internal import CLinux
 internal import CPOSIX
@@ -27,8 +28,8 @@ guard unsafe chdir(folder) == 0 else { fail("cannot enter \(folder): error \(err
 guard let text = readFile("shim.spec", limit: 1 << 20), let spec = ShimSpecification(parsing: text) else {
     fail("\(folder)/shim.spec cannot be read or is damaged")
 }
-// runc makes the mount points that an image lacks under this umask, and the container's users must be able to enter
-// them. The container's folder is closed to all but root, so nothing of the shim's own is opened by it.
+// runc creates missing mount points with this umask, and the container's users must be able to enter them. The shim's
+// own files stay private, because only root can enter the container's folder.
 umask(0o022)
 do {
     var shim = Shim(spec)

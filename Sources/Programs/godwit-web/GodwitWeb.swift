@@ -11,7 +11,9 @@ import TLS
 import Transport
 import WebAPI
 
-/// The web server's command line; what it serves is in `WebAPI`.
+/// The web server's command line.
+///
+/// The request handlers are in `WebAPI`.
 @main
 struct GodwitWeb: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -72,7 +74,8 @@ struct GodwitWeb: AsyncParsableCommand {
     var uploadLimit: UInt32 = 4096
 
     mutating func validate() throws {
-        // The systemd unit passes the files of /etc/godwit/web, of which these two are optional.
+        // The systemd unit passes the files in /etc/godwit/web as credentials. The TLS certificate and key are
+        // optional.
         if !local, certificate == nil, let folder = environmentVariable("CREDENTIALS_DIRECTORY"),
             FileSystem.exists(folder + "/web_tls.crt")
         {
@@ -100,7 +103,7 @@ struct GodwitWeb: AsyncParsableCommand {
     }
 
     func run() async throws {
-        // A reader of the links may have gone.
+        // Keep serving if the process that reads the login links from stdout has exited.
         _ = signal(SIGPIPE, SIG_IGN)
         do { try await serve() } catch {
             report("\((error as? TLSError)?.message ?? "\(error)")")
@@ -154,7 +157,7 @@ struct GodwitWeb: AsyncParsableCommand {
 
     private func pageFolder() throws -> String {
         let program = FileSystem.parent(of: FileSystem.linkTarget("/proc/self/exe") ?? "/usr/bin/godwit-web")
-        // The second is that of a program in a checkout's .build/PLATFORM/CONFIGURATION.
+        // The second path is for a development build, which runs from .build/PLATFORM/CONFIGURATION in a checkout.
         let candidates = pages.map { [$0] } ?? [program + "/../share/godwit/web", program + "/../../../agents/web"]
         guard let folder = candidates.first(where: { FileSystem.exists($0 + "/index.html") }) else {
             throw RPCFailure(.invalid, "\(candidates[0]) has no index.html; name the page's folder with --pages")
@@ -184,7 +187,7 @@ struct GodwitWeb: AsyncParsableCommand {
             ).listen()
         }
         do { return try await bind(port) } catch  where local && listen == nil {
-            // Another user of this machine has the usual port.
+            // The default port may be taken by another user of this machine, so use any free port.
             return try await bind(0)
         }
     }
@@ -193,7 +196,7 @@ struct GodwitWeb: AsyncParsableCommand {
 /// Writes one line to standard error.
 func report(_ message: String) { send("godwit-web: \(message)\n", to: STDERR_FILENO) }
 
-/// Unbuffered, because a program may be waiting for the line.
+/// Writes text without buffering, because another program may be waiting for it.
 func send(_ text: String, to descriptor: Int32) { _ = unsafe write(descriptor, text, text.utf8.count) }
 
 /// The server's certificate, read again when its files have changed.

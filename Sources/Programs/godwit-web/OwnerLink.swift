@@ -4,7 +4,7 @@ import LinuxSystem
 import NIOCore
 import Synchronization
 
-/// Shows the one-time links of a private server.
+/// Prints the one-time login links of a single-user server (`--local`).
 final class OwnerLink: Sendable {
     private let state: Mutex<(base: String, opensBrowser: Bool, file: String?)>
     private let destination: String
@@ -29,7 +29,9 @@ final class OwnerLink: Sendable {
         }
     }
 
-    /// Other users can read a program's arguments, so the browser gets a private file that redirects.
+    /// Opens a link in the browser through a private redirect file, and returns the file's path.
+    ///
+    /// Passing the link as an argument would expose its token to other users.
     private static func open(_ link: String) -> String? {
         // Browsers in a snap can read the home folder, but none of its hidden files and no temporary ones.
         guard let home = environmentVariable("HOME"),

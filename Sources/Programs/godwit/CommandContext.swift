@@ -7,9 +7,9 @@ import Glibc
 import LinuxSystem
 import Synchronization
 
-/// Everything a command takes from outside.
+/// A command's access to the terminal, clock, environment and cluster, which tests can replace.
 struct CommandContext: Sendable {
-    /// Standard output: what the user asked for.
+    /// Standard output, for the command's result.
     var output: OutputChannel
     /// Standard error: progress and problems.
     var diagnostics: OutputChannel
@@ -23,20 +23,22 @@ struct CommandContext: Sendable {
     var calendar: LocalCalendar
     var readStandardInput: @Sendable () throws -> [UInt8]
     var connect: @Sendable (ConnectionRequest) async throws -> any AgentConnection
-    /// Prepares for the user's Ctrl-C: the text is written to standard error, then the process ends with status 130.
+    /// Sets the text that is written to standard error on Ctrl-C, before the process exits with status 130.
     var onInterrupt: @Sendable (String) -> Void
-    /// Sends the exit status of the first Ctrl-C or SIGTERM to a stream; only a second signal ends the process.
+    /// Makes the first Ctrl-C or SIGTERM send its exit status to a stream instead of ending the process.
+    ///
+    /// A second signal still ends it.
     var divertInterrupt: @Sendable (AsyncStream<ExitStatus>.Continuation) -> Void = { _ in }
-    /// Shows a question and reads the line that is typed; nil when there is no terminal for that.
+    /// Prompts the user and reads one line; nil without a terminal.
     var ask: @Sendable (String) -> String? = { _ in nil }
-    /// The same without showing what is typed.
+    /// Like `ask`, but without echoing the input.
     var askSecret: @Sendable (String) -> [UInt8]? = { _ in nil }
-    /// Lets the user change a file; false when the editor failed.
+    /// Opens a file in the user's editor, and returns false if the editor fails.
     var edit: @Sendable (String) -> Bool = { _ in false }
 
     /// The real terminal, clock, environment and cluster.
     static func live(_ identity: EarlyIdentity) -> CommandContext {
-        // A closed pipe is reported by write(2) as EPIPE; the signal would end the process without a word.
+        // Ignore SIGPIPE, which would end the process silently. write(2) then reports a closed pipe as EPIPE.
         _ = signal(SIGPIPE, SIG_IGN)
         Interruption.prepare()
         return CommandContext(
@@ -64,7 +66,7 @@ struct CommandContext: Sendable {
                 var before = termios()
                 guard unsafe tcgetattr(STDIN_FILENO, &before) == 0 else { return nil }
                 var modes = before
-                // Ctrl-C would leave the terminal without its echo, so it only ends the line.
+                // Treat Ctrl-C as the end of the line, because exiting here would leave the terminal's echo off.
                 modes.c_lflag &= ~tcflag_t(ECHO | ISIG)
                 modes.c_cc.11 = 3
                 unsafe tcsetattr(STDIN_FILENO, TCSAFLUSH, &modes)
@@ -76,7 +78,7 @@ struct CommandContext: Sendable {
                 return line[..<count].last == 3 ? [] : Array(line[..<count])
             },
             edit: { path in
-                // In this process's group, or it could not use the terminal.
+                // The editor must run in this process group to be able to use the terminal.
                 let words = ["sh", "-c", #"${VISUAL:-${EDITOR:-vi}} "$1""#, "sh", path]
                 return (try? ProcessRunner.runInForeground(words))?.isSuccess == true
             }
@@ -86,14 +88,15 @@ struct CommandContext: Sendable {
 
 /// The agents to connect to, and the identity to use.
 struct ConnectionRequest: Sendable, Equatable {
-    /// As the user named them, in the order in which they are tried; empty means the usual ones.
+    /// The agent addresses that the user gave, in the order to try them; empty uses the configured agents.
     var agents: [String]
-    /// File with certificate, key and authority; nil means the usual one.
+    /// The identity file with the certificate, key and CA; nil uses the configured file.
     var identity: String?
-    /// The longest that one call may take; nil means that the call decides.
+    /// The timeout for each call; nil uses the call's own default.
     var timeout: Duration?
 }
 
-/// Ends the process with the status, skipping exit handlers: threads of a connection may still run in libraries that
-/// exit handlers tear down.
+/// Exits without running exit handlers.
+///
+/// They would tear down libraries that a connection's threads may still be using.
 func endProcess(_ status: ExitStatus) -> Never { _exit(status.rawValue) }

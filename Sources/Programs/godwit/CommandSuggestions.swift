@@ -4,7 +4,7 @@ import JobModel
 
 /// Suggests the Godwit command for a mistyped one, or for one from another system.
 ///
-/// None of this is an alias: a word that worked would have to work for ever, and the same thing would have two names.
+/// These are deliberately not aliases, which would have to be supported forever and would give a command two names.
 enum CommandSuggestions {
     /// Commands of docker, kubectl, nomad, slurm and systemctl that have another name here.
     static let commands: [String: String] = [
@@ -21,7 +21,7 @@ enum CommandSuggestions {
         "evacuate": "node drain",
     ]
 
-    /// Words within a group; `stop` of a node is not `stop` of a job.
+    /// The suggestions for each command group, because the same verb can mean different things for jobs and nodes.
     static let verbs: [String: [String: String]] = [
         "job": [
             "ls": "list", "ps": "list", "status": "show", "inspect": "show", "describe": "show", "get": "show",
@@ -41,8 +41,7 @@ enum CommandSuggestions {
         "cluster": ["ls": "members", "nodes": "members", "info": "status", "log": "events"],
     ]
 
-    /// One sentence on the first word that is no command, with the command that is probably meant; nil when there is no
-    /// such word or no guess.
+    /// A message that names the first unknown command and suggests the right one; nil if there is nothing to suggest.
     static func correction(_ arguments: [String]) -> String? {
         var group: any ParsableCommand.Type = Godwit.self
         var path: [String] = []
@@ -62,7 +61,7 @@ enum CommandSuggestions {
         let typed = (["godwit"] + path + [oneLine(word)]).joined(separator: " ")
         var next = rest.dropFirst()
         var command = meant
-        // kubectl names the kind of thing behind the verb.
+        // In kubectl, the resource type follows the verb, as in `get pods`.
         if path.isEmpty, let kind = next.first, let other = kinds[kind] {
             next = next.dropFirst()
             let isOurs = Godwit.configuration.subcommands.contains { group in
@@ -78,7 +77,7 @@ enum CommandSuggestions {
         "node": "node", "nodes": "node", "no": "node", "job": "job", "jobs": "job", "pod": "job", "pods": "job",
     ]
 
-    /// What the right command is about, as far as it was typed: a job's name, or a file.
+    /// The arguments for the suggested command, such as a job name or a file, taken from what the user typed.
     private static func subject(of command: String, _ words: ArraySlice<String>, _ verb: String) -> String {
         let word = words.first
         if command == "job submit" || command == "job plan" {
@@ -114,7 +113,7 @@ enum CommandSuggestions {
         let names = group.configuration.subcommands.compactMap { $0.configuration.commandName }
         if let closest = closestText(to: word, among: names) { return (path + [closest]).joined(separator: " ") }
         guard path.isEmpty else { return nil }
-        // The verb without its noun: jobs come first among the groups.
+        // The user may have left out the group. Take the first group that has this verb, which favours `job`.
         for group in group.configuration.subcommands where subcommand(word, of: group) != nil {
             return "\(group.configuration.commandName ?? "") \(word)"
         }

@@ -47,7 +47,7 @@ enum SecuritySetting: String, CaseIterable, ExpressibleByArgument {
         self = setting
     }
 
-    /// Its name in requests and replies, which earlier releases also used on the command line.
+    /// The setting's name in requests and replies, which earlier releases also used on the command line.
     var wireName: String { self == .signedRequests ? "unsigned-acts" : rawValue }
 }
 
@@ -283,7 +283,7 @@ struct AccessAddressesGroup: ParsableCommand {
     )
 }
 
-/// One entry of the list of open addresses.
+/// The arguments that name an address to which users may forward connections.
 struct OpenAddressArguments: ParsableArguments {
     @Argument(
         help: ArgumentHelp("For example 10.1.2.3:5432 or 10.1.0.0/16:80.", valueName: "address:port"),

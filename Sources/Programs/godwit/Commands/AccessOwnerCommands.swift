@@ -16,7 +16,7 @@ struct AccessOwnersGroup: ParsableCommand {
     )
 }
 
-/// Whom a rule for owners is about.
+/// The arguments that select the users who may add their own nodes.
 struct OwnerArguments: ParsableArguments {
     @Argument(help: "The user's name.")
     var user: String?

@@ -15,7 +15,7 @@ struct AuditGroup: ParsableCommand {
     )
 }
 
-/// Which entries of the audit log are wanted.
+/// The options that select audit log entries.
 struct AuditFilter: ParsableArguments {
     @Option(help: ArgumentHelp("Only what this user did.", valueName: "name"))
     var user: String?
@@ -35,7 +35,7 @@ struct AuditFilter: ParsableArguments {
     @Option(help: ArgumentHelp("Only entries before this time.", valueName: "time"), transform: PastMoment.init)
     var until: PastMoment?
 
-    /// Hands over pages until there are no more, or `limit` entries.
+    /// Passes each page of matching entries to `take`, up to `limit` entries in total.
     func read(
         limit: Int,
         oldestFirst: Bool,

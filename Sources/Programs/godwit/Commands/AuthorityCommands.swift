@@ -36,7 +36,7 @@ struct AuthorityFolder: ParsableArguments {
     func path(in context: CommandContext) throws -> String { try folder ?? context.contexts().folder + "/ca" }
 }
 
-/// Turns the library's errors into the program's.
+/// Runs `body`, and converts a `TLSError` to a `CommandFailure`.
 func reporting<Result>(_ body: () throws -> Result) throws -> Result {
     do { return try body() } catch let error as TLSError { throw CommandFailure(.failure, error.message) }
 }
@@ -266,7 +266,7 @@ struct AuthorityShow: GodwitCommand {
 
 /// The fields of a certificate that `ca show` prints.
 struct CertificateFacts {
-    /// Name and value, in the order in which they are shown; names are the keys of the JSON form.
+    /// The fields in display order, each with its JSON key, its label and its value.
     private var facts: [(key: String, name: String, value: String)]
     private var notAfter: Timestamp
 
@@ -310,7 +310,7 @@ struct CertificateFacts {
                     ]
                 }
             } catch {
-                // A certificate of somebody else is shown too.
+                // A certificate without a Godwit identity is shown too.
                 kind = "other"
             }
         }
@@ -324,7 +324,7 @@ struct CertificateFacts {
         notAfter = certificate.notAfter
     }
 
-    /// Prints the facts as the user asked for them: a list, or one JSON object of texts on a line.
+    /// Prints the fields as a list, or as one JSON object with string values.
     func print(_ options: OutputOptions, in context: CommandContext) throws {
         if options.output == .json {
             let pairs = facts.filter { !$0.value.isEmpty }.map { "\(jsonString($0.key)):\(jsonString($0.value))" }

@@ -162,7 +162,7 @@ struct CheckpointImport: GodwitCommand {
         if into == "" { throw ValidationError("The job's name is empty") }
     }
 
-    /// Bytes of one piece; a request of them fits a frame.
+    /// The size of an upload chunk, small enough that its request fits in one protocol frame.
     private static let pieceBytes = 1 << 20
 
     func run(in context: CommandContext) async throws -> ExitStatus {

@@ -18,7 +18,7 @@ struct CheckpointGroup: ParsableCommand {
     )
 }
 
-/// Which of a job's checkpoints a command is about.
+/// The option that selects one of a job's checkpoints.
 struct GenerationOption: ParsableArguments {
     @Option(help: ArgumentHelp("The checkpoint's generation. Default: the newest good one.", valueName: "number"))
     var generation: UInt32?

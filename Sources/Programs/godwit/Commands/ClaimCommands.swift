@@ -23,7 +23,7 @@ struct AccessPortsGroup: ParsableCommand {
     )
 }
 
-/// Whom a claim is for, and how it is sent.
+/// The options shared by the commands that let services claim host names or ports.
 struct ClaimOptions: ParsableArguments {
     @Option(help: ArgumentHelp("Only for this user. Default: every user.", valueName: "name"))
     var user: String?

@@ -156,7 +156,7 @@ struct ClusterEvents: GodwitCommand {
         request.job = job ?? ""
         if let job, JobNumber(job) != nil {
             request.job = try await options.withConnection(in: context) {
-                // It may be the name of a job that is forgotten.
+                // If the lookup fails, keep the text: it may be the name of a job whose record has been deleted.
                 (try? await $0.call(.jobShow, .with { $0.job.nameOrID = job }).job.id) ?? job
             }
         }
@@ -164,7 +164,7 @@ struct ClusterEvents: GodwitCommand {
         request.untilUnixSeconds = until?.seconds(in: context) ?? 0
         if watch { context.onInterrupt("") }
         let style = options.outputOptions.presentation(on: context.output, in: context)
-        // After a reconnect, events repeat. They are skipped by number, since their times come from many clocks.
+        // Events repeat after a reconnect. Skip them by index, because their timestamps come from different clocks.
         var last: UInt64 = 0
         var wasAnswered = false
         var attempts = 0

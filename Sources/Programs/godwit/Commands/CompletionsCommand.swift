@@ -6,10 +6,10 @@ import Methods
 
 /// `godwit completions`.
 struct CompletionsCommand: GodwitCommand {
-    /// What can be printed.
+    /// The output to print: a shell's completion script, or a list of names.
     enum Kind: String, ExpressibleByArgument, CaseIterable {
         case bash, zsh, fish
-        /// Names of jobs and of nodes, which the scripts ask for.
+        /// The job or node names, which the completion scripts request.
         case jobs, nodes
 
         static var allValueStrings: [String] { ["bash", "zsh", "fish"] }
@@ -36,7 +36,7 @@ struct CompletionsCommand: GodwitCommand {
             return .success
         }
         var asking = options
-        // A shell waits for this; no names are better than late ones.
+        // The user's shell blocks on this call, so time out quickly even if that yields no names.
         asking.timeout = asking.timeout ?? .milliseconds(500)
         let found = try await asking.withConnection(in: context) { connection in
             guard kind != .nodes else {

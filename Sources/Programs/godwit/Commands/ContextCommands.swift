@@ -8,7 +8,7 @@ import TLS
 import Transport
 
 extension CommandContext {
-    /// The user's contexts.
+    /// The user's saved contexts, each an identity with agent addresses, as in a kubeconfig.
     func contexts() throws -> Contexts {
         guard let contexts = Contexts(environment: environment) else {
             throw CommandFailure(.usage, "HOME is not set, so there is no default place; name the file or folder")
@@ -16,7 +16,7 @@ extension CommandContext {
         return contexts
     }
 
-    /// Says that a context is the current one, and what overrides it.
+    /// Prints the name of the current context, and warns of environment variables that override it.
     func announce(_ name: String) throws {
         try output.send("the current context is \(name)\n")
         for variable in ["GODWIT_CONTEXT", "GODWIT_IDENTITY", "GODWIT_AGENT"] where environment(variable) ?? "" != "" {
@@ -26,7 +26,7 @@ extension CommandContext {
 }
 
 extension CommandFailure {
-    /// A failure with files, certificates or arguments of this machine.
+    /// Converts an error about local files, certificates or arguments.
     init(local error: any Error) {
         switch error {
         case let failure as RPCFailure where failure.code == .invalid: self.init(.usage, failure.message)
@@ -36,7 +36,7 @@ extension CommandFailure {
     }
 }
 
-/// Turns the errors of contexts, tokens and addresses into the program's.
+/// Runs `body`, and converts any error to a `CommandFailure`.
 func explaining<Result>(_ body: () throws -> Result) throws -> Result {
     do { return try body() } catch { throw CommandFailure(local: error) }
 }
@@ -130,7 +130,7 @@ struct ContextList: GodwitCommand {
     private struct Row {
         let name: String
         let isCurrent: Bool
-        /// Nil when the file cannot be used.
+        /// The context's identity, or nil if its file cannot be loaded.
         let bundle: IdentityBundle?
         let agents: [String]
 

@@ -19,7 +19,7 @@ struct DatasetGroup: ParsableCommand {
     )
 }
 
-/// A data set and whose grant is meant.
+/// The arguments that name a data set, and the user or account that a grant is for.
 struct GrantArguments: ParsableArguments {
     @Argument(help: "The data set.")
     var name: String

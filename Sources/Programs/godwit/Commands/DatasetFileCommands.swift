@@ -39,7 +39,7 @@ struct DatasetSourceOptions: ParsableArguments {
         if shared, source?.hasPrefix("/") != true { throw ValidationError("--shared needs the folder's absolute path") }
     }
 
-    /// Adds the version, and says so.
+    /// Adds the version, and prints the result.
     func add(_ request: WireDatasetOpenRequest, with options: ClusterOptions, in context: CommandContext) async throws {
         let transfer = DatasetTransfer(request, options: options, in: context)
         transfer.allowsWithdrawn = allowWithdrawn
@@ -158,7 +158,7 @@ struct DatasetGet: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    /// Without slashes at its end.
+    /// The folder's path without trailing slashes.
     private var path: String { String(folder.dropLast(folder.reversed().prefix { $0 == "/" }.count)) }
 
     func validate() throws {
@@ -178,7 +178,9 @@ struct DatasetGet: GodwitCommand {
 }
 
 extension DatasetWithdraw {
-    /// Has a holder find the versions with the files, so that their names do not reach the leader.
+    /// Finds the versions that contain the files.
+    ///
+    /// A node that holds the data set does the search, so that the file names never reach the leader.
     func searchFiles(in context: CommandContext) async throws -> WireDatasetCommitRequest {
         let found = try await options.withConnection(in: context) { agent in
             var search = WireDatasetSearchRequest()
