@@ -22,7 +22,7 @@ struct ContainerFolder: Sendable, Equatable {
     var skeleton: String { "\(path)/layer/skeleton" }
     /// An optional layer above the image, with input files that are shared between containers.
     var sharedFiles: String { "\(path)/layer/files" }
-    /// Has the mount points of further lower layers while a restore mounts the root; see ``KeptInodes``.
+    /// The folder with mount points for extra lower layers while a restore mounts the root; see ``KeptInodes``.
     var inodeLayers: String { "\(path)/inodes" }
     /// Exists once the program of an interactive container has started.
     var attendedMark: String { "\(path)/attended" }
@@ -42,7 +42,7 @@ struct ContainerFolder: Sendable, Equatable {
     var pagesMark: String { "\(path)/pages" }
     /// Holds the CPU time that the restore consumed in the container's cgroup, in nanoseconds.
     var restoreTime: String { "\(path)/restore-time" }
-    /// Exists when the container was killed for its use of the disk.
+    /// A marker that exists if the container was killed for excessive disk use.
     var diskMark: String { "\(path)/disk-excess" }
     /// The limits and readings that agent and shim exchange when there is no cgroup; see ``ProcessTree``.
     var control: String { "\(path)/control" }
@@ -65,7 +65,7 @@ struct ContainerFolder: Sendable, Equatable {
         var isolation: ContainerIsolation?
         /// The boot ID at creation; nil in records of older agents.
         ///
-        /// After a reboot, a missing file may simply not have reached the disk.
+        /// It is needed because after a reboot a missing file proves nothing: it may never have been flushed to disk.
         var boot: String? = Machine.bootID
     }
 
@@ -124,7 +124,7 @@ struct ContainerFolder: Sendable, Equatable {
 
     /// Mounts the image with the writable layer over it.
     ///
-    /// `volatile`: the layer lives no longer than the container, so its writes need not be forced to disk.
+    /// The overlay is `volatile` (never synced to disk), because the layer does not outlive the container.
     func mountRoot(image: PreparedImage, mappedBy map: IDMap? = nil) throws {
         try withErrorContext("mounting the container's root file system") { () throws(SystemError) in
             try mountLayers(over: image.rootFolder, mappedBy: map, mayLackMap: image.key.isOfFolder)
@@ -172,7 +172,8 @@ struct ContainerFolder: Sendable, Equatable {
 
     /// Whether overlayfs marks opaque folders with `user.` attributes, the only ones that an ordinary user can set.
     ///
-    /// That turns `metacopy` and `redirect_dir` off. The layer of a portable container is the same on every node.
+    /// This mode disables `metacopy` and `redirect_dir`. Portable containers always use it, so that their layer has the
+    /// same format on every node.
     private var hasUserAttributes: Bool { !Privileges.current.isRoot || FileSystem.exists(sharedMemory) }
 
     func write(_ record: Record, _ specification: RuntimeSpecification, criuOptions options: String) throws {

@@ -7,7 +7,7 @@ package struct ContainerID: Identifier {
     package let rawValue: String
     package init(rawValue: String) { self.rawValue = rawValue }
 
-    /// `JOB-INCARNATION`.
+    /// Creates an ID of the form `JOB-INCARNATION`.
     package init(job: JobID, incarnation: Incarnation) { rawValue = "\(job)-\(incarnation)" }
 
     /// The job and incarnation; nil if the ID does not have that form.
@@ -18,8 +18,9 @@ package struct ContainerID: Identifier {
         return (JobID(rawValue: String(rawValue[..<dash])), Incarnation(rawValue: number))
     }
 
-    /// Whether the name can stand for a folder, a cgroup and a runc container: 1 to 128 characters of `[A-Za-z0-9_.-]`,
-    /// not hidden.
+    /// Whether the ID is safe as the name of a folder, a cgroup and a runc container.
+    ///
+    /// It must have 1 to 128 characters of `[A-Za-z0-9_.-]`, and must not start with `.` or `-`.
     var isSafe: Bool {
         guard (1...128).contains(rawValue.utf8.count), rawValue.first != ".", rawValue.first != "-" else {
             return false

@@ -111,8 +111,8 @@ extension ContainerRuntime {
             }
             process.args = own
         }
-        // runc, as root, follows the path and looks groups up in files that the job controls; unlike at the start,
-        // nothing can be inspected before the program runs.
+        // Reuse the init's working directory. runc runs as root and would resolve paths and groups through files that
+        // the job controls, and an exec, unlike a start, cannot be inspected before the program runs.
         process.cwd = "/proc/1/cwd"
         // A job without capabilities runs as a mapped Unix user, whose groups runc must not look up.
         if process.capabilities.bounding.isEmpty { process.user.additionalGids = nil }

@@ -109,7 +109,9 @@ extension ContainerRuntime {
         throw failure(of: operation, folder, shimSaid: report)
     }
 
-    /// Reads the shim's report; nil after `timeout`, or 5 s after `hasFailed`, because CRIU can fail without exiting.
+    /// Reads the shim's report, or returns nil after `timeout`.
+    ///
+    /// It also gives up 5 s after `hasFailed` returns true, because CRIU can fail without exiting.
     private static func firstLine(of descriptor: Int32, timeout: Duration, hasFailed: () -> Bool) -> String? {
         defer { close(descriptor) }
         var end = MonotonicClock.nanoseconds() + timeout.nanoseconds

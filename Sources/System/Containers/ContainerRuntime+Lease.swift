@@ -10,7 +10,7 @@ extension ContainerRuntime {
         try FileSystem.writePlain([], to: leaseMark(of: id))
     }
 
-    /// The containers that the lease has frozen.
+    /// The containers that were frozen because the lease expired.
     package func frozenForLease() -> [ContainerID] {
         ((try? FileSystem.list(configuration.leaseMarksFolder)) ?? []).map(ContainerID.init(rawValue:))
     }
@@ -21,7 +21,7 @@ extension ContainerRuntime {
         if !isPaused(id) { try group(of: id).thaw() }
     }
 
-    /// Thaws a container's cgroup, unless the lease has frozen it: its job may run elsewhere by now.
+    /// Thaws a container, unless it was frozen because the lease expired, since its job may now run elsewhere.
     package func unfreeze(_ id: ContainerID) throws {
         if !FileSystem.exists(leaseMark(of: id)) { try group(of: id).thaw() }
     }

@@ -22,7 +22,7 @@ package struct ContainerAlarm: Sendable, Equatable {
 
 // Time limits and pauses, which both stay in effect without the agent.
 extension ContainerRuntime {
-    /// Tells the shim when to warn and to kill the container; nil is never.
+    /// Tells the shim when to warn and kill the container, or clears the alarm if `alarm` is nil.
     package func setAlarm(_ alarm: ContainerAlarm?, of id: ContainerID) throws {
         let folder = try folder(of: id)
         let path = folder.alarm
@@ -46,7 +46,7 @@ extension ContainerRuntime {
             return try unfreeze(id)
         }
         try await group.freeze()
-        // Without the marker, a restarted agent only lets the container run briefly.
+        // A failed write is tolerable: at worst a restarted agent lets the container run briefly.
         bestEffort("write the pause marker", of: id) { try FileSystem.writePlain([], to: mark) }
     }
 

@@ -1,14 +1,14 @@
 package import FileJournal
 internal import LinuxSystem
 
-// The process that journals what a container does to its writable mounts.
+// Controls the tracker, a process that journals a container's changes to its writable mounts.
 extension ContainerRuntime {
-    /// Has the tracker of a frozen container begin a checkpoint's segment; false if the container has none.
+    /// Starts a checkpoint's journal segment for a frozen container, or returns false if it has no tracker.
     package func recordFiles(of id: ContainerID, as segment: SegmentID) async throws -> Bool {
         try await askTracker(of: id, .checkpoint(segment: segment, processes: ownProcesses(of: id)))
     }
 
-    /// Has the tracker of a frozen container bring its journal up to date; false if the container has none.
+    /// Brings a frozen container's file journal up to date, or returns false if it has no tracker.
     package func summarizeFiles(of id: ContainerID) async throws -> Bool { try await askTracker(of: id, .summarize) }
 
     /// Starts the tracker early, so that it loads while runc works.

@@ -6,7 +6,8 @@ internal import Synchronization
 
 /// Starts, stops, checkpoints and restores this node's containers, and adopts them after a restart of the agent.
 ///
-/// All durable state is in each container's folder, cgroup and shim, so the agent can crash at any moment.
+/// All durable state is in each container's folder, cgroup and shim (the process that supervises it), so the agent can
+/// crash at any moment.
 package final class ContainerRuntime: Sendable {
     package let configuration: ContainersConfiguration
     /// The parent of all containers' cgroups; nil if the agent may not create cgroups.
@@ -191,7 +192,7 @@ package final class ContainerRuntime: Sendable {
                 : try await run()
             if let cgroup = group as? Cgroup { try requireCgroup(of: running, in: cgroup) }
             if isHeld { try await startInspected(running, as: inspected, specification.process.user) }
-            // runc converts v1's shares to v2's weight by another rule than ours.
+            // Set the weight again, because runc converts cgroup v1 shares to a v2 weight with a different formula.
             if (group as? Cgroup)?.hierarchy.mode == .v2 {
                 bestEffort("set the CPU weight", of: request.id) { try group.setCPUWeight(request.cpuAllocation) }
             }

@@ -21,7 +21,7 @@ package struct ContainersConfiguration: Sendable, Equatable {
     package var privatePaths: [String] = []
     /// The capabilities that jobs may add to the usual ones, without `CAP_`.
     package var allowedCapabilities: [String] = []
-    /// Where CDI specifications are; a later folder wins.
+    /// The folders with CDI specifications, in increasing order of precedence.
     package var cdiFolders = DeviceEdits.standardFolders
     /// Whether a ``PortableContainer`` may run.
     package var allowsPortable = true
@@ -37,7 +37,7 @@ package struct ContainersConfiguration: Sendable, Equatable {
     package var bridge: ContainerBridge?
     /// The bridge for containers in the cluster network.
     package var routedBridge = ContainerBridge(name: RoutedNetwork.bridge)
-    /// The most one log file may hold; a container keeps `logFileCount` of them.
+    /// The maximum size of one log file.
     package var logFileLimit: ByteCount
     /// How many log files each container keeps.
     package var logFileCount: Int
@@ -45,11 +45,11 @@ package struct ContainersConfiguration: Sendable, Equatable {
     package var startTimeout: Duration
     /// How long a dump or a restore may take.
     package var checkpointTimeout: Duration
-    /// How long an agent that starts waits for dumps that its predecessor had begun, before it kills them.
+    /// How long a starting agent waits for the previous agent's dumps before it kills them.
     package var interruptedDumpTimeout: Duration
     /// How long fetching or unpacking one image may take.
     package var imageTimeout: Duration
-    /// Deleted files that a container still holds open are kept in a checkpoint up to this size each.
+    /// The maximum size of a deleted but still open file that a checkpoint can include.
     package var deletedFileLimit: ByteCount
     /// How long a post-copy restore may wait for the next pages before it fails.
     package var pageTimeout: Duration
@@ -81,7 +81,7 @@ package struct ContainersConfiguration: Sendable, Equatable {
 
     /// Holds a directory for each container.
     package var containersFolder: String { "\(stateFolder)/containers" }
-    /// The shims that the containers' folders name, alive or not.
+    /// The shim processes recorded in the containers' folders, including those that have exited.
     package var shims: [ProcessIdentity] {
         ((try? FileSystem.list(containersFolder)) ?? []).compactMap {
             ContainerFolder(path: "\(containersFolder)/\($0)").readShim()

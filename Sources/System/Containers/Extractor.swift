@@ -12,13 +12,13 @@ package struct Extractor: Sendable {
     private let target: String
     private let timeout: Duration
 
-    /// The folder is created if it is missing.
+    /// Creates an extractor for `target`, which is created on first use if it is missing.
     package init(into target: String, timeout: Duration) {
         self.target = target
         self.timeout = timeout
     }
 
-    /// Unpacks a tar or zip file; its files become the agent's, and readable for all.
+    /// Unpacks a tar or zip file, making its files world-readable and owned by the agent.
     package func unpackInput(_ archive: HeldFile) async throws -> ProgramResult {
         let result =
             if try FileSystem.readHead(archive.path, count: 4) == [0x50, 0x4B, 3, 4] {
@@ -43,7 +43,7 @@ package struct Extractor: Sendable {
 
     /// Unpacks the writable layer of a checkpoint.
     ///
-    /// The files of a portable container all become root's, and keep only attributes that its user could have set.
+    /// A portable container's files are all owned by root afterwards, and keep only their `user.*` extended attributes.
     func unpackLayer(_ archive: HeldFile, isPortable: Bool) async throws -> ProgramResult {
         let options =
             isPortable ? ["--no-same-owner", "--xattrs-include=user.*"] : ["--same-owner", "--xattrs-include=*"]
@@ -70,7 +70,8 @@ package struct Extractor: Sendable {
                 remedy: "Build it with fewer layers."
             )
         }
-        // The layout may link to the agent's descriptors, so build a view that links to those that umoci inherits.
+        // The layout may contain symlinks to the agent's descriptors, so rebuild it with descriptors that umoci
+        // inherits.
         let view = "\(layout.folder)/confined"
         let blobs = try Set([image.digest, image.manifest.config.digest] + image.manifest.layers.map(\.digest)).map(
             layout.blob

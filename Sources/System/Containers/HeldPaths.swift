@@ -45,8 +45,8 @@ struct HeldPaths {
     ///
     /// runc accepts paths, not descriptors. The stored specification keeps the job's own paths for checkpoints.
     ///
-    /// A restore stages every source, with its mount flags. For nested sources with equal flags CRIU does not set the
-    /// flags again, so the container inherits those of the source.
+    /// A restore stages every source and applies its mount flags. This is needed because CRIU skips setting the flags
+    /// of nested sources whose flags are equal, so the container inherits the source's flags.
     func stage(
         _ specification: RuntimeSpecification,
         on stage: MountStage,

@@ -59,7 +59,7 @@ package struct LogReader: Sendable {
     /// The size of one read, which bounds the memory that a slow consumer can tie up.
     static let chunkBytes = 256 << 10
 
-    /// Bytes of lines that ``tail(_:)`` returns at most, so that long lines cannot fill the agent's memory.
+    /// The maximum number of bytes that ``tail(_:)`` returns, so that long lines cannot exhaust the agent's memory.
     static let tailBytes = 16 << 20
 
     /// Returns the last `count` lines, or fewer if they are very long, and the position after them.

@@ -13,9 +13,10 @@ enum CRIULog {
                 let number = line.split(separator: " ").drop { $0 != "port" }.dropFirst().first
                 port = number.map { "network port \($0)" } ?? port
             }
-            // CRIU cannot raise limits without a capability that it does not need, and says so each time.
+            // Ignore the harmless RLIMIT_NOFILE error, which CRIU logs whenever it lacks the capability to raise
+            // limits.
             guard line.contains("Error ("), !line.contains("RLIMIT_NOFILE") else { continue }
-            // The files of a function's call may be named after patients, and a name can contain any character.
+            // Cut the line at a function call's file name, which may identify a patient and can contain any character.
             let hidden = [FunctionCall.inputFolder, FunctionCall.outputFolder].compactMap {
                 line.firstRange(of: $0.dropFirst() + "/")?.upperBound
             }

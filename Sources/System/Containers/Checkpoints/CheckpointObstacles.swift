@@ -83,7 +83,7 @@ struct ObstacleSearch {
     private func connection(_ sockets: [UInt64: Int32]) -> CheckpointObstacle? {
         let all = Self.tcpSockets(among: sockets)
         let inner = TCPSocket.inner(of: all.map(\.socket), hasOwnNetwork: specification.hasOwnNetwork)
-        // CRIU runs without privileges for a portable container, and can only close connections then.
+        // In a portable container CRIU is unprivileged, so it cannot preserve even internal connections.
         guard let found = all.first(where: { specification.isPortable || !inner.contains($0.socket) }) else {
             return nil
         }

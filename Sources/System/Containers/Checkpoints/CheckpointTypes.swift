@@ -13,8 +13,9 @@ package struct CheckpointOptions: Sendable {
         case kill
     }
 
-    /// An empty or missing folder, best in memory (tmpfs); it receives `images/`, `work/`, `container.json` and perhaps
-    /// `layer.tar`.
+    /// The folder that receives `images/`, `work/`, `container.json` and perhaps `layer.tar`.
+    ///
+    /// It must be empty or missing, and should be on tmpfs.
     package var folder: String
     package var afterwards: Afterwards
     /// Whether TCP connections to other programs are kept; those within the container always are.
@@ -35,8 +36,7 @@ package struct CheckpointOptions: Sendable {
         self.tcpEstablished = tcpEstablished
     }
 
-    /// Whether CRIU kills the container itself, which connections on the node's network need in order to survive a
-    /// restore.
+    /// Whether CRIU itself kills the container, which is required to preserve TCP connections on the node's network.
     var endsInCRIU: Bool { tcpEstablished && afterwards == .kill }
 }
 

@@ -88,14 +88,15 @@ extension ContainerRuntime {
         let group = try group(of: id)
         let specification = try folder.readSpecification()
         let cancellation = CancellationFlag()
-        // In a user namespace CRIU could not clear the flags, such as nodev, that a folder of the node comes with.
+        // In a user namespace, masks stay in the dump. External masks are restored from folders of the node, whose
+        // mount flags, such as nodev, CRIU could not clear there.
         let masks = specification.hasUserNamespace ? "" : try await maskOptions(of: process.identity.pid)
         let work = Task(name: "checkpoint \(id)") { try await dump(id, folder, group, options, masks, cancellation) }
         return try await withTaskCancellationHandler {
             try await work.value
         } onCancel: {
             cancellation.cancel()
-            // CRIU may wait for a process that the freezer holds, and could not even be killed.
+            // Thaw, because CRIU may be waiting for a frozen process, and cannot even be killed in that state.
             if !specification.isPortable, (group as? Cgroup)?.freezerHoldsTracers == true {
                 bestEffort("thaw after a cancellation", of: id) { try unfreeze(id) }
             }
@@ -160,7 +161,7 @@ extension ContainerRuntime {
             let mark = "\(quota.map { "\($0.rawValue)" } ?? "none")\n\(options.folder)\n"
             try FileSystem.writePlain(Array(mark.utf8), to: folder.freezeMark)
             try await lockNetwork(of: id)
-            // With the bridge locked, neither packets nor the sockets' resets get through; see `cutNetwork(of:)`.
+            // With the bridge locked, CRIU need not kill the container: no reset reaches a peer. See `cutNetwork(of:)`.
             let endsInCRIU = options.endsInCRIU && !isNetworkLocked(of: id) && !isPortable
             // Remapped links are checked after the dump, which is too late if CRIU has killed the container.
             let remapOption = endsInCRIU ? "" : "link-remap\n"
@@ -261,7 +262,7 @@ extension ContainerRuntime {
         ]
         arguments.append("--file-locks")
         if !endsInCRIU, options.frozenMemory == nil { arguments.append("--leave-running") }
-        // Which connections a dump may have is checked before and after it.
+        // Always pass this flag. The agent itself rejects disallowed connections before and after the dump.
         arguments.append("--tcp-established")
         if let slot = options.frozenMemory {
             return try await dumpLazily(id, options.folder, arguments, into: slot)
@@ -282,7 +283,8 @@ extension ContainerRuntime {
 
     /// Rejects a dump that depends on temporary links, which CRIU created while the writable layer was being archived.
     ///
-    /// CRIU keeps the content of `/dev/shm` itself, where named semaphores and shared memory are.
+    /// Links in `/dev` are allowed, because CRIU itself saves `/dev/shm`, which holds named semaphores and shared
+    /// memory.
     private func requireKeptNames(_ images: String, of id: ContainerID) throws {
         guard let bytes = try? FileSystem.read("\(images)/files.img", limit: 256 << 20),
             let name = (try? OpenFiles(bytes))?.temporaryNames.first(where: { !$0.hasPrefix("/dev/") })
@@ -301,7 +303,7 @@ extension ContainerRuntime {
 
     /// Whether tar reported changes only in `/` and `/tmp`, where CRIU creates its mount points.
     ///
-    /// Status 1 says that something changed or vanished while it was read; what could not be read is status 2 (tar(1)).
+    /// tar exits with 1 if a file changed or vanished while being read, and with 2 if a file could not be read.
     private func concernsOnlyCRIU(_ result: ProgramResult) -> Bool {
         result.exit == .exited(code: 1)
             && result.complaint.split(separator: "\n").allSatisfy {
@@ -312,8 +314,8 @@ extension ContainerRuntime {
     /// Archives a writable layer and returns the archive's size; an empty layer produces no file.
     func capture(_ upper: String, to archive: String, isPortable: Bool) async throws -> ByteCount {
         guard try !FileSystem.list(upper).isEmpty else { return .zero }
-        // Whiteouts are devices 0:0 and opaque folders an attribute of overlayfs; `origin` refers to inodes of this
-        // node's image.
+        // Keep xattrs, with which overlayfs marks opaque folders (whiteouts are 0:0 devices). Omit `origin`, which
+        // refers to inodes of this node's copy of the image.
         let result = try await Tool("tar").run(
             [
                 "--create", "--file", archive, "--directory", upper, "--numeric-owner", "--sparse", "--xattrs",

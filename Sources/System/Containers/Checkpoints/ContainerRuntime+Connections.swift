@@ -2,7 +2,10 @@ internal import Checkpointing
 internal import JobModel
 internal import LinuxSystem
 
-// TCP connections with both ends in a container, which checkpoints keep without being asked to.
+// Preserves TCP connections that have both ends in one container, which needs no opt-in. CRIU dumps and restores one
+// end after the other, so packets must be blocked meanwhile. In a container's own network namespace CRIU does that
+// itself. On the node's network it adds firewall rules only for the dump, and expects them to still exist at the
+// restore.
 //
 // CRIU dumps and restores one end after the other, so no packet may pass meanwhile. It locks a container's own network
 // itself. On the node's network it locks only for the dump, and expects those rules to be still there at the restore.
@@ -28,7 +31,7 @@ extension ContainerRuntime {
     /// Removes the iptables rules that a lazy dump leaves, and rejects a dump with a connection that cannot be
     /// restored.
     ///
-    /// Such a connection can be opened after the search for obstacles.
+    /// The program may have opened such a connection after the check that precedes the dump.
     func settleConnections(
         after options: CheckpointOptions,
         _ specification: RuntimeSpecification,
@@ -74,7 +77,7 @@ extension ContainerRuntime {
         }
     }
 
-    /// Deletes the node's rules for these sockets, if they are there; also when the caller is cancelled.
+    /// Deletes any firewall rules for these sockets, even if the caller is cancelled.
     func unlock(_ sockets: [TCPSocket]) async {
         guard !sockets.isEmpty else { return }
         _ = await Task(name: "connections.unlock") { await changeRules("-D", of: sockets) }.value

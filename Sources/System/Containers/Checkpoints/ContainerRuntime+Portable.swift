@@ -210,7 +210,7 @@ extension ContainerRuntime {
         let log = try? OwnedDescriptor(opening: images + "/criu.log", O_RDONLY | O_NOFOLLOW | O_NONBLOCK).read(
             upTo: 1 << 20
         )
-        // Without privileges CRIU reports these two at every start, and goes on.
+        // Ignore two harmless errors that an unprivileged CRIU logs at every start.
         let lines = String(decoding: log ?? [], as: UTF8.self).split(separator: "\n")
             .filter { !$0.contains("net: Unexpected error") && !$0.contains("RLIMIT_NOFILE for self") }
         try FileSystem.writePlain(Array(lines.joined(separator: "\n").utf8), to: work + "/criu.log")

@@ -31,14 +31,14 @@ extension ContainerRuntime {
         let specification = adapted
         try specification.process.requireRights(allowing: configuration.allowedCapabilities)
         try BundleBuilder.requireMountSources(specification, in: folder)
-        // Select the mounts to check against the path rules; those of devices were chosen by the node.
+        // Select the mounts to check against the path rules. Device mounts are exempt, because the node chose them.
         let named = request.mounts.map(\.source)
         let supplied = request.suppliedMounts.map(\.mount.target)
         let ofDevices: [String] = devices.mounts.map(\.source) + devices.nodes.map(\.path) + ["/dev/null"]
         let mounts = specification.nodeMounts(beside: folder).filter {
             if ofDevices.contains($0.source), !named.contains($0.source) { return false }
             if supplied.contains($0.target) { return false }
-            // A mount that was supplied only to the dumped container is checked, so that the guard rejects it.
+            // Check a mount that the agent supplied at the dump but no longer supplies, so that it is rejected.
             if $0.source.hasPrefix(configuration.stateFolder + "/") { return true }
             return request.securityContext == nil || named.contains($0.source)
                 // The user may have lost access to a folder since the job started.

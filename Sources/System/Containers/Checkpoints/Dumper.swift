@@ -3,8 +3,8 @@ internal import LinuxSystem
 
 /// Runs runc and CRIU for one dump, starting them before the freeze to shorten it.
 ///
-/// They take tens of milliseconds to start. CRIU opens its options file before it touches the container, so a lease on
-/// that file blocks it until the container is frozen.
+/// They take tens of milliseconds to start. CRIU opens its options file before it touches the container, so a file
+/// lease (fcntl(2)) on that file blocks CRIU until the container is frozen.
 final class Dumper {
     private let body: @Sendable () async throws -> Void
     private var earlyRun: (lease: FileLease, task: Task<Void, any Error>)?

@@ -22,7 +22,7 @@ final class FrozenMemorySlot: Sendable {
 extension CheckpointOptions {
     /// The CRIU option that names the page socket of a lazy dump.
     ///
-    /// runc has no flag for it, but passes inherited descriptors on, except that 3 becomes its own connection to CRIU.
+    /// runc has no flag for the socket, but passes inherited descriptors to CRIU, except for 3, which runc uses itself.
     var lazyOptions: String { frozenMemory == nil ? "" : FrozenMemory.criuOption }
 }
 
@@ -36,7 +36,7 @@ extension CheckpointOptions {
 /// The container is stopped both by CRIU's ptrace and by the cgroup freezer. It therefore never runs beside its copy,
 /// even if CRIU is killed.
 package final class FrozenMemory: PageSource {
-    /// Tells CRIU the descriptor of the stream.
+    /// The option that tells CRIU the descriptor of the page socket.
     static let criuOption = "ps-socket 5\n"
 
     package let byteCount: ByteCount

@@ -2,7 +2,8 @@ internal import LinuxSystem
 
 /// Measures how long a container is stalled on page faults during a post-copy restore.
 ///
-/// The page server cannot tell: a fault also waits in CRIU, and behind background requests. So threads are sampled.
+/// It samples the container's threads, because the page server does not see the time that a fault spends in CRIU or
+/// queued behind background requests.
 enum PageWait {
     /// The fraction of active threads that wait for a page, judged by `wchan`, which is 0 for a running thread.
     static func share(ofWaitChannels channels: [String]) -> Double {

@@ -2,11 +2,11 @@ internal import AccessRules
 internal import JobModel
 package import LinuxSystem
 
-/// How a container with `checkpoint.portable` is laid out, the same with and without root.
+/// The layout of a container with `checkpoint.portable`, which is the same under root and rootless agents.
 ///
-/// CRIU runs inside it and dumps the processes below a second init; namespaces and mounts are no part of the dump. A
-/// restore starts a new container from the job's own specification, so images that somebody has forged can do only what
-/// the job could.
+/// CRIU runs inside the container and dumps the processes below a second init. Namespaces and mounts are not dumped. A
+/// restore starts a new container from the job's own specification, so a forged checkpoint gains no more privileges
+/// than the job has.
 package enum PortableContainer {
     /// The container path of CRIU and its libraries.
     static let criuFolder = "/.godwit-criu"

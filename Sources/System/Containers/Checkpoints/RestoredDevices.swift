@@ -2,10 +2,11 @@ internal import FoundationEssentials
 internal import Glibc
 internal import LinuxSystem
 
-/// What must change in `/dev` of a container that is restored with other GPUs than it had.
+/// The changes to `/dev` for a container that is restored onto different GPUs.
 ///
-/// CRIU brings back the old files and mounts, and the driver looks for the new names. In a user namespace device files
-/// are mounts, and none can be added: the old mounts then show the new devices, and links give them their names.
+/// CRIU restores the old device files and mounts, but the driver looks for the new names. In a user namespace, device
+/// files are bind mounts and none can be added. There the old mount points expose the new devices, and symlinks provide
+/// the new names.
 struct RestoredDevices: Codable, Equatable {
     /// The OCI annotation that stores this value for the next agent and the next restore.
     private static let key = "godwit.restoredDevices"
@@ -38,7 +39,7 @@ struct RestoredDevices: Codable, Equatable {
                 links[device] = place
             }
             let source: String = edits.mounts.first { $0.destination == device }?.source ?? device
-            // In a user namespace CRIU could not clear a flag that the dumped mount lacks.
+            // Reuse the dumped mount's options, because in a user namespace CRIU could not clear any extra flag.
             let options: [String] = dumped.mounts.first { $0.destination == place }?.options ?? ["bind"]
             adapted.mounts.append(.init(destination: place, type: "bind", source: source, options: options))
         }
@@ -53,7 +54,7 @@ struct RestoredDevices: Codable, Equatable {
         stale = (old + earlierLinks).filter { !mounted.contains($0) && !wanted.contains($0) }
         adapted.linux.devices = unmounted
         adapted.linux.resources.devices = edits.rules
-        // NVIDIA's hooks name the devices of the first start, and what they wrote is in the checkpoint.
+        // Drop NVIDIA's hooks: they name the original devices, and the files that they wrote are in the checkpoint.
         adapted.hooks = nil
         adapted.annotations?[Self.key] = String(decoding: try JSONEncoder().encode(self), as: UTF8.self)
     }
@@ -117,7 +118,7 @@ extension ContainerRuntime {
         ((try? folder(of: id).readRecord()?.devices) ?? []).compactMap { Int($0) }
     }
 
-    /// Gives a restored container the files of its present GPUs, unless that is done.
+    /// Creates the device files for a restored container's current GPUs, unless that has already been done.
     func placeDeviceFiles(in folder: ContainerFolder) throws {
         let mark = folder.path + "/devices-placed"
         let specification = try folder.readSpecification()
@@ -127,7 +128,7 @@ extension ContainerRuntime {
         let path = "/proc/\(process.pid)/root/dev"
         do {
             let dev = try OwnedDescriptor(opening: path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW)
-            // A folder that the job has mounted over /dev belongs to the node, and allows no devices (ST_NODEV).
+            // Skip a `nodev` mount (ST_NODEV), which is a folder of the node that the job has mounted over /dev.
             let noDevicesFlag: UInt = 4
             var system = statvfs()
             guard unsafe fstatvfs(dev.rawValue, &system) == 0, system.f_flag & noDevicesFlag == 0, process.isAlive

@@ -1,9 +1,9 @@
 internal import Glibc
 internal import LinuxSystem
 
-/// Finds the paths of what a container's programs watch for changes (inotify(7)).
+/// Finds the paths of the files and folders that a container's programs watch with inotify(7).
 ///
-/// The kernel tells CRIU the inode alone, and overlayfs finds no file by its inode; so CRIU is told where to look.
+/// CRIU needs the paths, because the kernel reports only the inode, and overlayfs cannot open a file by its inode.
 struct WatchedFiles {
     let processes: [Int32]
     /// The host path of the container's root file system.
@@ -22,7 +22,7 @@ struct WatchedFiles {
         return Set(paths.map(Self.plain)).subtracting(["/"]).sorted().map { "irmap-scan-path \($0)\n" }.joined()
     }
 
-    /// The closest folder whose name needs no quotes in CRIU's configuration.
+    /// The path itself, or its nearest ancestor that needs no quoting in CRIU's configuration file.
     private static func plain(_ path: String) -> String {
         var path = path
         while path.contains(where: { $0.isWhitespace || "#\"'\\".contains($0) }) { path = FileSystem.parent(of: path) }

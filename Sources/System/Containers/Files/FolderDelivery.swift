@@ -128,7 +128,7 @@ struct FolderDelivery {
             try file.copy(to: copy, path: path)
             if let (seconds, rest) = modified?.rawValue.quotientAndRemainder(dividingBy: 1_000_000_000) {
                 let time = timespec(tv_sec: Int(seconds), tv_nsec: Int(rest))
-                // Some network file systems refuse it, and the file matters more than its time.
+                // Ignore errors, because some network file systems do not allow setting the time.
                 _ = unsafe futimens(copy.rawValue, [time, time])
             }
             try copy.synchronize(path: path)

@@ -9,7 +9,9 @@ package struct ContainerFile: Sendable, Equatable {
         case bytes([UInt8], mode: UInt32)
         /// A copy of one of the agent's files or folders; the container's user owns it, and checkpoints include it.
         case copy(of: String)
-        /// Hard links to one of the agent's files or folders; root owns them, and a restore must be given them again.
+        /// Root-owned hard links to one of the agent's files or folders.
+        ///
+        /// Checkpoints omit them, so a restore must supply them again.
         case shared(String)
         case folder
     }

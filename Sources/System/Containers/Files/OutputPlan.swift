@@ -31,7 +31,7 @@ package struct OutputPlan: Sendable, Codable, Equatable {
     /// Warnings for the user, such as that a file had to be renamed.
     package private(set) var warnings: [String] = []
 
-    /// Most directory entries that one pattern is compared with.
+    /// The maximum number of directory entries to compare with one pattern.
     private static let visitLimit = 1 << 20
 
     /// Plans for `output.paths`; `resolve` follows the container's links, and returns nil for a path that is not in

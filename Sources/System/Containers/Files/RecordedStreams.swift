@@ -101,7 +101,7 @@ extension ContainerRuntime {
         return streams
     }
 
-    /// Makes the files that the shim appends to; with nil it records nothing.
+    /// Creates the files to which the shim appends the streams, unless `earlier` is nil, which disables recording.
     func prepareStreams(_ earlier: EarlierOutput?, in folder: ContainerFolder) async throws {
         guard let earlier else { return }
         do {
@@ -113,7 +113,7 @@ extension ContainerRuntime {
         } catch let error as SystemError { throw ContainerError(error, while: "preparing the job's stored output") }
     }
 
-    /// Waits until the shim has recorded what a frozen container has left in its pipes, which CRIU does not dump.
+    /// Waits until the shim has drained a frozen container's output pipes, because CRIU does not dump their content.
     package func flushStreams(of id: ContainerID) async throws {
         let folder = try existingFolder(of: id)
         let path = folder.streams.prefix + "flush"

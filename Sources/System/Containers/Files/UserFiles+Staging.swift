@@ -30,7 +30,7 @@ extension UserFiles {
 
     /// Copies the agent's file or folder `source` to `path`, creating its parents; a nil `source` only checks access.
     ///
-    /// The job must be allowed to write the innermost folder that exists, so a missing shared folder is noticed.
+    /// The job must have write access to the deepest existing folder, so that a missing shared folder causes an error.
     package func stageOut(_ source: String?, to path: String, under securityContext: SecurityContext?) async throws {
         let (folder, names) = await onThread {
             var folder = path

@@ -48,7 +48,7 @@ package final class WritePermit: Sendable {
         return isSuperseded ? nil : value
     }
 
-    /// Waits until the node has a lease, and throws unless the job is still this container's.
+    /// Waits until the node has a lease, and throws if this container is no longer the job's current attempt.
     package func require() async throws {
         while true {
             switch await ownership() {

@@ -18,7 +18,7 @@ extension ImageCache {
             // Without a digest, keep the reference as written, because a signature may be bound to the tag.
             let source = named.flatMap { Self.referenceByDigest(.registry(reference: reference), $0) } ?? reference
             do {
-                // Before the download: if the tag moves meanwhile, the next job sees another digest and pulls again.
+                // Read the digest before the download, so that the next job pulls again if the tag moves meanwhile.
                 var digest = named
                 if reference.hasPrefix("docker://"), named == nil || known != nil {
                     let answer = await access.probe?(source, logins)
@@ -45,7 +45,7 @@ extension ImageCache {
                 return recordingDigest(digest, of: image)
             } catch let error as ContainerError {
                 if let rejection = access.rule?.rejection(of: reference, in: error) { throw rejection }
-                // Other nodes would only add to the load of a registry that is overloaded.
+                // If the registry is overloaded, use the cached copy, because asking other nodes would add to its load.
                 guard Self.isOverloaded(error), let fallback else { throw error }
                 return fallback
             }
@@ -79,7 +79,9 @@ extension ImageCache {
     /// The image that this node last pulled for a reference with the same credentials.
     func copy(of reference: String, _ access: ImageAccess) -> PreparedImage? { cached(reference, access)?.image }
 
-    /// The cached image and the digest at its pull; two tags can give one image under different digests.
+    /// The cached image and the digest that it was pulled with.
+    ///
+    /// The digest is stored per reference, because two tags can give the same image under different digests.
     private func cached(_ reference: String, _ access: ImageAccess) -> (image: PreparedImage, digest: String?)? {
         let note = note(of: reference, access)
         guard let text = try? FileSystem.readText(note.path), text.hasPrefix(note.head) else { return nil }
@@ -214,7 +216,7 @@ extension ImageCache {
     }
 }
 
-/// Why a connection of skopeo was refused, which skopeo itself does not learn.
+/// Records why one of skopeo's connections was blocked, since skopeo itself sees only "permission denied".
 private final class LastRefusal: Sendable {
     let text = Mutex<String?>(nil)
 

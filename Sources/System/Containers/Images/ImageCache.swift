@@ -205,13 +205,12 @@ package actor ImageCache {
             image.rootFolder = "\(folder)/\(key)/rootfs"
             let root = "\(temporary)/rootfs"
             if geteuid() != 0 {
-                // Without a user namespace, not even their owner could copy or delete some of the files.
+                // Fix the permissions: without a user namespace, even the owner could not copy or delete some files.
                 _ = try await Tool("chmod", package: "coreutils").run(["-R", "u+rwX", root], timeout: timeout)
             }
             image.size = await onThread { FileSystem.allocatedBytes(of: root) }
             let document = try JSONEncoder().encode(image)
-            // All of the image must be on disk before its name is: a power failure must not leave an image with empty
-            // files.
+            // Sync before the rename, so that a power failure cannot leave an image with empty files.
             _ = try await Tool("sync", package: "coreutils").run(["--file-system", temporary], timeout: timeout)
             return try await publish(image, document, from: temporary, as: key)
         } catch {

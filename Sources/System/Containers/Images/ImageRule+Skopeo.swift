@@ -25,7 +25,8 @@ extension ImageRule {
         encoder.outputFormatting = .withoutEscapingSlashes
         try FileSystem.writePlain(Array(try encoder.encode(["default": [requirement]])), to: folder + "/policy.json")
         let options = ["--policy", folder + "/policy.json"]
-        // JSON is YAML. "sigstore" is the name for "lookaside" that all versions of skopeo read.
+        // Write JSON, which is valid YAML. Use the key "sigstore", not "lookaside", because all skopeo versions read
+        // it.
         let storage: Data
         if usesSigstore {
             storage = try encoder.encode(["default-docker": ["use-sigstore-attachments": true]])

@@ -5,15 +5,15 @@ internal import LinuxSystem
 
 /// Converts images into a form that every version of umoci can unpack.
 ///
-/// umoci finds images by tag only, and up to 0.4 it refuses Docker's documents, layers that zstd compressed, and layers
-/// that are not compressed as their media type says. skopeo reads all of these.
+/// umoci finds images only by tag. Up to version 0.4 it rejects Docker manifests, zstd layers, and layers whose
+/// compression does not match their media type. skopeo reads all of these.
 extension ImageUnpacker {
     private static let layer = "application/vnd.oci.image.layer.v1.tar"
 
     /// Turns the empty `folder` into an OCI layout with one image, tagged `image`.
     ///
-    /// An image of OCI documents with gzip layers is linked as it is. Any other gets OCI documents and uncompressed
-    /// layers there, and takes its uncompressed size on disk until the folder is removed.
+    /// An OCI image with plain or gzip layers is linked unchanged. Any other image is converted to OCI format with
+    /// uncompressed layers, which use disk space until the folder is removed.
     func writeCompatibleLayout(_ image: OCILayout.Image, of layout: OCILayout, in folder: String) async throws {
         if try image.manifest.layers.allSatisfy({ try isPlain($0, layout) })
             && image.manifest.config.mediaType == "application/vnd.oci.image.config.v1+json"

@@ -14,7 +14,7 @@ enum OCIImage {
         var platform: Platform?
     }
 
-    /// `index.json`, and an image index that stands in for several platforms.
+    /// A layout's `index.json`, or the index of a multi-platform image.
     struct Index: Codable {
         var schemaVersion = 2
         var manifests: [Descriptor]
@@ -60,7 +60,7 @@ enum OCIImage {
 /// `manifest.json` of a tar that `docker save` wrote.
 enum DockerArchive {
     struct Image: Decodable {
-        /// `NAME:TAG` each.
+        /// The image's tags, each as `NAME:TAG`.
         var tags: [String]?
 
         enum CodingKeys: String, CodingKey { case tags = "RepoTags" }

@@ -47,7 +47,7 @@ package struct PinnedImage: Sendable, Hashable {
     /// The stored form: the key and the registry's digest, one per line.
     package var text: String { ([key.rawValue, registryDigest].compactMap(\.self)).map { "\($0)\n" }.joined() }
 
-    /// `sha256:HEX`, without what the cache appends to its keys; nil for an image without a manifest.
+    /// The manifest digest as `sha256:HEX`, without the cache key's suffixes, or nil for an image without a manifest.
     package var manifestDigest: String? { digests.first.map { String($0.prefix { $0 != "-" }) } }
 
     /// The digests under which a registry may have the image, the most reliable first.

@@ -90,9 +90,9 @@ struct SIFFile {
     }
 }
 
-/// Gives the programs of a SIF image its `%environment`, which is shell code and so can only run in the container.
+/// A wrapper script that applies a SIF image's `%environment`, which is shell code that must run in the container.
 enum SIFLauncher {
-    /// Where the unpacked image has the script.
+    /// The script's path in the unpacked image.
     static let path = "/.godwit-sif"
     /// The environment variable that lists the job's own variables, which override the image's.
     private static let list = "GODWIT_JOB_VARIABLES"
@@ -109,7 +109,9 @@ enum SIFLauncher {
         """#
     }
 
-    /// Builds that variable; the script evaluates the names, so only valid shell identifiers are listed.
+    /// Builds the `GODWIT_JOB_VARIABLES` assignment.
+    ///
+    /// Only valid shell identifiers are listed, because the script evaluates the names.
     static func variable(keeping names: [String]) -> String {
         let plain = names.filter { name in
             name.first?.isNumber == false && name.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "_") }

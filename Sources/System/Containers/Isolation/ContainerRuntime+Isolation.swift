@@ -117,7 +117,9 @@ extension ContainerRuntime {
         for isShifted in [false, true] { stage(of: id, isShifted: isShifted).clear() }
     }
 
-    /// Lets CRIU read its images from within a user namespace, by a descriptor; the folder above them stays closed.
+    /// Makes the images readable for a CRIU in a user namespace.
+    ///
+    /// Their parent folder stays private, because CRIU reaches them through a descriptor.
     func openImages(in folder: String) throws {
         try FileSystem.setMode(folder, 0o700)
         try FileSystem.setMode(folder + "/images", 0o711)

@@ -37,7 +37,7 @@ final class NetworkHook: Sendable {
         }
     }
 
-    /// Runs `launch`, and `setUp` with the container's first process when the hook asks for that.
+    /// Runs `launch`, and calls `setUp` with the PID of the container's init when the hook runs.
     func serve(
         during launch: () async throws -> RunningContainer,
         setUp: @escaping @Sendable (Int32) async throws -> Void

@@ -18,7 +18,7 @@ package struct ContainerIsolation: Sendable, Equatable, Codable {
 ///
 /// All nodes use the same range, since CRIU restores the map that it dumped.
 package enum UserNamespace {
-    /// The node's ID for root in a container; systemd and `/etc/subuid` leave the range from here on unused.
+    /// The host ID of a container's root, at the start of a range that systemd and `/etc/subuid` do not use.
     static let firstID: UInt32 = 0x7000_0000
     static let idCount: UInt32 = 1 << 27
 
@@ -67,8 +67,8 @@ extension RuntimeSpecification {
 
     /// Has runc make a network namespace.
     ///
-    /// CRIU restores sockets from within the container, so a user namespace must own the network: the agent cannot
-    /// make that one beforehand.
+    /// The agent cannot create it in advance. CRIU restores sockets from inside the container, so the network namespace
+    /// must belong to the container's user namespace.
     mutating func addNetworkNamespace() {
         linux.namespaces.removeAll { $0.type == "network" }
         linux.namespaces.append(.init(type: "network"))

@@ -32,7 +32,7 @@ package struct ContainerBridge: Sendable, Equatable {
         guard let tool = try? Tool("ip", package: "iproute2") else {
             return absent("no ip", "Install iproute2: apt-get install iproute2")
         }
-        // Not /sys/class/net, which shows the namespace that it was mounted in.
+        // Use ip(8), because /sys/class/net shows the network namespace in which sysfs was mounted.
         let arguments = ["-oneline", "-details", "link", "show", "dev", name]
         guard let result = try? await tool.run(arguments, timeout: .seconds(10)), result.isSuccess else {
             let remedy = "Make it (`ip link add \(name) type bridge`), or correct network.bridge."

@@ -64,7 +64,7 @@ struct ContainerLink: Sendable {
 
     private func name(_ process: Int32?) async throws {
         guard let process else { return try await Self.netns(["add", namespace]) }
-        // ip(8) makes the folder a mount point of its own at its first use, which would hide a mount made before.
+        // Use ip(8) until the folder is a mount point: its first run mounts the folder, which hides earlier mounts.
         guard (try? HeldFile(NetworkNamespace.folder).mount).map({ $0 != (try? HeldFile("/run").mount) }) == true else {
             return try await Self.netns(["attach", namespace, "\(process)"])
         }

@@ -126,8 +126,9 @@ extension ContainerRuntime {
 
     /// Blocks a frozen container's outgoing frames until ``unlockNetwork(of:)``.
     ///
-    /// Retransmissions would carry later timestamps than the restored container's segments, which peers would then drop
-    /// (RFC 7323, PAWS). Killing the processes would also close their connections.
+    /// Otherwise retransmissions would carry later timestamps than the restored container's segments, which peers would
+    /// then drop (RFC 7323, PAWS). Blocking also keeps peers from seeing the connections close when the processes are
+    /// killed.
     package func cutNetwork(of id: ContainerID) async throws {
         if let (link, _) = try link(of: id) { try await link.cut() }
     }
@@ -189,8 +190,7 @@ extension ContainerRuntime {
         }
     }
 
-    /// Whether a connection in the network namespace of this thread waits for its peer to answer the last bytes:
-    /// FIN_WAIT1, LAST_ACK or CLOSING (proc_net_tcp.txt).
+    /// Whether this thread's network namespace has a connection in FIN_WAIT1, LAST_ACK or CLOSING (proc_net_tcp.txt).
     private static var hasClosingConnections: Bool {
         for file in ["tcp", "tcp6"] {
             let text = (try? FileSystem.readText("/proc/thread-self/net/\(file)", limit: 16 << 20)) ?? ""
