@@ -25,7 +25,7 @@ extension Machine {
         )
     }
 
-    /// Bytes of XSAVE's area for the components that the kernel has enabled; 0 where that cannot be asked.
+    /// The size of the XSAVE area for the components that the kernel has enabled; 0 if CPUID does not report it.
     static var processorStateSize: Int { CPUIDBit.registers(CPUIDBit.xsaveLeaf, 0).map { Int($0.1) } ?? 0 }
 }
 

@@ -5,9 +5,11 @@ internal import ResourceSamples
 
 /// Mounting and unmounting; needs CAP_SYS_ADMIN.
 package enum Mounts {
-    /// Has the folders `NAME.root` and `NAME.sources` of each container with a user namespace.
+    /// The staging folder for ID-mapped mounts.
+    ///
+    /// Each container with a user namespace has `NAME.root` and `NAME.sources` in it.
     package static let shiftedStages = "/run/godwit-mounts"
-    /// The kernel takes the options of mount(2) in one page.
+    /// The maximum length of mount(2) options, which must fit into one page.
     private static let optionLimit = 4095
 
     /// Mounts an overlay; `lower` starts with the top layer, and `upper` and `work` must be empty folders on one file
@@ -64,11 +66,14 @@ package enum Mounts {
         }
     }
 
-    /// Gives a bind mount those of `ro`, `nosuid`, `nodev` and `noexec` that `options` names, and takes none away.
+    /// Adds the flags `ro`, `nosuid`, `nodev` and `noexec` to a bind mount if `options` lists them.
+    ///
+    /// Existing flags are kept.
     package static func restrict(_ target: String, by options: [String]) throws(SystemError) {
         var present = statvfs()
         _ = try retrying("look at the mount", target) { unsafe statvfs(target, &present) }
-        // A remount clears what it does not name; these four have the same numbers in statvfs(3).
+        // A remount clears flags that it omits, so repeat the current ones. statvfs(3) uses the same values for these
+        // four.
         let known = [
             "ro": GODWIT_MS_RDONLY, "nosuid": GODWIT_MS_NOSUID, "nodev": GODWIT_MS_NODEV, "noexec": GODWIT_MS_NOEXEC,
         ]
@@ -128,7 +133,9 @@ package enum Mounts {
         _ = unsafe rmdir(folder)
     }
 
-    /// Removes the mounts in ``shiftedStages`` of the containers that `isGone` picks by their network namespace.
+    /// Removes the staged mounts of containers that no longer exist.
+    ///
+    /// `isGone` receives the name of each container's network namespace.
     package static func removeShiftedStages(where isGone: (String) -> Bool) {
         for name in (try? FileSystem.list(shiftedStages)) ?? []
         where isGone(name.split(separator: ".").dropLast().joined(separator: ".")) {
@@ -136,12 +143,12 @@ package enum Mounts {
         }
     }
 
-    /// Whether something is mounted exactly there, in this mount namespace.
+    /// Whether a path is a mount point in this mount namespace.
     package static func isMountPoint(_ path: String) throws -> Bool {
         try Machine.mounts().contains { $0.mountPoint == path }
     }
 
-    /// Overlayfs splits its options at commas and its layers at colons, unless a backslash stands before them.
+    /// Escapes a path for overlayfs, which splits its options at commas and its layers at colons.
     private static func escape(_ path: String) -> String {
         var result = ""
         for character in path {
@@ -156,7 +163,7 @@ package enum Mounts {
 package final class IDMap: Sendable {
     fileprivate let namespace: OwnedDescriptor
 
-    /// Takes lines `ID-ON-DISK ID-AS-SHOWN COUNT`.
+    /// Creates the map from lines of the form `ID-ON-DISK ID-AS-SHOWN COUNT`.
     package init(users: String, groups: String) throws(SystemError) {
         namespace = OwnedDescriptor(
             owning: try retrying("make", "a user namespace") { unsafe godwit_mapped_namespace(users, groups) }

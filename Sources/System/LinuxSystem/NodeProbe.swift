@@ -14,7 +14,7 @@ package struct ToolFacts: Sendable, Equatable {
     package var hasTimedOut = false
 }
 
-/// What CRIU can do on this kernel.
+/// The CRIU installation, and its features on this kernel.
 package struct CRIUFacts: Sendable, Equatable {
     package var tool: ToolFacts
     /// Whether `criu check` passes and the version is new enough for this kernel.
@@ -39,7 +39,7 @@ package struct CRIUFacts: Sendable, Equatable {
 /// The machine-readable results of a probe; ``NodeProbe/Result/capabilities`` has the human-readable ones.
 package struct MachineFacts: Sendable, Equatable {
     package var kernel: VersionNumber
-    /// As `uname -r` prints it; `unknown` when /proc does not show it.
+    /// The kernel release as `uname -r` prints it; `unknown` if /proc does not show it.
     package var kernelRelease: String
     package var cgroups: CgroupHierarchy?
     package var runc: ToolFacts?
@@ -47,7 +47,7 @@ package struct MachineFacts: Sendable, Equatable {
     package var skopeo: ToolFacts?
     package var umoci: ToolFacts?
     package var tar: ToolFacts?
-    /// Instruction set extensions that all processors have, sorted; empty when /proc/cpuinfo does not tell.
+    /// The sorted CPU flags that all processors have; empty if /proc/cpuinfo lists none.
     package var processorFlags: [String]
     /// Processors that this process may run on; at least 1.
     package var processorCount: Int
@@ -58,7 +58,9 @@ package struct MachineFacts: Sendable, Equatable {
 ///
 /// The probe changes nothing, and each program that it runs (`--version`, `criu check`) has a timeout.
 package struct NodeProbe: Sendable {
-    /// Where to look; the defaults are those of a machine set up by the packaging.
+    /// The programs and paths to probe.
+    ///
+    /// The defaults match an installation from the package.
     package struct Configuration: Sendable {
         /// The path of runc, or its name in `PATH`.
         package var runc = "runc"
@@ -72,7 +74,7 @@ package struct NodeProbe: Sendable {
         package var tar = "tar"
         /// Where cgroups are mounted.
         package var cgroupRoot = "/sys/fs/cgroup"
-        /// Where images are written before they are compressed; should be in memory.
+        /// The folder for checkpoint images before compression, ideally on a tmpfs.
         package var fastFolder = "/dev/shm"
         /// Where jobs, images and checkpoints are kept.
         package var stateFolder = "/var/lib/godwit"
@@ -80,7 +82,9 @@ package struct NodeProbe: Sendable {
         package var fileSystemList = "/proc/filesystems"
         /// The path or name of modprobe.
         package var modprobe = "modprobe"
-        /// How long any one program may take; a slow machine needs most of that for `criu check` while it boots.
+        /// The timeout for each program.
+        ///
+        /// On a slow machine that is still booting, `criu check` can need most of it.
         package var timeLimit = Duration.seconds(45)
 
         package init() {}
@@ -220,7 +224,8 @@ package struct NodeProbe: Sendable {
 
     /// The oldest CRIU that works on a kernel.
     ///
-    /// 6.13 split the vvar mapping, which CRIU knows since 4.1; from 6.16 on, established TCP fails before 4.2.
+    /// Linux 6.13 split the vvar mapping, which needs CRIU 4.1. From Linux 6.16, established TCP connections need CRIU
+    /// 4.2.
     package static func minimumCRIU(for kernel: VersionNumber) -> VersionNumber {
         if kernel >= VersionNumber(6, 16) { return VersionNumber(4, 2) }
         if kernel >= VersionNumber(6, 13) { return VersionNumber(4, 1) }

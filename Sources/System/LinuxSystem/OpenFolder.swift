@@ -2,7 +2,7 @@ internal import CLinux
 package import ClusterModel
 internal import Glibc
 
-/// A folder that is read through its descriptor, so that a link that is swapped in cannot lead out of it.
+/// A folder that is read through its descriptor, so that replacing its path with a link cannot redirect the reads.
 package final class OpenFolder {
     /// An entry of the folder.
     package struct Entry {
@@ -12,7 +12,7 @@ package final class OpenFolder {
         package let shownName: String
         /// The metadata, without following a link.
         package let status: FileSystem.Status
-        /// When the entry last changed in any way, also by a rename; a user cannot set it.
+        /// The entry's ctime, which a rename updates too and a user cannot set.
         package let changed: Timestamp
     }
 
@@ -46,7 +46,9 @@ package final class OpenFolder {
     /// The device number of the folder's file system.
     package var device: UInt64? { FileSystem.status(path, followingLinks: true)?.device }
 
-    /// All entries, in no order; errors name none of them.
+    /// Lists all entries, unordered.
+    ///
+    /// Errors never contain file names.
     package func entries(limit: Int) throws(SystemError) -> [Entry] {
         guard let stream = unsafe opendir(path) else { throw SystemError.last("list a folder", "") }
         defer { unsafe closedir(stream) }
@@ -87,7 +89,7 @@ package final class OpenFolder {
     package func isBeingWritten(_ name: String) -> Bool {
         do {
             let file = try OwnedDescriptor(opening: "\(path)/\(name)", O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY)
-            // NFS refuses every lease for which it has no delegation.
+            // The test takes a file lease, which NFS refuses without a delegation even if there is no writer.
             return !isShared && godwit_has_writer(file.rawValue) == 1
         } catch {
             return error.code == EWOULDBLOCK
@@ -97,9 +99,9 @@ package final class OpenFolder {
 
 /// Reports files that were closed or moved into some folders (inotify(7)).
 package final class FolderWatch: Sendable {
-    /// Something that happened in a folder.
+    /// A change in a watched folder.
     package struct Event: Sendable {
-        /// What happened.
+        /// The kind of change.
         package enum Kind: Sendable {
             /// A writer closed a file, or a file was moved in.
             case file
@@ -137,7 +139,7 @@ package final class FolderWatch: Sendable {
     /// Makes ``next()`` return nil.
     package func stop() { bestEffort("stop a folder watch") { try end.write([1, 0, 0, 0, 0, 0, 0, 0]) } }
 
-    /// Blocks its thread until something has happened.
+    /// Blocks until there are events; returns nil after ``stop()``.
     package func next() -> [Event]? {
         var waits = [events.rawValue, end.rawValue].map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
         guard unsafe poll(&waits, 2, -1) >= 0 || errno == EINTR, waits[1].revents == 0 else { return nil }
@@ -151,7 +153,7 @@ package final class FolderWatch: Sendable {
             rest = rest.dropFirst(headerBytes + Int(head.len))
             func has(_ flags: Int32) -> Bool { head.mask & UInt32(flags) != 0 }
             let kind: Event.Kind = has(IN_IGNORED) ? .unwatched : has(IN_ISDIR | IN_Q_OVERFLOW) ? .other : .file
-            // A file that was only created is not finished.
+            // Ignore the creation of a file, because its writer has not finished yet.
             if kind == .file, has(IN_CREATE) { continue }
             found.append(Event(folder: head.wd, name: String(decoding: name, as: UTF8.self), kind: kind))
         }

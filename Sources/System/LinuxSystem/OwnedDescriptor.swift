@@ -1,11 +1,13 @@
 internal import CLinux
 internal import Glibc
 
-/// A file descriptor that has one owner and is closed when the owner goes.
+/// A uniquely owned file descriptor, which is closed when the value is destroyed.
 ///
 /// Every descriptor is opened close-on-exec, so that no container or helper program inherits one by accident.
 package struct OwnedDescriptor: ~Copyable, Sendable {
-    /// The number, for calls that borrow it; never close it.
+    /// The descriptor number, for system calls.
+    ///
+    /// The caller must not close it.
     package let rawValue: Int32
 
     /// Takes over an open descriptor.
@@ -54,7 +56,7 @@ package struct OwnedDescriptor: ~Copyable, Sendable {
         return PipeEnds(reading: OwnedDescriptor(owning: first), writing: OwnedDescriptor(owning: second))
     }
 
-    /// Makes reads and writes wait, or return at once.
+    /// Switches between blocking and non-blocking I/O.
     package borrowing func setBlocking(_ isBlocking: Bool) throws(SystemError) {
         let number = rawValue
         _ = try retrying("change descriptor flags", "") { godwit_set_blocking(number, isBlocking ? 1 : 0) }

@@ -8,9 +8,11 @@ extension Privileges {
     /// How many subordinate IDs are used; images have owners up to 65534.
     private static let subordinateCount = 65_536
 
-    /// Enters the namespaces of the first of `members` that is alive, or else new ones; a failure is recorded.
+    /// Joins the namespaces of the first live process in `members`, or creates new ones.
     ///
-    /// New ones are entered only after an overlay has been mounted in them, below the folder `trial`.
+    /// A failure is recorded in `namespaceProblem`.
+    ///
+    /// New namespaces are entered only if a test mount of overlayfs succeeds in them, below the folder `trial`.
     package static func enterNamespace(of members: [ProcessIdentity], trial: String) {
         let own = current
         do throws(SystemError) {
@@ -25,7 +27,7 @@ extension Privileges {
     }
 
     private func enterNewNamespace(trial: String) throws(SystemError) {
-        // A subordinate range that the site lists may still be refused, so the second attempt does without.
+        // Mapping the user's subordinate IDs can fail even if they are configured, so fall back to a single ID.
         if (try? enterNewNamespace(trial: trial, mapping: mapSubordinateIDs)) != nil { return }
         try enterNewNamespace(trial: trial, mapping: mapOwnID)
     }

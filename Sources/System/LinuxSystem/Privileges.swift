@@ -16,7 +16,7 @@ package struct Privileges: Sendable, Equatable {
     package let user: UInt32
     /// The effective group ID on the machine.
     package let group: UInt32
-    /// Nil while the process is in the namespace that it was started in.
+    /// The user namespace that the process has entered; nil if it is still in its original one.
     package internal(set) var namespace: Namespace?
     /// Why the process could not enter a user namespace.
     package internal(set) var namespaceProblem: String?
@@ -42,7 +42,9 @@ package struct Privileges: Sendable, Equatable {
 }
 
 extension ProgramCommand {
-    /// The same command with the IDs of the user who started this process, for programs that tell them to a server.
+    /// The same command, run under the invoking user's real IDs instead of the user namespace's root.
+    ///
+    /// This is for programs that report their IDs to a server.
     package var asInvokingUser: ProgramCommand {
         let privileges = Privileges.current
         guard privileges.namespace != nil else { return self }

@@ -17,7 +17,7 @@ package enum ProcessExit: Equatable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// nil when the child has not ended yet.
+    /// Converts a wait result; returns nil if the child has not exited yet.
     init?(_ result: godwit_wait_result) {
         guard result.pid != 0 else { return nil }
         switch result.code {
@@ -35,9 +35,9 @@ package enum ProcessExit: Equatable, Sendable, CustomStringConvertible {
 package struct ProcessIdentity: Hashable, Sendable, Codable, CustomStringConvertible {
     /// The PID in the agent's PID namespace.
     package let pid: Int32
-    /// Ticks after boot; field 22 of /proc/PID/stat.
+    /// The start time in clock ticks since boot (field 22 of /proc/PID/stat).
     package let startTicks: UInt64
-    /// The kernel's random identity of the boot in which it started.
+    /// The kernel's boot ID when the process started.
     package let boot: String
 
     package init(pid: Int32, startTicks: UInt64, boot: String) {
@@ -88,7 +88,7 @@ package struct Pidfd: ~Copyable, Sendable {
     /// Opens exactly this process; fails with ESRCH if it is gone, even if its PID was reused.
     package init(of identity: ProcessIdentity) throws(SystemError) {
         let opened = try Pidfd(of: identity.pid)
-        // Checked after the open: the descriptor pins the process that the check then sees.
+        // Check after opening, so that the PID cannot be reused between the check and the open.
         guard identity.isAlive else { throw SystemError("open process", String(identity.pid), code: ESRCH) }
         self = opened
     }

@@ -4,7 +4,8 @@ package import ResourceSamples
 
 /// The processes of one container, which are measured, limited, frozen and killed together.
 ///
-/// A ``Cgroup`` has the kernel do that. An agent that may not make cgroups has the container's shim do it.
+/// With a ``Cgroup``, the kernel does this. If the agent cannot create cgroups, the container's shim (its supervisor
+/// process) does it instead.
 package protocol ProcessGroup: Sendable {
     /// The cgroup's path; empty without a cgroup.
     var path: String { get }
@@ -78,7 +79,7 @@ extension ProcessGroup {
         }
     }
 
-    /// Kills all its processes, and those that they start meanwhile, until none is left.
+    /// Kills all processes of the group, including newly forked ones, and waits until none is left.
     ///
     /// - Parameter timeout: a process in an uninterruptible wait cannot be killed, so this has a limit.
     /// - Throws: ``SystemError`` with ETIMEDOUT, naming one that is left.

@@ -4,9 +4,9 @@ internal import Glibc
 package enum ProcessMemory {
     /// Drops the resident code pages after startup; those still needed are faulted back in from the page cache.
     ///
-    /// The kernel maps code by neighbourhoods of 64 KiB (`fault_around_bytes`), and a start walks through most of the
-    /// program once. Only executable private mappings of files are touched: they are never written, so nothing can be
-    /// lost (madvise(2), `MADV_DONTNEED`).
+    /// The kernel maps 64 KiB around each page fault (`fault_around_bytes`), so startup makes most of the program
+    /// resident. Only private executable file mappings are dropped. They are never written, so `MADV_DONTNEED` loses
+    /// nothing.
     ///
     /// - Returns: the bytes of mappings that were let go of; zero when /proc cannot be read.
     @discardableResult
@@ -20,8 +20,7 @@ package enum ProcessMemory {
         return released
     }
 
-    /// The address ranges of code in the text of `/proc/PID/maps` (proc(5)): executable, not writable, private, of a
-    /// file.
+    /// Extracts the file-backed code mappings (`r-xp`) from the text of `/proc/PID/maps`.
     static func executableFileRanges(_ maps: String) -> [Range<UInt>] {
         maps.split(separator: "\n").compactMap { line in
             let words = line.split(separator: " ")

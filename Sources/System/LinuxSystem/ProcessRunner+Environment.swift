@@ -53,7 +53,7 @@ extension ProgramCommand {
         ProgramCommand(program, arguments, environment: ProcessRunner.toolEnvironment)
     }
 
-    /// The same command under umask 022, for what creates files that a container's users must be able to read.
+    /// The same command with umask 022, for programs that create files which a container's users must be able to read.
     ///
     /// The agent's own umask is 077 under systemd, and posix_spawn(3) cannot change it.
     package var withOpenUmask: ProgramCommand {
@@ -65,7 +65,9 @@ extension ProgramCommand {
 }
 
 extension ProcessRunner {
-    /// Starts the user's browser on an address, and does not wait for it; other users can read the address.
+    /// Opens a URL in the user's browser, without waiting.
+    ///
+    /// Other users can see the URL in the process list.
     package static func openBrowser(_ address: String) {
         let script = #"setsid -f ${BROWSER:-xdg-open} "$1" </dev/null >/dev/null 2>&1"#
         _ = try? runInForeground(["sh", "-c", script, "sh", address])

@@ -12,7 +12,7 @@ package struct ProgramCommand: Sendable, Equatable {
     package var environment: [String]?
     /// The working directory; nil inherits the current one.
     package var workingDirectory: String?
-    /// Whether it leads a session of its own, so that it outlives this process's terminal and service.
+    /// Whether the program starts a new session, so that it outlives this process's terminal and service.
     package var startsSession: Bool
 
     package init(
@@ -33,9 +33,9 @@ package struct ProgramCommand: Sendable, Equatable {
 /// The exit status and output of a finished program.
 package struct ProgramResult: Sendable, Equatable {
     package var exit: ProcessExit
-    /// The beginning of standard output, at most the limit that the caller gave.
+    /// Standard output, truncated to the caller's limit.
     package var output: [UInt8]
-    /// The beginning of standard error, under a limit of its own of the same size.
+    /// Standard error, truncated separately to the same limit.
     package var errorOutput: [UInt8]
     /// Whether output beyond the limit was discarded.
     package var isTruncated: Bool
@@ -55,8 +55,8 @@ package struct ProgramResult: Sendable, Equatable {
 
 /// Starts programs with posix_spawn(3).
 ///
-/// No fork: a copy of a Swift process with threads could only deadlock. Children get exactly the descriptors that are
-/// named, default signal handling, and an empty signal mask.
+/// It avoids fork(2), because the child of a multithreaded Swift process can deadlock. Children get only the listed
+/// descriptors, default signal handling, and an empty signal mask.
 package enum ProcessRunner {
     /// How long a killed program is waited for; one that hangs in the kernel never ends.
     private static let killTimeout = Duration.seconds(30)
@@ -406,7 +406,7 @@ private struct BoundedOutput {
 
     init(limit: Int) { self.limit = limit }
 
-    /// Reads until nothing is there; false at the end of the stream.
+    /// Reads all available bytes; returns false at the end of the stream.
     mutating func drain(_ descriptor: Int32) -> Bool {
         var isOpen = true
         unsafe withUnsafeTemporaryAllocation(byteCount: 64 << 10, alignment: 16) { buffer in

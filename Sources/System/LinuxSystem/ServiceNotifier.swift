@@ -8,15 +8,15 @@ package struct ServiceNotifier: Sendable {
     package enum Message: Sendable, Equatable {
         /// Start-up is complete; the sentence shows in `systemctl status`.
         case ready(status: String)
-        /// Configuration is being read again; `ready` ends it.
+        /// The agent is reloading its configuration, and sends `ready` when it is done.
         case reloading
         case stopping
         /// Extends the stop timeout by this long from now, overriding `TimeoutStopSec`.
         case needsTime(Duration)
-        /// Still alive; due before every ``ServiceNotifier/watchdogInterval``.
+        /// The keep-alive message, which must be sent every ``ServiceNotifier/watchdogInterval``.
         case watchdog
         case status(String)
-        /// The process to watch from now on: for a program that hands over to another.
+        /// Names a new main process, when this program hands over to another.
         case mainProcess(Int32)
     }
 
@@ -59,7 +59,7 @@ package struct ServiceNotifier: Sendable {
         switch message {
         case .ready(let status): "READY=1\nSTATUS=\(oneLine(status))"
         case .reloading:
-            // systemd 253 wants the moment as well for Type=notify-reload (sd_notify(3)).
+            // Type=notify-reload (systemd 253) requires the timestamp too; see sd_notify(3).
             "RELOADING=1\nMONOTONIC_USEC=\(MonotonicClock.nanoseconds() / 1000)"
         case .stopping: "STOPPING=1"
         case .needsTime(let time): "EXTEND_TIMEOUT_USEC=\(time.nanoseconds / 1000)"

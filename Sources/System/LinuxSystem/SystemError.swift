@@ -1,17 +1,17 @@
 internal import CLinux
 internal import Glibc
 
-/// A system call that failed: what was tried, on what, and why not.
+/// A failed system call, with its operation, path and error number.
 ///
 /// `description` is a sentence for an operator, with a remedy where the error number suggests one.
 package struct SystemError: Error, Equatable, Sendable, CustomStringConvertible {
-    /// What was tried, as a verb phrase: `open`, `write 150000 to`, `mount overlay on`.
+    /// The failed operation, as a verb phrase: `open`, `write 150000 to`, `mount overlay on`.
     package var operation: String
-    /// The file, folder or object it was tried on; may be empty.
+    /// The operation's target, usually a path; may be empty.
     package var path: String
     /// The error number (`errno`).
     package var code: Int32
-    /// What the operator can do, when the caller knows better than the error number does.
+    /// Advice for the operator, which replaces the default advice for the error number.
     package var remedy: String?
 
     /// Describes a failure whose error number is already known.
@@ -42,7 +42,7 @@ package struct SystemError: Error, Equatable, Sendable, CustomStringConvertible 
         return "Cannot \(operation)\(place): \(reason) (\(symbol)).\(advice)"
     }
 
-    /// Whether the thing it was tried on does not exist, or is a cgroup or process that has ended.
+    /// Whether the target file, cgroup or process does not exist.
     package var isAbsent: Bool { code == ENOENT || code == ENODEV || code == ESRCH }
 
     /// The C library's text for any error number.

@@ -12,10 +12,10 @@ package enum SystemThread {
         }
     }
 
-    /// Gives the next thread a heap of its own, and lets all later ones share the two.
+    /// Limits malloc to two arenas: the next thread gets the second one, and later threads share both.
     ///
-    /// For a program that lives for milliseconds: two threads on one heap wait for each other, and glibc would grow
-    /// further heaps page by page, with a system call each.
+    /// This speeds up a program that runs for only milliseconds. Two threads would contend for a single arena, and
+    /// glibc grows each further arena with one system call per page.
     package static func useTwoHeaps() { godwit_shape_heaps(2, 2 << 20) }
 
     /// Starts a detached thread.
@@ -23,7 +23,9 @@ package enum SystemThread {
         unsafe try start(name: name, attributes: nil, body)
     }
 
-    /// Starts a detached thread on another processor than the caller's, if there is one; from there it may move.
+    /// Starts a detached thread on a different CPU from the caller's, if there is one.
+    ///
+    /// The thread is not pinned to that CPU.
     ///
     /// Linux often queues a new thread behind its creator for some milliseconds, even while another CPU is idle.
     package static func startBeside(name: String, _ body: @escaping @Sendable () -> Void) throws(SystemError) {

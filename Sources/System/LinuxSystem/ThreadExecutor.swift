@@ -3,7 +3,7 @@ package final class ThreadExecutor: TaskExecutor {
     /// The one instance.
     package static let shared = ThreadExecutor()
 
-    /// Falls back to the shared threads if no thread can be started.
+    /// Runs a job on a new thread, or on Swift's global executor if no thread can be started.
     package func enqueue(_ job: consuming ExecutorJob) {
         let job = UnownedJob(job)
         do throws(SystemError) {
@@ -13,7 +13,7 @@ package final class ThreadExecutor: TaskExecutor {
         } catch { globalConcurrentExecutor.enqueue(job) }
     }
 
-    /// Runs the body apart from the caller's actor and the shared threads, and passes a cancellation on.
+    /// Runs `body` on this executor, outside the caller's actor, and forwards cancellation to it.
     package static func run<Value: Sendable>(_ body: @escaping @Sendable () async throws -> Value) async throws -> Value
     {
         let task = Task(executorPreference: shared) { try await body() }

@@ -38,14 +38,14 @@ package struct TreeWriter: ~Copyable, Sendable {
         }
     }
 
-    /// Continues the file that was added last.
+    /// Appends bytes to the most recently added file.
     package mutating func append(_ bytes: [UInt8]) throws(SystemError) {
         guard try file?.write(bytes, path: filePath) != nil else {
             throw SystemError("write", root, code: EINVAL, remedy: "The sender continued a file that it had not begun.")
         }
     }
 
-    /// Returns when all of it would survive a power failure.
+    /// Flushes the whole tree to disk.
     package mutating func finish() throws(SystemError) {
         try closeFile()
         for folder in folders {

@@ -2,14 +2,16 @@ internal import CLinux
 
 /// Lets a program create, write, link and delete files only below one folder, by landlock(7).
 package struct WriteSandbox: Sendable {
-    /// Whether the kernel enforces it; before Linux 5.19, Landlock would refuse hard links between folders.
+    /// Whether the kernel supports the sandbox.
+    ///
+    /// It needs Linux 5.19, because earlier versions of Landlock refuse hard links between folders.
     package static let isSupported = godwit_landlock_version() >= 2
 
     private let folder: String
     /// Files that the program inherits as descriptors, because Landlock keeps it from opening ``HeldFile/path``.
     let inputs: [HeldFile]
 
-    /// The folder must exist.
+    /// Creates a sandbox for an existing folder.
     package init(to folder: String, inputs: [HeldFile] = []) {
         self.folder = folder
         self.inputs = inputs

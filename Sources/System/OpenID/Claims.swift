@@ -1,12 +1,12 @@
 import FoundationEssentials
 
-/// A JSON value from a provider.
+/// A JSON value from an OpenID Connect provider.
 package indirect enum Claims: Sendable, Decodable, Equatable {
     case text(String)
     case number(Double)
     case list([Claims])
     case object([String: Claims])
-    /// True, false or null; no claim that is read has such a value.
+    /// A Boolean or null, which none of the claims that Godwit reads can be.
     case other
 
     package init(from decoder: any Decoder) throws {
@@ -19,8 +19,8 @@ package indirect enum Claims: Sendable, Decodable, Equatable {
 
     /// Reads a JSON object; nil for anything else.
     package init?(json: [UInt8]) {
-        // Decoding recurses, and a thread's stack is small. The depth is counted in UTF-8, but the decoder would also
-        // read UTF-16 and UTF-32, which have zero bytes.
+        // Limit the depth, because decoding is recursive and could overflow the stack. Reject zero bytes, because the
+        // depth check assumes UTF-8 while the decoder also accepts UTF-16 and UTF-32.
         guard !json.contains(0), Self.depth(of: json) <= 16,
             let claims = try? JSONDecoder().decode([String: Claims].self, from: Data(json))
         else { return nil }
@@ -56,10 +56,10 @@ package indirect enum Claims: Sendable, Decodable, Equatable {
         return nil
     }
 
-    /// The text; nil for any other value.
+    /// The string value; nil for other types.
     package var text: String? { if case .text(let text) = self { text } else { nil } }
 
-    /// The number, also when it is written as a text; nil for any other value.
+    /// The value of a number or a numeric string; nil for anything else.
     package var number: Double? {
         let number: Double? = if case .number(let number) = self { number } else { text.flatMap { Double($0) } }
         return number.flatMap { $0.isFinite ? $0 : nil }
@@ -68,6 +68,8 @@ package indirect enum Claims: Sendable, Decodable, Equatable {
     /// The elements of a list, or this value alone.
     var elements: [Claims] { if case .list(let elements) = self { elements } else { [self] } }
 
-    /// The texts of a list, or the one text.
+    /// The strings in a list.
+    ///
+    /// A single string counts as a list of one.
     package var texts: [String] { elements.compactMap(\.text) }
 }

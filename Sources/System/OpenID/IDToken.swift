@@ -2,18 +2,22 @@ package import ClusterModel
 import Digests
 import HTTPClient
 
-/// An ID token whose claims are acceptable; only ``IDTokenVerifier`` hands one out, after checking its signature.
+/// An OpenID Connect ID token with validated claims.
+///
+/// Callers get one only from ``IDTokenVerifier``, which also checks the signature.
 package struct IDToken: Sendable {
     /// How far the provider's clock may differ from ours, in seconds.
     static let clockTolerance = 60.0
-    /// How long after it was issued a token logs in, in seconds; this bounds how long used ones are remembered.
+    /// The maximum age of a token at login, in seconds.
+    ///
+    /// It bounds how long used tokens must be remembered to prevent replay.
     static let ageLimit = 600.0
     static let byteLimit = 128 << 10
 
     package let claims: Claims
-    /// Who the person is at the provider.
+    /// The user's ID at the provider (the `sub` claim).
     package let subject: String
-    /// When it is no longer accepted.
+    /// The time after which no leader accepts the token.
     package let expires: Timestamp
     /// The hash of the signed part only, because ECDSA signatures are malleable.
     package let hash: String
@@ -75,7 +79,7 @@ package struct IDToken: Sendable {
         let end = min(expiry, issued + ageLimit)
         guard start <= now + clockTolerance else { throw refusal("is too early", by: start - now) }
         guard now < end + clockTolerance else { throw refusal("is too old", by: now - end) }
-        // Longer than it is accepted, since the next leader's clock may be behind.
+        // Add a second tolerance, because the next leader's clock may be behind.
         return Timestamp(seconds: end + 2 * clockTolerance)
     }
 

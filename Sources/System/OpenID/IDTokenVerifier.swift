@@ -1,7 +1,7 @@
 package import ClusterModel
 package import HTTPClient
 
-/// Checks ID tokens against the keys of their providers, and keeps those keys.
+/// Verifies ID tokens, and caches their providers' signing keys.
 package actor IDTokenVerifier {
     private struct Published {
         var metadata: Claims
@@ -18,13 +18,15 @@ package actor IDTokenVerifier {
     private var fetches: [OpenIDProvider: Task<Result<Published, OpenIDError>, Never>] = [:]
     private var lastFetch: [String: ContinuousClock.Instant] = [:]
 
-    /// `pause` is the least time between two fetches from one provider.
+    /// Creates a verifier.
+    ///
+    /// `pause` is the minimum interval between two key downloads from one provider.
     package init(http: any HTTPClient = OpenIDProvider.http, pause: Duration = .seconds(1)) {
         self.http = http
         self.pause = pause
     }
 
-    /// Reads a token that the provider has issued for our client.
+    /// Parses a token, and verifies that the provider issued it for this client.
     package func verify(
         _ text: String,
         of provider: OpenIDProvider,
@@ -40,7 +42,7 @@ package actor IDTokenVerifier {
         return token
     }
 
-    /// Asks the provider what it knows of the person whom a verified token names.
+    /// Fetches the userinfo claims for the subject of a verified token.
     package func userinfo(
         for token: IDToken,
         accessToken: String,
@@ -60,7 +62,9 @@ package actor IDTokenVerifier {
         throw OpenIDError("the provider \(provider.issuer) publishes no key for RS256 or ES256")
     }
 
-    /// Callers who come while a fetch is under way share it.
+    /// Downloads a provider's metadata and keys.
+    ///
+    /// Concurrent callers share one download.
     private func fetch(_ provider: OpenIDProvider, now: Timestamp) async throws(OpenIDError) -> Published {
         let task = fetches[provider] ?? Task(name: "openid.keys") { await download(provider, now: now) }
         fetches[provider] = task

@@ -8,15 +8,15 @@ package struct OpenIDClient: Sendable {
     package struct Tokens: Sendable {
         /// The ID token.
         package let id: String
-        /// For the userinfo endpoint; may be empty.
+        /// The access token for the userinfo endpoint; may be empty.
         package let access: String
     }
 
     /// A login that the person confirms on another device (RFC 8628).
     package struct DeviceRequest: Sendable {
-        /// Where the person goes.
+        /// The verification URL that the user opens.
         package let address: String
-        /// What the person enters or compares there.
+        /// The code that the user enters or confirms on that page.
         package let userCode: String
         fileprivate let code: String
         fileprivate let interval: Double
@@ -28,14 +28,16 @@ package struct OpenIDClient: Sendable {
     private let metadata: Claims
     private let http: any HTTPClient
 
-    /// Asks the provider for its addresses; `scopes` are requested beside `openid`.
+    /// Discovers the provider's endpoints.
+    ///
+    /// `scopes` are requested in addition to `openid`.
     package init(
         _ provider: OpenIDProvider,
         scopes: [String],
         http: any HTTPClient = OpenIDProvider.http
     ) async throws(OpenIDError) {
         let all = try await provider.discover(with: http)
-        // A web server holds one client for each login that is under way.
+        // Keep only these entries to save memory, because a web server holds one client per pending login.
         let names = ["authorization_endpoint", "device_authorization_endpoint", "token_endpoint"]
         metadata = .object(names.reduce(into: [:]) { $0[$1] = all[$1] })
         self.provider = provider
@@ -45,7 +47,9 @@ package struct OpenIDClient: Sendable {
 
     // MARK: The code flow
 
-    /// The address that the person's browser opens; `verifier` is the secret of PKCE (RFC 7636).
+    /// Builds the authorization URL for the user's browser.
+    ///
+    /// `verifier` is the PKCE code verifier (RFC 7636).
     package func address(redirect: String, state: String, nonce: String, verifier: String) throws -> String {
         let endpoint = try provider.endpoint("authorization_endpoint", in: metadata)
         let digest = try RunningDigest()
@@ -58,7 +62,9 @@ package struct OpenIDClient: Sendable {
         return endpoint + (endpoint.contains("?") ? "&" : "?") + query
     }
 
-    /// Exchanges the code with which the browser came back; the caller has compared `state`.
+    /// Exchanges the authorization code in a redirect's query for tokens.
+    ///
+    /// The caller must have checked `state`.
     package func redeem(
         _ query: [String: String],
         redirect: String,
@@ -79,7 +85,7 @@ package struct OpenIDClient: Sendable {
 
     // MARK: The device flow
 
-    /// Whether the provider announces it.
+    /// Whether the provider supports the device flow.
     package var hasDeviceFlow: Bool { metadata["device_authorization_endpoint"] != nil }
 
     /// Begins a login on another device.

@@ -3,9 +3,11 @@ package import HTTPClient
 
 /// Why a login failed.
 package struct OpenIDError: Error, Sendable, Equatable, CustomStringConvertible {
-    /// One line with the remedy; never a secret.
+    /// A one-line message with the remedy.
+    ///
+    /// It never contains a secret.
     package var description: String
-    /// Whether the provider could not be asked, so that the same request may succeed later.
+    /// Whether the provider was unavailable, so that a retry may succeed.
     package var isTransient = false
 
     init(_ description: String, isTransient: Bool = false) {
@@ -14,9 +16,9 @@ package struct OpenIDError: Error, Sendable, Equatable, CustomStringConvertible 
     }
 }
 
-/// A provider as an administrator has named it.
+/// The configuration of an OpenID Connect provider.
 package struct OpenIDProvider: Sendable, Hashable {
-    /// Gives up after ten seconds, and reads at most 1 MiB.
+    /// The default HTTP client, with a timeout of ten seconds and a response limit of 1 MiB.
     package static let http: any HTTPClient = CurlClient(
         timeLimit: .seconds(10),
         answerLimitBytes: 1 << 20,
@@ -25,7 +27,7 @@ package struct OpenIDProvider: Sendable, Hashable {
 
     let issuer: String
     let clientID: String
-    /// In PEM; nil trusts the system's CAs.
+    /// The CA certificates to trust, in PEM; nil means the system's.
     private let authorities: String?
 
     package init(issuer: String, clientID: String, authorities: String? = nil) {
@@ -47,7 +49,7 @@ package struct OpenIDProvider: Sendable, Hashable {
         return metadata
     }
 
-    /// An address in the metadata.
+    /// Looks up an endpoint's URL in the metadata, and throws if it is missing or insecure.
     func endpoint(_ name: String, in metadata: Claims) throws(OpenIDError) -> String {
         guard let url = metadata[name]?.text else { throw OpenIDError("the provider \(issuer) announces no \(name)") }
         try Self.requireSecure(url)
@@ -66,7 +68,7 @@ package struct OpenIDProvider: Sendable, Hashable {
         return body
     }
 
-    /// Posts a form; errors of OAuth are in the body, whatever the status is.
+    /// Posts a form, and returns the body even for a 4xx status, because OAuth reports its errors there.
     func post(_ url: String, _ form: [(String, String)], with http: any HTTPClient) async throws(OpenIDError) -> Claims
     {
         let headers = ["Content-Type": "application/x-www-form-urlencoded"]

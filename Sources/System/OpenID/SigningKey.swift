@@ -14,7 +14,7 @@ struct SigningKey: Sendable {
         6, 7, 0x2A, 0x86, 0x48, 0xCE, 0x3D, 2, 1, 6, 8, 0x2A, 0x86, 0x48, 0xCE, 0x3D, 3, 1, 7,
     ]
 
-    /// Nil for a key of another kind, for encryption, or of fewer than 2048 bits of RSA.
+    /// Parses a key; returns nil for an unsupported type, an encryption key, or an RSA key shorter than 2048 bits.
     init?(_ key: Claims) {
         func bytes(_ name: String) -> [UInt8] { key[name]?.text.flatMap { [UInt8](base64URL: $0) } ?? [] }
         let kind: [UInt8]
@@ -40,7 +40,7 @@ struct SigningKey: Sendable {
     func verifies(_ signature: [UInt8], of message: [UInt8]) -> Bool {
         var signature = signature
         if algorithm == "ES256" {
-            // JOSE writes the two numbers one after the other, and libcrypto reads DER.
+            // JOSE concatenates r and s, but libcrypto expects them in DER.
             guard signature.count == 64 else { return false }
             signature = Self.der(0x30, Self.integer(Array(signature[..<32])) + Self.integer(Array(signature[32...])))
         }

@@ -1,22 +1,25 @@
 import ClusterModel
 
-/// The text with which cloud-init makes a new machine a node.
+/// Generates the cloud-init user data that joins a new machine to the cluster.
 package enum CloudInit {
-    /// The option of a class that names the URL of Godwit's Debian package; without it the image must have it.
+    /// The machine class option for the URL of Godwit's Debian package.
+    ///
+    /// Without it, Godwit must be preinstalled in the image.
     package static let packageOption = "package"
     /// The option with that package's SHA-256 in hexadecimal digits.
     package static let digestOption = "packageSha256"
 
     /// User data for a machine; it holds `launch.identity`, so it is a secret.
     ///
-    /// `noticeAddress` is where its agent reads that a spot machine is taken back; empty for other machines.
+    /// `noticeAddress` is the URL at which the agent polls for spot interruption notices. It is empty for on-demand
+    /// machines.
     package static func text(name: String, _ launch: Launch, noticeAddress: String = "") -> String {
         var settings = ["GODWIT_CLUSTER_JOIN=\(launch.seeds.joined(separator: ","))", "GODWIT_CLUSTER_VOTER=never"]
         if !noticeAddress.isEmpty { settings.append("GODWIT_MACHINES_NOTICE_ADDRESS=\(noticeAddress)") }
         let files = [
             ("/etc/godwit/node.pem", launch.identity, "0600"),
             ("/etc/godwit/machine.env", settings.map { $0 + "\n" }.joined(), "0600"),
-            // No secret, and systemd warns of a unit file that is not world-readable.
+            // This file holds no secret, and systemd warns about unit files that are not world-readable.
             (
                 "/etc/systemd/system/godwitd.service.d/machine.conf",
                 "[Service]\nEnvironmentFile=/etc/godwit/machine.env\n", "0644"
@@ -29,7 +32,7 @@ package enum CloudInit {
         }
         lines.append("runcmd:")
         if let url = launch.options[packageOption] {
-            // As arguments, so that nothing in them is a command.
+            // Pass the URL and digest as arguments, to prevent shell injection.
             lines.append(command("sh", "-ec", installation, "install", url, launch.options[digestOption] ?? ""))
         }
         lines += [command("systemctl", "daemon-reload"), command("systemctl", "enable", "--now", "godwitd")]

@@ -5,7 +5,7 @@ package actor InMemoryProvider: Provider {
 
     package init() {}
 
-    /// Changes a machine as somebody at the provider would; nil removes it.
+    /// Simulates an external change to a machine; nil removes the machine.
     package func set(_ machine: MachineMark, to condition: FoundMachine.Condition?) {
         machines[machine] = condition.map { ($0, machines[machine]?.launch ?? Launch(className: "")) }
     }

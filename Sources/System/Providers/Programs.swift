@@ -17,7 +17,7 @@ enum Programs {
         return printable(String(decoding: line ?? [], as: UTF8.self))
     }
 
-    /// Why a program must not be run with the agent's rights; nil when it may.
+    /// The reason why a program is unsafe to run with the agent's privileges; nil if it is safe.
     static func objection(toProgram path: String) -> String? {
         guard FileSystem.isExecutable(path) else {
             return "\(path) is not a program; correct the path, or make the file executable"
@@ -38,7 +38,7 @@ enum Programs {
         return real
     }
 
-    /// Why a user other than root and the agent's could change what a path refers to; nil if none can.
+    /// Explains how a user other than root or the agent's user could tamper with a path; nil if none can.
     ///
     /// Every folder and link on the path is checked, since write access to a folder allows replacing its entries.
     private static func objection(to path: String) -> String? {
@@ -57,7 +57,7 @@ enum Programs {
                 linkCount += 1
                 continue
             }
-            // In a sticky folder, such as /tmp, only its owner replaces an entry.
+            // In a sticky folder such as /tmp, users cannot replace each other's entries.
             let isPassedSafely = !rest.isEmpty && status.mode & 0o1000 != 0
             guard status.mode & 0o022 == 0 || isPassedSafely else {
                 return "others can write \(next), and so act as the agent; chmod go-w \(next)"
@@ -84,7 +84,9 @@ extension MachineMark {
 }
 
 extension DocumentReader {
-    /// Reads an absolute path; one that is missing is a problem if there is an `example` to tell of.
+    /// Reads an absolute path.
+    ///
+    /// Passing an `example` for the error message makes the key required.
     mutating func absolutePath(_ key: String, of settings: DocumentMapping, example: String? = nil) -> String? {
         guard let node = settings[key] else {
             if let example { report(settings.place, settings.path(key), "is missing; write \(key): \(example)") }
@@ -107,7 +109,8 @@ extension DocumentReader {
         return nil
     }
 
-    /// Reads the words `section.key=value` of the key `settings`; `reserved` are those that the provider sets.
+    /// Reads the `settings` list of `section.key=value` entries, and rejects the `reserved` keys that the provider
+    /// sets.
     mutating func agentSettings(of settings: DocumentMapping, except reserved: Set<String>) -> [String] {
         let path = settings.path("settings")
         let nodes = settings["settings"].flatMap {

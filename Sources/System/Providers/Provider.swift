@@ -1,29 +1,41 @@
-/// Starts and stops the machines of an autoscaling class.
+/// Starts and stops the machines of an autoscaled machine class (node pool).
 ///
 /// Every call is idempotent, even from two agents at once. No call waits for a machine to boot or stop; ``list(of:)``
 /// reports the progress.
 package protocol Provider: Sendable {
-    /// Makes a machine, or wakes it if it is suspended; one that runs is left as it is.
+    /// Creates a machine, or resumes a suspended one.
+    ///
+    /// A running machine is left unchanged.
     func start(_ machine: MachineMark, _ launch: Launch) async throws(ProviderError)
 
-    /// Stops a machine and keeps its disk; one that is not there is no error.
+    /// Stops a machine and keeps its disk.
+    ///
+    /// A missing machine is not an error.
     func suspend(_ machine: MachineMark) async throws(ProviderError)
 
-    /// Removes a machine; one that is not there, or has another token, is no error and is left alone.
+    /// Destroys a machine.
+    ///
+    /// It succeeds without effect if the machine is missing or has a different token.
     func destroy(_ machine: MachineMark) async throws(ProviderError)
 
-    /// All machines that carry this owner's mark and are not gone; a new one may be missing for a while.
+    /// Lists the existing machines of one cluster (`owner`).
+    ///
+    /// A new machine may take a while to appear.
     func list(of owner: String) async throws(ProviderError) -> [FoundMachine]
 
-    /// Those of these machines, which were told to start and do not run, whose start has failed; each as `failed`.
+    /// Returns the machines whose start has failed, among those that were started but are not running.
     ///
-    /// For providers whose list shows such a machine as gone or suspended.
+    /// Each has the condition `failed`. This is needed for providers that list such a machine as gone or suspended.
     func failedStarts(among machines: [MachineMark]) async throws(ProviderError) -> [FoundMachine]
 
-    /// Throws when ``list(of:)`` may leave out machines that exist; asked before an absence is believed.
+    /// Throws if ``list(of:)`` may currently omit existing machines.
+    ///
+    /// It is called before a missing machine is treated as gone.
     func requireCompleteList() async throws(ProviderError)
 
-    /// Whether ``list(of:)`` can be asked; if not, a stop that succeeds counts as finished and no orphans are found.
+    /// Whether the provider supports ``list(of:)``.
+    ///
+    /// Without it, a successful stop counts as finished, and orphaned machines are not detected.
     var canList: Bool { get }
 }
 
@@ -37,7 +49,8 @@ extension Provider {
     /// Does nothing by default, since most listings are complete or fail.
     package func requireCompleteList() async throws(ProviderError) {}
 
-    /// The list, checked against what the cluster expects: `starting` machines should run, `existing` ones be there.
+    /// Lists the machines, and double-checks any `starting` machine that is not running or `existing` one that is
+    /// missing.
     package func list(
         of owner: String,
         starting: [MachineMark],
@@ -55,13 +68,15 @@ extension Provider {
 
 /// A machine's identity at its provider; it is chosen before the machine is requested.
 package struct MachineMark: Sendable, Hashable {
-    /// Tells this cluster from all others, also from one of the same name: at most 50 of a-z, 0-9 and `-`.
+    /// The cluster's ID, unique even among clusters of the same name.
+    ///
+    /// It has at most 50 characters from a-z, 0-9 and `-`.
     package var owner: String
     /// The node's name, a DNS label.
     package var name: String
-    /// Tells this machine from earlier and later ones of its name: 16 hexadecimal digits.
+    /// Sixteen hexadecimal digits that distinguish this machine from earlier and later ones of the same name.
     ///
-    /// Empty in what a provider lists that keeps no marks; such a machine is never taken for an orphan.
+    /// It is empty in the listings of a provider that stores no tokens. Such a machine is never treated as an orphan.
     package var token: String
 
     package init(owner: String, name: String, token: String) {
@@ -73,25 +88,25 @@ package struct MachineMark: Sendable, Hashable {
 
 /// The parameters for launching a machine.
 package struct Launch: Sendable, Equatable {
-    /// The name of its class.
+    /// The name of the machine class.
     package var className: String
-    /// The provider-specific options of its class.
+    /// The provider-specific options of the machine class.
     package var options: [String: String]
-    /// The vCPUs that its class declares.
+    /// The number of vCPUs that the class declares.
     package var vcpus: Double
-    /// The bytes of memory that its class declares.
+    /// The memory that the class declares, in bytes.
     package var memory: Int64
     /// Agents to join through, as `HOST:PORT`.
     package var seeds: [String]
-    /// PEM with a private key: the identity file that its agent begins with; empty when it has its own.
+    /// The agent's initial identity file in PEM, including a private key; empty if the agent already has an identity.
     package var identity: String
-    /// Whether it is known to exist and only to be woken; then none is made.
+    /// Whether to only resume an existing machine, and never create one.
     package var isWaking: Bool
-    /// The GPUs that its class declares.
+    /// The number of GPUs that the class declares.
     package var gpus = 0
-    /// How long the allocation of a pilot lasts; nil for other machines.
+    /// The time limit of a pilot (an agent that runs as a Slurm job); nil for other machines.
     package var timeLimit: Duration?
-    /// Whether it is a user's own node, which only dials out.
+    /// Whether the machine is a user's personal node, which makes only outbound connections.
     package var isOwned = false
 
     package init(
@@ -117,14 +132,16 @@ package struct Launch: Sendable, Equatable {
 package struct FoundMachine: Sendable, Equatable {
     /// The machine's lifecycle state.
     package enum Condition: Sendable, Equatable {
-        /// It boots or runs.
+        /// The machine is booting or running.
         case running
-        /// It runs, and its provider has announced its end.
+        /// The machine is running, but the provider has announced that it will be preempted or ended.
         case reclaimed
-        /// It is on its way to being suspended or gone, and may still cost money.
+        /// The machine is being suspended or destroyed, and may still be billed.
         case stopping
         case suspended
-        /// It will never run, for the provider's given reason; it exists until it is destroyed.
+        /// The machine will never run, for the given reason.
+        ///
+        /// It exists until it is destroyed.
         case failed(String)
     }
 
@@ -141,14 +158,18 @@ package struct FoundMachine: Sendable, Equatable {
 package struct ProviderError: Error, Sendable, Equatable, CustomStringConvertible {
     /// Whether the call may have had an effect.
     package enum Kind: Sendable, Equatable {
-        /// Nothing was done, and asking again at once would not help: quota, capacity, price, a wrong option.
+        /// The call had no effect, and an immediate retry would not help.
+        ///
+        /// Typical causes are quota, capacity, price or an invalid option.
         case refused
-        /// It may have been done or not; the same call is made again later.
+        /// The call may have taken effect, and is retried later.
         case uncertain
     }
 
     package var kind: Kind
-    /// One line with the remedy, where there is one; never a secret.
+    /// A one-line message, with a remedy if there is one.
+    ///
+    /// It never contains a secret.
     package var description: String
 
     package init(_ kind: Kind, _ description: String) {

@@ -1,14 +1,16 @@
 package import BatchSystem
 package import ClusterModel
 
-/// The kinds of providers that a file can name.
+/// The values of `kind` in a provider's configuration file.
 package enum ProviderKind: String, CaseIterable, Sendable {
     case exec, ec2, openstack, local, slurm
 
-    /// Makes the provider that a file describes; `folder` is for its own use, unless the file names another.
+    /// Creates a provider from its configuration file.
     ///
-    /// `batch` is the agent's batch system, with a folder that its compute nodes see. `inherited` are the words
-    /// `section.key=value` that pilots must have in common with this agent.
+    /// `folder` is the default folder for the provider's state.
+    ///
+    /// `batch` is the agent's batch system, with a folder that is shared with the compute nodes. `inherited` lists the
+    /// `section.key=value` settings that pilots (agents that run as batch jobs) take over from this agent.
     package static func provider(
         from document: DocumentNode,
         folder: String,

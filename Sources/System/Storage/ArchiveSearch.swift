@@ -6,9 +6,9 @@ package struct JobOrder: Sendable {
     /// The primary sort key.
     package enum Field: String, Sendable, CaseIterable { case submitted, name, ended }
 
-    /// A job's place in the list; a page continues after it even when the job is gone.
+    /// A job's position in the list, which works as a pagination cursor even after the job is deleted.
     package struct Key: Sendable, Equatable {
-        /// Empty unless the list is sorted by name.
+        /// The job's name; empty unless the list is sorted by name.
         package var name: String
         package var sortKey: JobSortKey
 
@@ -39,7 +39,7 @@ package struct JobOrder: Sendable {
     /// Whether `first` is listed before `second`.
     package func precedes(_ first: Key, _ second: Key) -> Bool {
         let (low, high) = isDescending ? (second, first) : (first, second)
-        // By bytes, as SQLite compares.
+        // Compare bytewise, as SQLite does.
         return low.name == high.name
             ? low.sortKey < high.sortKey : low.name.utf8.lexicographicallyPrecedes(high.name.utf8)
     }
@@ -51,13 +51,13 @@ package struct ArchiveSearch: Sendable {
     /// The last key of the page before.
     package var after: JobOrder.Key?
     package var states = Set(JobState.allCases)
-    /// A part of the name, in lower case.
+    /// A lower-case substring that the job's name must contain.
     package var name = ""
     /// The array whose tasks are wanted; nil selects the jobs that are not array tasks.
     package var array: JobID?
     /// Whether numbered children, such as the runs of a schedule, are left out.
     package var omitsChildren = false
-    /// A summary must contain one byte string of each list, or be empty.
+    /// Byte strings to search for: a summary matches if it contains one string from each list, or is empty.
     ///
     /// This narrows a search without decoding.
     package var fragments: [[Data]] = []

@@ -5,7 +5,9 @@ import FoundationEssentials
 struct ArchiveTable: JobArchive {
     let store: StateStore
 
-    /// Applied outside the migrations: an older release refuses an unknown migration, but ignores an unknown table.
+    /// The archive's schema.
+    ///
+    /// It is not a migration, because an older release refuses an unknown migration but ignores an unknown table.
     static let layout = """
         CREATE TABLE IF NOT EXISTS archive (
             number INTEGER PRIMARY KEY,
@@ -137,7 +139,7 @@ struct ArchiveTable: JobArchive {
             require("(\(tests.joined(separator: " OR ")))", choices.map { .bytes(Array($0)) })
         }
         require("instr(?, state)", [.text(search.states.map(\.rawValue).sorted().joined(separator: " "))])
-        // That index has every column of the search, so that the large records are not read.
+        // `archive_for_search` is a covering index, which avoids reading the large job records.
         let sql = """
             SELECT name, submitted, id, ended, summary FROM archive
             INDEXED BY \(search.array == nil ? "archive_for_search" : "archive_by_mark")

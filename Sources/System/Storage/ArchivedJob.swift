@@ -10,7 +10,7 @@ package struct ArchivedJob: Sendable, Codable, Equatable {
     package var jobNumber: Int?
     /// The job's name, which need not be unique.
     package var name = ""
-    /// The array that it is a task of.
+    /// The job's array, if the job is an array task.
     package var array: JobID?
     /// The submitter and idempotency key.
     package var submission: String?
@@ -30,7 +30,7 @@ package struct ArchivedJob: Sendable, Codable, Equatable {
     var sortKey: JobSortKey { JobSortKey(time: submitted, id: id) }
 }
 
-/// Which archived jobs are wanted.
+/// A filter for archived jobs.
 package enum ArchiveQuery: Sendable {
     case id(JobID)
     /// Jobs with a name, newest first; `containing` is text that their record must have.
@@ -43,7 +43,7 @@ package enum ArchiveQuery: Sendable {
     case numbers(Range<UInt64>)
 }
 
-/// The ended jobs that an agent keeps; they come with ``StateBatch/archived``.
+/// An agent's archive of ended jobs, which is written through ``StateBatch/archived``.
 package protocol JobArchive: Sendable {
     /// Returns at most `limit` matching jobs.
     func jobs(_ query: ArchiveQuery, limit: Int) async throws -> [ArchivedJob]
@@ -54,7 +54,7 @@ package protocol JobArchive: Sendable {
     /// Returns those of the jobs that are not in the archive.
     func unknown(among jobs: [JobID]) async throws -> [JobID]
 
-    /// At most `limit` jobs that had ended by a moment, or have a number below one.
+    /// Returns up to `limit` jobs that ended at or before `time`, or whose archive number is less than `number`.
     func expired(endedBy time: Timestamp, orBelow number: UInt64, limit: Int) async throws -> [JobID]
 
     /// The archive numbers that need not be fetched from other agents, because their jobs are here or purged.
@@ -62,6 +62,6 @@ package protocol JobArchive: Sendable {
 }
 
 extension StateBatch {
-    /// The numbers of the archive that are settled once this is written.
+    /// The archive numbers that no longer need fetching from other agents once this batch is written.
     var settledNumbers: RangeSet<UInt64> { RangeSet(archived.map { $0.number..<$0.number + 1 } + settled) }
 }

@@ -1,20 +1,24 @@
 package import ClusterModel
 import StateCore
 
-/// Which audit entries are wanted; every filter that is given must match.
+/// A search of the audit log.
+///
+/// An entry must match every filter that is set.
 package struct AuditQuery: Sendable {
     /// The user or node that made the request.
     package var by: String?
-    /// Words of the entry, or the names of its job and nodes.
+    /// Words that must occur in the entry's message, or among the names of its job and nodes.
     package var object = ""
-    /// Any of these reason codes; empty for all.
+    /// The reason codes to match; empty matches all.
     package var kinds: [String] = []
     package var period = Timestamp(rawValue: .min)..<Timestamp(rawValue: .max)
     /// The order of the entries; by default the newest comes first.
     package var isOldestFirst = false
-    /// Only entries that come after this number in the chosen order.
+    /// The sequence number after which the page starts, in the chosen order.
     package var cursor: UInt64?
-    /// A page has fewer if the entries are very long.
+    /// The maximum number of entries per page.
+    ///
+    /// A page has fewer if they are very long.
     package var limit = 100
 
     /// Matches everything.
@@ -26,7 +30,8 @@ package struct AuditQuery: Sendable {
 
 /// Audit entries on disk.
 ///
-/// What a search reads is in a narrow table of its own, so a scan of a million entries needs no index.
+/// The searchable columns are in a separate, narrow table, so that even a million entries can be scanned without an
+/// index.
 enum AuditTable {
     static let layout = """
         CREATE TABLE IF NOT EXISTS audit (number INTEGER PRIMARY KEY, entry BLOB NOT NULL);
@@ -40,7 +45,7 @@ enum AuditTable {
         CREATE TABLE IF NOT EXISTS auditKind (kind TEXT PRIMARY KEY) WITHOUT ROWID;
         """
 
-    /// The most words of a query that count.
+    /// The maximum number of search words; any further words are ignored.
     private static let wordLimit = 8
     /// The size limit of a page, which must fit into one RPC frame.
     private static let pageByteLimit = 700 << 10
@@ -102,7 +107,7 @@ enum AuditTable {
         return (entries, entries.count < found.count ? entries.last?.sequence : nil)
     }
 
-    /// Deletes some of the oldest entries, and says how many.
+    /// Deletes a batch of the entries older than `time`, and returns their number.
     static func expire(before time: Timestamp, in database: Database) throws -> Int {
         let over = "SELECT number FROM (SELECT number, time FROM auditSearch ORDER BY number LIMIT 2000) WHERE time < ?"
         for table in ["audit", "auditSearch"] {
@@ -125,7 +130,7 @@ enum AuditTable {
 
     private static func words(of entry: AuditEntry) -> [String] {
         var names = [entry.what, entry.reason?.node?.rawValue, entry.reason?.job?.rawValue]
-        // Its sentence has only `NAME@VERSION`.
+        // Index the data set's bare name too, because the message has only `NAME@VERSION`.
         names.append(entry.reason?.names["dataset"])
         switch entry.subject {
         case .job(let id, let name, let node): names += [id.rawValue, name, node?.rawValue]
@@ -136,7 +141,9 @@ enum AuditTable {
         return words(in: names.compactMap(\.self).joined(separator: " ")).filter { seen.insert($0).inserted }
     }
 
-    /// Names, paths and addresses stay whole, so that `web` does not find `web-2`.
+    /// Splits text into search words.
+    ///
+    /// Names, paths and addresses stay whole, so that `web` does not match `web-2`.
     static func words(in text: String) -> [String] {
         text.lowercased().utf8.split { $0 <= 0x20 || "'\"`()[]{},;:=".utf8.contains($0) }.compactMap { bytes in
             let word = bytes.last == UInt8(ascii: ".") ? bytes.dropLast() : bytes

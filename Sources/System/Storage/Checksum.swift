@@ -1,7 +1,7 @@
 /// CRC-32C (Castagnoli, reflected polynomial 0x82F63B78; RFC 3720, section 12.1), which finds every burst up to 32
 /// bits.
 ///
-/// SQLite does not notice when a disk returns other bytes than were written; the log and the snapshot must.
+/// SQLite does not detect silent disk corruption, so log entries and snapshots have their own checksums.
 enum Checksum {
     /// Eight tables, so that eight bytes are taken at once ("slicing by 8", Kounavis and Berry, 2005).
     private static let tables: [[UInt32]] = {

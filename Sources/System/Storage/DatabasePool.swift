@@ -1,9 +1,9 @@
 import Dispatch
 import Synchronization
 
-/// The connections to a file in WAL mode: one that writes, and two that read beside it.
+/// The connections to an SQLite file in WAL mode: one writer and two concurrent readers.
 ///
-/// They work on threads of their own, since a flush would hold up every task.
+/// Each has its own dispatch queue, because a flush on Swift's cooperative pool would stall other tasks.
 final class DatabasePool: Sendable {
     /// A connection and its serial work queue.
     private final class Lane: Sendable {
@@ -49,9 +49,11 @@ final class DatabasePool: Sendable {
     /// The path of a database without a file, which has one connection for everything.
     static let inMemory = ":memory:"
 
-    /// The writer must be used first: it makes the file, and runs `layout`.
+    /// Creates the pool.
+    ///
+    /// The first operation must use the writer, which creates the file and runs the SQL in `layout`.
     init(path: String, layout: String = "") {
-        // 2 MiB of cache: the log is written, hardly read.
+        // A cache of 2 MiB is enough, because the log is rarely read.
         let common = "PRAGMA cache_size = -2048; PRAGMA temp_store = MEMORY"
         let writer = Lane {
             let database = try Database(path: path)

@@ -58,11 +58,11 @@ final class FolderLock: Sendable {
             cause = makeOne(folder)
         }
         guard cause == 0 else {
-            // A file in its place is found when the lock is opened in it.
+            // If the existing entry is not a folder, opening the lock file reports that.
             if cause == EEXIST { return }
             throw failure("make", folder, cause)
         }
-        // The new name must survive a power cut together with what is written below it.
+        // Sync the parent, so that the new folder and its content survive a power failure.
         let opened = unsafe open(parent, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard opened >= 0 else { return }
         fsync(opened)

@@ -2,7 +2,9 @@ import ClusterModel
 
 /// The history of each job: decisions and their reasons.
 enum DecisionTable {
-    /// Adds the column without a migration, which would lock earlier releases out; they leave it NULL.
+    /// Adds the `reason` column, which older releases leave NULL.
+    ///
+    /// It is not a migration, because older releases refuse a file with an unknown migration.
     static func addReasonColumn(to database: Database) throws {
         let sql = "SELECT count(*) FROM pragma_table_info('decision') WHERE name = 'reason'"
         guard try database.integer(sql) == 0 else { return }
@@ -114,9 +116,9 @@ enum SampleTable {
 
     static func jobs(_ database: Database) throws -> [JobID] { try distinctJobs(database, table: "sample") }
 
-    /// Keeps the first sample of each span of a job's history between two moments.
+    /// Downsamples a job's history between two times, keeping the first sample in each interval of length `spacing`.
     static func thin(_ database: Database, of job: JobID, from: Timestamp, to: Timestamp, spacing: Duration) throws {
-        // The span that `from` falls into began before it, and its first sample must still be found.
+        // The subquery is not bounded by `from`, because the interval that contains `from` may start earlier.
         try database.execute(
             """
             DELETE FROM sample WHERE job = ?1 AND time >= ?2 AND time < ?3 AND EXISTS (
@@ -133,7 +135,9 @@ enum SampleTable {
 
 private func bounded(_ limit: Int) -> Database.Value { .integer(Int64(min(max(0, limit), HistoryBounds.rowsPerQuery))) }
 
-/// The jobs of a table whose primary or secondary key begins with `job`, sorted; one seek for each, not a scan.
+/// The sorted, distinct job IDs of a table with an index that begins with `job`.
+///
+/// It does one index seek per job instead of a full scan.
 private func distinctJobs(_ database: Database, table: String) throws -> [JobID] {
     try database.rows(
         """

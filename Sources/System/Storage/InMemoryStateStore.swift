@@ -19,7 +19,7 @@ package final class InMemoryStateStore: StateStoring {
 
     package var archive: any JobArchive { ended }
 
-    /// Starts from what another store held.
+    /// Creates a store with an initial state.
     package init(_ stored: StoredState = StoredState()) { contents = Mutex(Contents(stored: stored)) }
 
     /// Makes the next writes fail, one for each error, as a full or broken disk would.

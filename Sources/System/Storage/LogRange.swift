@@ -65,7 +65,7 @@ struct LogRange: Sendable, Equatable {
         return deletion
     }
 
-    /// Takes a snapshot that this member made itself.
+    /// Validates and applies a snapshot that this member took itself.
     ///
     /// - Returns: up to where the log is to be deleted; nil when the stored snapshot is newer, and this one is not to
     ///   be written.

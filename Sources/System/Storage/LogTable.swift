@@ -45,7 +45,7 @@ enum LogTable {
 
     /// Deletes a batch of the oldest entries up to an index, and returns whether more may be left.
     ///
-    /// Deleting tens of thousands at once would block log writes for longer than a leader waits.
+    /// Deleting tens of thousands at once would block log writes for longer than the leader's timeout.
     static func trim(through: UInt64, in database: Database) throws -> Bool {
         let limit = 2000
         try delete("position <= min(?, (SELECT min(position) FROM log) + \(limit - 1))", through, from: database)
@@ -102,7 +102,7 @@ enum LogTable {
         var expected: UInt64?
         try database.forEachRow("SELECT position, term, checksum, command FROM log ORDER BY position") { row in
             let index = UInt64(row.integer(0))
-            // What was kept of the log before the snapshot may begin anywhere.
+            // Entries that were retained from before the snapshot may start at any index.
             let isFollowing = index == expected ?? min(index, snapshotIndex + 1)
             guard isFollowing else {
                 let missing = expected ?? snapshotIndex + 1

@@ -2,8 +2,8 @@ import CLZ4
 
 /// A sequence of values that are compressed separately, so that only one is uncompressed in memory at a time.
 ///
-/// Layout: the byte 1, with which no JSON begins; then for each part its length, the length of its LZ4 block (4 bytes
-/// each, most significant first) and the block.
+/// The encoding starts with the byte 1, which distinguishes it from JSON. Each part then has its uncompressed length,
+/// its compressed length (both 4 bytes, big-endian) and an LZ4 block.
 package struct PackedParts {
     /// All parts so far.
     package private(set) var bytes: [UInt8] = [1]

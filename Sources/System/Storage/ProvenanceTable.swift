@@ -1,7 +1,7 @@
 package import ClusterModel
 package import StateCore
 
-/// Provenance records on disk, indexed by job and by the versions that were read.
+/// Provenance records on disk, indexed by job and by the data set versions that the job read.
 ///
 /// They never expire.
 enum ProvenanceTable {
@@ -51,7 +51,7 @@ enum ProvenanceTable {
         return try select(clause, [.number(range.lowerBound), .number(range.upperBound)], from: database)
     }
 
-    /// The greatest record numbers below `end` among the readers of some versions, in descending order.
+    /// The highest record numbers below `end` of the jobs that read any of `versions`, in descending order.
     static func readerNumbers(
         of versions: [(id: DatasetVersionID, user: UserID?)],
         before end: UInt64,
@@ -107,7 +107,7 @@ enum ProvenanceTable {
     }
 }
 
-// In all of these, `user` limits the search to that user's jobs.
+// Provenance queries; in each, a non-nil `user` limits the search to that user's jobs.
 extension RecordStore {
     /// The record of a job that has ended.
     package func provenance(of job: JobID) async throws -> ProvenanceRecord? {
@@ -122,9 +122,9 @@ extension RecordStore {
         }
     }
 
-    /// The ended jobs that read any of some versions, each once and newest first.
+    /// The ended jobs that read any of the given data set versions, newest first and without duplicates.
     ///
-    /// They are fewer than `limit` if their records are large.
+    /// Fewer than `limit` are returned if the records are large.
     package func readers(
         of versions: [(id: DatasetVersionID, user: UserID?)],
         before number: UInt64,

@@ -1,12 +1,14 @@
 package import StateCore
 
-/// The kinds of records that an agent keeps for the cluster; each has the same numbers on every agent.
+/// The kinds of cluster records that an agent stores.
+///
+/// A record has the same number on every agent.
 package enum RecordSeries: String, Sendable, Codable, CaseIterable {
-    /// Numbered by ``AuditEntry/sequence``.
+    /// Audit entries, numbered by ``AuditEntry/sequence``.
     case audit
-    /// Numbered by the log entry that produced them; see ``RecordPage/usageNumber(at:)``.
+    /// Usage records, numbered by the log entry that produced them; see ``RecordPage/usageNumber(at:)``.
     case usage
-    /// Numbered as `usage` is.
+    /// Provenance records, numbered like usage records.
     case provenance
 }
 
@@ -29,26 +31,32 @@ package struct RecordPage: Sendable, Codable, Equatable {
     package private(set) var audit: [AuditEntry] = []
     package internal(set) var usage: [Usage] = []
     var provenance: [Provenance]?
-    /// The numbers that the page accounts for: those without a record here are unused or have expired.
+    /// The record numbers that the page covers, by series.
+    ///
+    /// A covered number without a record is unused or has expired.
     private var ranges: [String: [Range<UInt64>]] = [:]
 
     package init() {}
 
-    /// The first number of the usage records of a log entry, which changes fewer than 2^20 jobs.
+    /// The first usage record number of a Raft log entry.
+    ///
+    /// Each entry gets 2^20 numbers, more than the jobs that it can change.
     package static func usageNumber(at index: UInt64) -> UInt64 { index << 20 }
 
-    /// All numbers of a series up to a log entry, after which the newest audit entry had the number `audit`.
+    /// The record numbers of a series up to the log entry `index`.
+    ///
+    /// `audit` is the newest audit sequence number as of that entry.
     package static func numbers(of series: RecordSeries, throughIndex index: UInt64, audit: UInt64) -> Range<UInt64> {
         series == .audit ? 1..<audit + 1 : usageNumber(at: 1)..<usageNumber(at: index + 1)
     }
 
-    /// How many records it has.
+    /// The number of records in the page.
     package var count: Int { audit.count + usage.count + (provenance?.count ?? 0) }
 
-    /// The numbers that it accounts for.
+    /// The record numbers of a series that the page covers.
     package func numbers(of series: RecordSeries) -> RangeSet<UInt64> { RangeSet(ranges[series.rawValue] ?? []) }
 
-    /// Accounts for further numbers.
+    /// Marks a range of record numbers as covered by the page.
     package mutating func cover(_ range: Range<UInt64>, of series: RecordSeries) {
         guard !range.isEmpty else { return }
         if let last = ranges[series.rawValue]?.last, last.upperBound == range.lowerBound {

@@ -4,8 +4,8 @@ package import StateCore
 
 /// The audit log, the usage records and the provenance records of the cluster, in a SQLite file of their own.
 ///
-/// It grows far larger than the log's file, which is checked at every start and rewritten to erase secrets. It is
-/// opened at its first use, so an agent starts even if it is damaged.
+/// The file is separate because it grows far larger than the Raft log's, which is checked at every start and rewritten
+/// to erase secrets. It is opened on first use, so the agent can start even if this file is damaged.
 package final class RecordStore: Sendable {
     private let pool: DatabasePool
     private let file: String
@@ -59,7 +59,8 @@ package final class RecordStore: Sendable {
         try await reading { try Self.held(series, in: $0) }
     }
 
-    /// The first records that it has among some numbers, few enough for one message; nil if it has none of the numbers.
+    /// Returns the first stored records in `wanted` that fit into one message; nil if the store covers none of that
+    /// range.
     package func page(of series: RecordSeries, in wanted: Range<UInt64>) async throws -> RecordPage? {
         try await reading { database in
             guard let range = try Self.held(series, in: database).intersection(RangeSet(wanted)).ranges.first else {
@@ -91,12 +92,14 @@ package final class RecordStore: Sendable {
     /// The kinds of audit entries that were ever stored, sorted.
     package func auditKinds() async throws -> [String] { try await reading(AuditTable.kinds) }
 
-    /// Adds the usage up to a log entry to a report; the state at that entry has the rest.
+    /// Adds the usage recorded up to the log entry `index` to a report.
+    ///
+    /// Usage that was not yet recorded then is in the replicated state at that index.
     package func adding(to report: UsageReport, throughIndex index: UInt64) async throws -> UsageReport {
         try await reading { try UsageTable.adding(to: report, below: RecordPage.usageNumber(at: index + 1), from: $0) }
     }
 
-    /// Deletes the audit entries and usage records of the days before that of `time`, in short transactions.
+    /// Deletes the audit entries and usage records from before the day of `time`, in short transactions.
     package func expire(before time: Timestamp) async throws {
         let start = Timestamp(day: time.day)
         try await using("tidy up") { pool in
@@ -108,7 +111,9 @@ package final class RecordStore: Sendable {
         }
     }
 
-    /// Renames the file, if there is one; only before the first use.
+    /// Renames an existing file by appending `.old`.
+    ///
+    /// Call this only before the store's first use.
     func setAside() throws {
         for suffix in ["-wal", "-shm", ""] where unsafe rename(file + suffix, file + ".old" + suffix) != 0 {
             guard errno == ENOENT else { throw StorageError(.folder, "Cannot rename \(file). Move it aside.") }

@@ -63,7 +63,7 @@ enum Schema {
             PRIMARY KEY (job, time)
         ) WITHOUT ROWID;
         """,
-        // The checksum of no bytes is 0.
+        // The default checksum of 0 is that of empty metadata.
         "2: hard state, member, metadata of snapshots": """
         ALTER TABLE snapshot ADD COLUMN metadata BLOB NOT NULL DEFAULT x'';
         ALTER TABLE snapshot ADD COLUMN metadataChecksum INTEGER NOT NULL DEFAULT 0;

@@ -4,7 +4,7 @@ import Synchronization
 
 // Offline operations, for `godwitd recover` and before an upgrade.
 extension StateStore {
-    /// Copies everything that is stored into a folder, which is made, as a store of its own; durable when it returns.
+    /// Copies the store durably into a new folder, which can be opened as a separate store.
     ///
     /// - Throws: `StorageError` when the folder is there already or cannot be written.
     @concurrent
@@ -41,10 +41,10 @@ extension StateStore {
         }
     }
 
-    /// Replaces log, snapshot, hard state and member number by the beginning of another history, all of it or nothing.
+    /// Atomically replaces the log, snapshot, hard state and member ID, to start a new Raft history.
     ///
-    /// Decisions and samples stay. Only for a store that no agent uses: what the old member promised to others is
-    /// forgotten, which is safe only because its number never speaks again.
+    /// Decisions and samples are kept. No agent may be using the store. The old member's votes and acknowledged entries
+    /// are lost, which is safe only because its ID is never used again.
     ///
     /// - Parameter batch: must have a member, a hard state and a snapshot, and no entries.
     /// - Throws: `StorageError`; then everything is as before.

@@ -3,15 +3,16 @@ import FoundationEssentials
 extension StateStore {
     /// Records that the store may now contain a newer state format, which older releases cannot read.
     ///
-    /// The first time, with `keepsCopy`, the store is copied before that, beside its folder; the copy is whole or
-    /// absent. Only an agent that is alone has a use for one: a member that went back to it would forget its votes.
+    /// With `keepsCopy`, the first call for a version makes an atomic backup next to the store's folder beforehand. The
+    /// backup is useful only in a single-agent cluster, because a member that reverted to it would forget its votes.
     ///
     /// - Returns: the folder of the copy, when one was made now.
     /// - Throws: `StorageError`; then nothing is noted, and the next call tries again.
     @concurrent
     package func upgrade(to version: Int, keepsCopy: Bool) async throws -> String? {
         do {
-            // A number in the file's header, which older programs leave alone; a new table would lock them out.
+            // Use a header field that older releases ignore; a migration for a new table would make them refuse the
+            // file.
             let noted = try await pool.read { try $0.integer("PRAGMA user_version") } ?? 0
             guard noted < version else { return nil }
             let kept = keepsCopy ? try await keepCopy(suffix: ".before-version-\(version)") : nil

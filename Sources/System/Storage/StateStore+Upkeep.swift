@@ -3,14 +3,17 @@ import Synchronization
 
 /// The changes since the last maintenance run, so that a run need not read everything.
 struct Upkeep: Sendable {
-    /// Up to where each band is thinned; nil before the first run, which looks at everything.
+    /// The time up to which each ``SampleBand`` has been downsampled; nil before the first run, which visits
+    /// everything.
     var thinned: [Timestamp]?
     /// Jobs with new decisions; nil before the first run.
     var decided: Set<JobID>?
-    /// The oldest sample that was written since the last run: a late one must be thinned too.
+    /// The time of the oldest sample written since the last run, so that late samples are downsampled too.
     var oldestSample: Timestamp?
 
-    /// Jobs with samples, without the archived ones; complete from the first run on.
+    /// The unarchived jobs that have samples.
+    ///
+    /// The set is complete after the first run.
     var sampled: Set<JobID> = []
 
     mutating func note(_ batch: StateBatch) {
@@ -38,7 +41,7 @@ extension StateStore {
             return (band: band, from: from)
         }
         do {
-            // Search on a reader, to leave the writer to the log. The samples of archived jobs stay as they are.
+            // Use a reader connection, to keep the writer free for the log. Archived jobs are not downsampled.
             var sampled = work.sampled
             if work.thinned == nil {
                 let found = try await archive.unknown(among: pool.read(SampleTable.jobs))

@@ -26,7 +26,7 @@ struct WriteQueue: Sendable {
 }
 
 extension StateStore {
-    /// The most batches in one transaction, which bounds the latency of the first.
+    /// The maximum number of batches per transaction, which bounds the first batch's latency.
     private static let batchesPerTransaction = 1024
 
     /// Queues a batch for the next group commit, and returns when it is durable.
@@ -134,20 +134,20 @@ extension StateStore {
         return nil
     }
 
-    /// Writes what was accepted, moves the WAL into the file, and drops the lock.
+    /// Finishes pending writes, checkpoints the WAL, and unlocks the folder.
     package func close() async throws {
         let wasOpen = queue.withLock { queue in
             defer { queue.isClosed = true }
             return !queue.isClosed
         }
         guard wasOpen else { return }
-        // The connection's queue is in order: once this has run, everything that was accepted is written.
+        // The writer's queue is serial, so an empty operation waits for the writes queued before it.
         var isDone = false
         while !isDone {
             try await pool.writeWithoutTransaction { _ in }
             isDone = queue.withLock { !$0.isWriting && $0.waiting.isEmpty }
         }
-        // The file alone then has the whole state, for anyone who copies it. After a failure, the data stays durable in
+        // Empty the WAL, so that a copy of the main file alone is complete. If this fails, the data stays durable in
         // the WAL.
         try? await pool.writeWithoutTransaction { try $0.emptyWAL() }
         await pool.close()

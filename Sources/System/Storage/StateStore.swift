@@ -1,10 +1,11 @@
 package import ClusterModel
 import Synchronization
 
-/// The store on disk: one SQLite file, written ahead of every effect.
+/// The agent's durable store: one SQLite file, to which each change is written before it takes effect.
 ///
-/// WAL with `synchronous=FULL`: a commit returns after its pages are on the disk. One writer at a time takes everything
-/// that waits into one transaction (group commit), so that the cost of a flush is shared; readers never wait for it.
+/// It uses WAL mode with `synchronous=FULL`, so a commit returns only once it is on disk. A single writer combines all
+/// waiting writes into one transaction (group commit) to share the cost of the flush. Readers never wait for the
+/// writer.
 package final class StateStore: StateStoring {
     let pool: DatabasePool
     let file: String
@@ -21,7 +22,7 @@ package final class StateStore: StateStoring {
         queue = Mutex(WriteQueue(range: range))
     }
 
-    /// Opens the store of a folder, which is made when it is missing, checks it, and returns what it holds.
+    /// Opens and verifies the store in a folder, creating it if necessary, and returns it with its stored state.
     ///
     /// Throws a `StorageError` that says what to do when the folder is in use, unwritable, damaged or newer than this
     /// program.

@@ -8,17 +8,16 @@ package protocol StateStoring: Sendable {
     /// Loads the member ID, hard state, snapshot and log.
     func load() async throws -> StoredState
 
-    /// Writes a batch, all of it or nothing, and returns when it is durable.
+    /// Writes a batch atomically, and returns when it is durable.
     ///
-    /// Batches become durable in the order of the calls: the place in the order is taken before the first suspension.
-    /// Concurrent calls share a transaction; when that fails, it throws to each of them, and nothing of any of them is
-    /// kept. A batch that cannot follow what was written before it is refused alone (`outOfOrder`, `otherMember`), as a
-    /// whole.
+    /// Batches become durable in call order, which is fixed before the call first suspends. Concurrent calls share a
+    /// transaction. If it fails, they all throw and none of their batches is stored. A batch that conflicts with
+    /// earlier writes (`outOfOrder`, `otherMember`) is rejected without affecting the others.
     func commit(_ batch: StateBatch) async throws
 
-    /// Replaces the log before and at the snapshot's index by the snapshot; what follows stays.
+    /// Stores a snapshot, and compacts the log up to and including its index.
     ///
-    /// Takes its place among the batches as `commit` does. One that is older than the stored snapshot changes nothing.
+    /// It is ordered with the batches of `commit`. A snapshot older than the stored one is ignored.
     ///
     /// - Parameters:
     ///   - snapshot: of an index that the log holds already. One from a leader belongs into a batch.
@@ -27,10 +26,10 @@ package protocol StateStoring: Sendable {
     /// - Throws: `outOfOrder` when the log does not reach the snapshot's index.
     func save(_ snapshot: StoredSnapshot, keeping: Int) async throws
 
-    /// Decisions with a number above `sequence`, oldest first; the newest `limit` of them.
+    /// The newest `limit` decisions with a number above `sequence`, oldest first.
     func decisions(of job: JobID?, after sequence: UInt64, limit: Int) async throws -> [NumberedDecision]
 
-    /// Samples of a job from a moment on, oldest first; the newest `limit` of them.
+    /// A job's newest `limit` samples at or after `from`, oldest first.
     func samples(of job: JobID, from: Timestamp, limit: Int) async throws -> [JobSample]
 
     /// The jobs that have left the replicated state.
@@ -39,13 +38,13 @@ package protocol StateStoring: Sendable {
     /// The audit log and the usage records.
     var records: RecordStore { get }
 
-    /// Thins old samples by `SampleBand.all` and bounds the decisions kept for each job.
+    /// Downsamples old samples according to `SampleBand.all`, and limits the number of decisions per job.
     func maintain(now: Timestamp) async throws
 
     /// Rewrites the files so that no deleted data remains, and then records the erasure's number.
     func erase(noting number: Int) async throws
 
-    /// The number that the last erasure noted; 0 before the first.
+    /// The number recorded by the last erasure; 0 if there was none.
     func lastErasure() async throws -> Int
 
     /// Sizes and counts, for metrics and `godwit status`.
@@ -56,30 +55,33 @@ package protocol StateStoring: Sendable {
 }
 
 extension StateStoring {
-    /// Replaces the log before and at the snapshot's index by the snapshot and keeps nothing of it.
+    /// Stores a snapshot, and deletes all log entries that it covers.
     package func save(_ snapshot: StoredSnapshot) async throws { try await save(snapshot, keeping: 0) }
 
     /// Binds the log permanently to one member of the Raft group.
     ///
-    /// The same number again changes nothing. Two members that share a log would vote twice.
+    /// Repeating the call with the same ID has no effect. The binding exists because two members that shared a log
+    /// would vote twice.
     ///
     /// - Parameter member: not 0.
     /// - Throws: `otherMember` when it is another one than before.
     package func found(member: UInt64) async throws { try await commit(StateBatch(member: member)) }
 }
 
-/// How much a store holds.
+/// The size and write counters of a store.
 package struct StorageStatistics: Sendable, Equatable {
-    /// Entries after the snapshot, and those before it that were kept.
+    /// The number of log entries, including those retained from before the snapshot.
     package var logEntryCount = 0
-    /// Decisions of all jobs that are not forgotten.
+    /// The number of stored decisions.
     package var decisionCount = 0
-    /// Samples of those jobs that thinning has left.
+    /// The number of stored samples.
     package var sampleCount = 0
     package var diskUse = ByteCount.zero
     /// Transactions since the store was opened.
     package var transactionCount = 0
-    /// Batches since the store was opened: divided by `transactionCount`, the gain of group commit.
+    /// The number of batches since the store was opened.
+    ///
+    /// Dividing it by `transactionCount` gives the average size of a group commit.
     package var batchCount = 0
     /// The last index that is durable.
     package var lastIndex: UInt64 = 0
@@ -87,11 +89,11 @@ package struct StorageStatistics: Sendable, Equatable {
     package init() {}
 }
 
-/// How densely samples of an age are kept.
+/// The resolution at which samples beyond a certain age are kept.
 package struct SampleBand: Sendable, Equatable {
     /// The band begins at this age.
     package var age: Duration
-    /// One sample is kept in each span of this length; the first.
+    /// Only the first sample in each interval of this length is kept.
     package var spacing: Duration
 
     /// All samples for five minutes, then one in 10 s for an hour, one a minute for a day, one in 10 min for ever.
@@ -102,23 +104,23 @@ package struct SampleBand: Sendable, Equatable {
     ]
 }
 
-/// Bounds of what is kept for one job.
+/// Limits on the stored history of one job.
 package enum HistoryBounds {
-    /// Newest decisions of a job that `maintain(now:)` keeps.
+    /// The number of recent decisions per job that `maintain(now:)` keeps.
     package static let decisionsPerJob = 2000
-    /// Most rows that one query returns.
+    /// The maximum number of rows that one query returns.
     package static let rowsPerQuery = 100_000
 }
 
-/// What went wrong with the stored state, for the operator: what failed, why, and what to do.
+/// A storage failure, with a message that gives the operator the cause and the remedy.
 package struct StorageError: Error, Sendable, CustomStringConvertible {
-    /// What kind of failure, for programs.
+    /// The machine-readable kind of failure.
     package enum Code: String, Sendable, Equatable {
         /// The folder cannot be made, read or written.
         case folder
         /// Another agent uses the folder.
         case inUse
-        /// The file is not what was written.
+        /// The file is corrupt.
         case damaged
         /// No space is left, or a quota is reached. Nothing of the batch was kept.
         case full
@@ -129,7 +131,7 @@ package struct StorageError: Error, Sendable, CustomStringConvertible {
         /// The log belongs to another member of the group.
         case otherMember
         case closed
-        /// Reading or writing failed otherwise.
+        /// Any other read or write failure.
         case failed
     }
 

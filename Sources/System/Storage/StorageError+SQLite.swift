@@ -1,7 +1,7 @@
 import CSQLite
 
 extension StorageError {
-    /// The file is not what was written.
+    /// The error for a corrupt file.
     static func damaged(file: String, detail: String) -> StorageError {
         StorageError(
             .damaged,
@@ -10,7 +10,7 @@ extension StorageError {
         )
     }
 
-    /// Says what a failure of SQLite means for the operator.
+    /// Converts an SQLite error into one with advice for the operator.
     static func from(_ error: any Error, doing verb: String, file: String) -> StorageError {
         if let error = error as? StorageError { return error }
         guard let error = error as? DatabaseError else {

@@ -72,19 +72,20 @@ package struct StateBatch: Sendable, Equatable {
     package var hardState: [UInt8]?
     /// A leader's snapshot: replaces the stored one and the log.
     ///
-    /// Entries after its index stay when the log holds the entry at its index with the same term, so that they follow
-    /// from the same history (Raft, section 7 and figure 13); otherwise the whole log goes. It must not be older than
-    /// the stored snapshot.
+    /// Later entries are kept if the log has an entry with the snapshot's index and term (Raft, section 7 and figure
+    /// 13). Otherwise the whole log is discarded. The snapshot must not be older than the stored one.
     package var snapshot: StoredSnapshot?
     /// Consecutive entries, which replace the log from the first one's index on (Raft, section 5.3).
     ///
-    /// The first index is above that of the snapshot, and at most one above the last of the log.
+    /// The first index must be greater than the snapshot's, and must leave no gap after the log's last entry.
     package var entries: [LogEntry] = []
-    /// Each replaces what was written under its number, as happens when entries are applied again after a crash.
+    /// The decisions to store.
+    ///
+    /// Each replaces any with the same number, because log entries are reapplied after a crash.
     package var decisions: [NumberedDecision] = []
-    /// Each replaces the sample of the same job and time.
+    /// The samples to store, each replacing any with the same job and time.
     package var samples: [JobSample] = []
-    /// Each replaces the archived job of the same number or identity.
+    /// The jobs to archive, each replacing any with the same archive number or ID.
     package var archived: [ArchivedJob] = []
     /// Further archive numbers that need not be fetched from other agents.
     package var settled: [Range<UInt64>] = []

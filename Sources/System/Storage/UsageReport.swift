@@ -3,33 +3,41 @@ package import StateCore
 
 /// Sums of usage over a period, in groups.
 package struct UsageReport: Sendable {
-    /// What rows are grouped by; days, weeks and months are those of UTC.
+    /// A property to group rows by.
+    ///
+    /// Days, weeks and months are in UTC.
     package enum Dimension: String, Sendable, CaseIterable {
         case user, account, site, day, week, month
     }
 
-    /// What the usage in a row has in common; a part that the report is not grouped by is zero or empty.
+    /// The grouping key of a row.
+    ///
+    /// Fields that the report is not grouped by are zero or empty.
     package struct Key: Sendable, Hashable {
-        /// The first day of the day, week or month.
+        /// The first day of the row's period (a day, week or month).
         package var day: Int64
         /// The owner of the jobs; empty unless the report is by user.
         package var user: String
-        /// Empty unless the report is by account.
+        /// The jobs' account; empty unless the report is by account.
         package var account: String
-        /// Empty unless the report is by site.
+        /// The jobs' site; empty unless the report is by site.
         package var site: String
-        /// Costs in different currencies are never added.
+        /// The currency, which is always part of the key so that costs in different currencies are never added.
         package var currency: String
     }
 
     let period: Range<Timestamp>
-    /// An array, because a set would hash several times for each row.
+    /// The dimensions to group by.
+    ///
+    /// This is an array, because a set would hash several times for each row.
     private let dimensions: [Dimension]
     private let includes: @Sendable (Key) -> Bool
     /// The sums so far.
     package private(set) var rows: [Key: UsageAmounts] = [:]
 
-    /// An empty report; `includes` is asked with all parts of a key.
+    /// Creates an empty report.
+    ///
+    /// The filter `includes` receives each complete key, before grouping.
     package init(period: Range<Timestamp>, by dimensions: Set<Dimension>, includes: @escaping @Sendable (Key) -> Bool) {
         self.period = period
         self.dimensions = Array(dimensions)

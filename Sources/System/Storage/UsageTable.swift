@@ -3,9 +3,9 @@ import StateCore
 
 /// Usage records on disk, with their sums for each day.
 ///
-/// A report reads the sums of its whole days, and single records only for the parts of days at its two ends.
+/// A report uses the daily sums for whole days, and individual records only for the partial days at either end.
 enum UsageTable {
-    /// In the order of ``UsageAmounts/figures``.
+    /// The numeric columns, in the order of ``UsageAmounts/figures``.
     private static let figures = [
         "cpuHours", "cpuUsedHours", "memoryHours", "gpuHours", "cost", "jobs", "failedJobs", "deadlinesMet",
         "deadlinesMissed",
@@ -89,7 +89,7 @@ enum UsageTable {
                 period.lowerBound..<Timestamp(day: days.lowerBound),
                 Timestamp(day: days.upperBound)..<period.upperBound,
             ]
-        // Without an upper bound on the end, the period's first day would read the whole index.
+        // Bound `ended` by the longest record's duration, or the query for the first day would scan the whole index.
         let longest = try database.integer("SELECT max(ended - began) FROM usage") ?? 0
         for part in ends where !part.isEmpty {
             try database.forEachRow(
@@ -104,7 +104,7 @@ enum UsageTable {
         return report
     }
 
-    /// Deletes some of the oldest records, and says how many.
+    /// Deletes a batch of the records that ended before `time`, and returns their number.
     static func expire(before time: Timestamp, in database: Database) throws -> Int {
         try database.execute("DELETE FROM usageDay WHERE day < ?", .integer(time.day))
         try database.execute(

@@ -10,7 +10,7 @@ enum WALReserve {
     static let byteCount = 8 << 20
     /// The size to which SQLite truncates a WAL that a large transaction has grown.
     static let byteLimit = 16 << 20
-    /// The reserve may take at most one part in this many of the free space.
+    /// Preallocation requires this many times its size in free space.
     private static let largestShare = 16
 
     /// Extends the WAL with zeros, at which SQLite stops reading.

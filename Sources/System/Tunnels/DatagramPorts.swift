@@ -13,7 +13,8 @@ package struct UDPPort: Sendable {
     package init(_ endpoint: UDPEndpoint) throws(SystemError) {
         socket = try Socket(AF_INET, SOCK_DGRAM)
         socket.set(Int32(IPPROTO_IP), IP_PKTINFO, Int32(1).native)
-        // Datagrams that wait for ARP to a dead neighbour must leave buffer space for the probes to live ones.
+        // Enlarge the buffers, so that datagrams waiting for a dead neighbour's ARP reply cannot block probes to live
+        // ones.
         for option in [SO_SNDBUFFORCE, SO_RCVBUFFORCE] { socket.set(SOL_SOCKET, option, Int32(2 << 20).native) }
         guard let bound = socket.bind(to: endpoint.socketAddress) else {
             throw .last("open", "UDP port \(endpoint.port)")
@@ -78,10 +79,13 @@ package struct EchoPort: Sendable {
     /// The descriptor to poll for reading.
     package var descriptor: Int32 { socket.descriptor.rawValue }
 
-    /// Sends a packet of that size, from an address of the same interface.
+    /// Sends an echo request with a total size of `bytes`.
+    ///
+    /// `source` must be an address of the target's interface.
     package func send(bytes: Int, from source: IPAddress, to target: Target) {
         let address: [UInt8] = Int(AF_INET6).native + target.address + target.link.native
-        // `cmsghdr` and `in6_pktinfo`: the kernel may have given the interface an address that the peer does not allow.
+        // Set the source through `in6_pktinfo`, because the kernel might choose an address that the peer does not
+        // allow.
         let head: [UInt8] = Self.controlBytes.native + Int32(IPPROTO_IPV6).native + IPV6_PKTINFO.native
         socket.send(
             [Self.echoRequest] + [UInt8](repeating: 0, count: bytes - Self.ipHeaderBytes - 1),
@@ -124,7 +128,7 @@ package enum PollingThread {
 }
 
 extension UDPEndpoint {
-    /// `sockaddr_in`.
+    /// The endpoint encoded as a `sockaddr_in`.
     var socketAddress: [UInt8] {
         [UInt8(AF_INET), 0, UInt8(port >> 8), UInt8(port & 0xff)] + address.bytes + [UInt8](repeating: 0, count: 8)
     }

@@ -1,7 +1,7 @@
 internal import ClusterModel
 internal import LinuxSystem
 
-/// Runs nft(8) or iptables(8), and says why it failed.
+/// Runs nft(8) or iptables(8), and turns failures into messages with a remedy.
 enum FilterProgram {
     struct Failure: Error, CustomStringConvertible {
         let description: String
@@ -9,7 +9,7 @@ enum FilterProgram {
 
     static func find(_ name: String) -> String? { ProcessRunner.find(name, in: ProcessRunner.toolSearchPath) }
 
-    /// Returns what the program printed.
+    /// Runs the program, and returns its standard output.
     static func run(
         _ name: String,
         _ arguments: [String],

@@ -6,7 +6,7 @@ package struct HostRule: Sendable, Equatable {
     package let chain: String
     /// The match arguments, as `iptables -S` prints them.
     package let match: [String]
-    /// Whether it is for IPv4 alone.
+    /// Whether the rule applies only to IPv4.
     package let isIPv4Only: Bool
 
     /// Splits `match` at spaces without quoting, so it must contain no user input.
@@ -16,22 +16,24 @@ package struct HostRule: Sendable, Equatable {
         self.isIPv4Only = isIPv4Only
     }
 
-    /// The comment by which Godwit knows its rules.
+    /// The comment that identifies Godwit's rules.
     static let mark = ["-m", "comment", "--comment", "godwit"]
 
     /// The arguments that follow `-I` or `-D`.
     var words: [String] { [chain] + match + Self.mark + ["-j", "ACCEPT"] }
 }
 
-/// The firewalls that other programs keep on a machine, such as Docker and ufw.
+/// The host firewalls that other programs, such as Docker and ufw, maintain.
 ///
-/// A packet must pass every table, so an accept in Godwit's own does not undo a drop in theirs.
+/// A packet must pass every table, so accepting it in Godwit's table does not override a drop in another.
 package protocol HostFirewall: Sendable {
-    /// Makes these the only rules of Godwit's in iptables; throws with the remedy when another firewall blocks.
+    /// Replaces Godwit's iptables rules with these; throws with a remedy if another firewall still blocks containers.
     func allow(_ rules: [HostRule]) async throws
 }
 
-/// The firewalls of this network namespace. One caller at a time.
+/// The firewalls of this network namespace.
+///
+/// Calls must not overlap.
 package actor SystemHostFirewall: HostFirewall {
     /// The legacy iptables backend has no generation counter, so it is read again after this time.
     private static let legacyInterval = Duration.seconds(5)
@@ -63,7 +65,7 @@ package actor SystemHostFirewall: HostFirewall {
 
     private static func apply(_ rules: [HostRule]) async throws {
         for program in ["iptables", "ip6tables"] where FilterProgram.find(program) != nil {
-            // A kernel without IPv6, or without what this backend needs, has no such firewall either.
+            // If the kernel lacks IPv6 or this backend's modules, there is no such firewall to open.
             guard let listed = try? await FilterProgram.run(program, ["-w", "10", "-S"]) else { continue }
             let wanted = rules.filter { program == "iptables" || !$0.isIPv4Only }
             for change in IPTablesRules(listed).changes(toHave: wanted) {
@@ -112,9 +114,9 @@ struct IPTablesRules {
 
     init(_ text: String) { lines = text.split(separator: "\n").map { $0.split(separator: " ").map(String.init) } }
 
-    /// The arguments of each call of iptables that makes `wanted` the only rules of Godwit's.
+    /// The iptables argument lists that replace Godwit's current rules with `wanted`.
     ///
-    /// A chain that accepts everything gets none, so a machine without a firewall stays without one.
+    /// No rules are added to a chain that accepts everything, so a machine without a firewall stays unchanged.
     func changes(toHave wanted: [HostRule]) -> [[String]] {
         let own = lines.filter { $0.first == "-A" && $0.contains(HostRule.mark) }.map { Array($0.dropFirst()) }
         let needed = wanted.filter { mayDrop($0.chain) }.map(\.words)
@@ -135,7 +137,8 @@ struct NftChain: Equatable {
     let table: String
     let name: String
 
-    /// The forward chains with the policy `drop` in what `nft list chains` prints, apart from those of iptables.
+    /// Finds the forward chains with policy `drop` in the output of `nft list chains`, except those managed by
+    /// iptables.
     static func droppingForwardChains(in text: String) -> [NftChain] {
         var family = ""
         var table = ""

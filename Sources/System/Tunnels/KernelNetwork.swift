@@ -4,18 +4,18 @@ package import LinuxSystem
 
 /// A machine's network interfaces, addresses and routes.
 ///
-/// Everything created here carries Godwit's mark, and nothing unmarked is changed. Each `set` method takes the complete
-/// desired state and applies only the difference.
+/// Every object created here is marked as Godwit's (by its interface group or routing protocol number), and unmarked
+/// objects are never changed. Each `set` method takes the complete desired state and applies only the difference.
 package protocol KernelNetwork: Sendable {
     /// All interfaces.
     func links() throws(SystemError) -> [KernelLink]
     /// Returns the interface with this name, if it exists.
     func link(_ name: String) throws(SystemError) -> KernelLink?
-    /// Makes an interface, marked and down.
+    /// Creates an interface that is marked as Godwit's, and leaves it down.
     func addLink(_ name: String, _ kind: LinkKind, hardwareAddress: [UInt8]?) throws(SystemError)
-    /// Marks an interface and sets it up.
+    /// Marks an interface as Godwit's, and brings it up.
     func raiseLink(_ name: String, mtu: Int, alias: String?) throws(SystemError)
-    /// Removes an interface, if it is there and marked.
+    /// Removes an interface if it exists and is Godwit's.
     func removeLink(_ name: String) throws(SystemError)
     /// Sets the permanent host addresses of an interface; it adds no routes and leaves floating addresses alone.
     func setAddresses(_ addresses: [IPAddress], on link: String) throws(SystemError)
@@ -23,7 +23,9 @@ package protocol KernelNetwork: Sendable {
     func floatingAddresses(on link: String) throws(SystemError) -> [IPAddress]
     /// Sets the floating addresses of an interface; the kernel removes them after `lifetime`.
     func setFloatingAddresses(_ addresses: [IPAddress], on link: String, lifetime: Duration?) throws(SystemError)
-    /// Sets one owner's routes in Godwit's table; one that fails does not keep the others from being made.
+    /// Sets one owner's routes in Godwit's table.
+    ///
+    /// If one route fails, the others are still added.
     func setRoutes(_ routes: [KernelRoute], of owner: RouteOwner) throws(SystemError)
     /// The routes of the machine's main table.
     func machineRoutes() throws(SystemError) -> [KernelRoute]
@@ -31,7 +33,9 @@ package protocol KernelNetwork: Sendable {
     func setRules(_ rules: Set<KernelRule>) throws(SystemError)
     /// Sets the static ARP and NDP entries of an interface.
     func setNeighbours(_ neighbours: Set<Neighbour>, on link: String) throws(SystemError)
-    /// Sets where a VXLAN sends the frames for each hardware address; all zeros stands for broadcasts.
+    /// Sets a VXLAN's remote endpoint for each MAC address.
+    ///
+    /// The all-zero MAC address matches broadcasts.
     func setRemotes(_ remotes: Set<Neighbour>, on link: String) throws(SystemError)
     /// Reads a sysctl below /proc/sys/net, such as `ipv4/ip_forward`; nil if it does not exist.
     func setting(_ path: String) -> String?
@@ -84,7 +88,7 @@ extension KernelNetwork {
 /// The type of a network interface.
 package enum LinkKind: Sendable, Equatable {
     case bridge, wireGuard
-    /// Ethernet in UDP, from an address of this machine.
+    /// A VXLAN interface with its local address and UDP port.
     case vxlan(local: IPAddress, port: UInt16)
     /// A second hardware address on the interface with this index.
     case macvlan(parent: UInt32)
@@ -92,19 +96,19 @@ package enum LinkKind: Sendable, Equatable {
 
 /// A network interface.
 package struct KernelLink: Sendable, Equatable {
-    /// At most fifteen characters.
+    /// The interface's name, of at most 15 characters.
     package var name: String
-    /// The kernel's number for it.
+    /// The kernel's interface index.
     package var index: UInt32
-    /// Nil for all other kinds.
+    /// The interface's type; nil for types that ``LinkKind`` does not list.
     package var kind: LinkKind?
-    /// Six bytes on Ethernet.
+    /// The MAC address.
     package var hardwareAddress: [UInt8]
-    /// Whether it carries Godwit's mark.
+    /// Whether the interface is marked as Godwit's.
     package var isOurs: Bool
-    /// Whether it was set up, with a carrier or without.
+    /// Whether the interface is administratively up, regardless of its carrier.
     package var isUp = false
-    /// The longest packet, in bytes.
+    /// The maximum packet size, in bytes.
     package var mtu = 1500
     /// A note that `ip link` shows.
     package var alias: String?
@@ -129,7 +133,9 @@ package struct KernelRoute: Sendable, Hashable {
     /// The preferred source address for the machine's own packets.
     package var source: IPAddress?
 
-    /// All addresses are of the prefix's family.
+    /// Creates a route.
+    ///
+    /// All addresses must have the same IP version as the prefix.
     package init(_ prefix: IPPrefix, via: IPAddress? = nil, device: String?, source: IPAddress? = nil) {
         self.prefix = prefix
         self.via = via
@@ -148,10 +154,10 @@ package enum KernelRule: Sendable, Hashable {
     case except(IPPrefix)
 }
 
-/// An address, and the hardware address that goes with it.
+/// An IP address and its MAC address.
 package struct Neighbour: Sendable, Hashable {
     package var address: IPAddress
-    /// Six bytes on Ethernet.
+    /// The MAC address.
     package var hardwareAddress: [UInt8]
 
     package init(_ address: IPAddress, _ hardwareAddress: [UInt8]) {

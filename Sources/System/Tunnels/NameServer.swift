@@ -19,7 +19,9 @@ package actor Dnsmasq: NameServer {
     }
 
     private let addressFile: String
-    /// Lies in /run, because dnsmasq cannot enter the agent's folders; the namespace and port make its name unique.
+    /// The path of the hosts file, which is in /run because dnsmasq cannot enter the agent's folders.
+    ///
+    /// Its name includes the network namespace and port, to make it unique.
     private let hostsFile: String
     private let port: UInt16
     private var served: (hosts: String, address: IPv4Address, process: ProcessIdentity)?

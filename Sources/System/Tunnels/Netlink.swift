@@ -118,7 +118,7 @@ package struct NetlinkAttributes: Sendable {
         return bytes
     }
 
-    /// Adds bytes, fewer than 64 KiB.
+    /// Adds a raw value, which must be smaller than 64 KiB.
     package mutating func add(_ type: UInt16, _ value: [UInt8]) { all.append((type, value)) }
     /// Adds an integer in host byte order, as wide as its type.
     package mutating func add(_ type: UInt16, _ value: some FixedWidthInteger) { add(type, value.native) }

@@ -3,7 +3,7 @@ import LinuxSystem
 
 /// The programs that the cluster's network needs on this machine.
 package enum NetworkPrograms {
-    /// For `godwitd doctor`; it makes no interface and loads no module.
+    /// Checks the programs for `godwitd doctor`, without creating an interface or loading a module.
     package static func capabilities() async -> [CapabilityReport] {
         var hasModule = FileSystem.exists("/sys/module/wireguard")
         if !hasModule { hasModule = await succeeds("modprobe", "--dry-run", "wireguard") }

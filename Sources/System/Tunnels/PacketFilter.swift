@@ -4,7 +4,7 @@ internal import LinuxSystem
 package struct FilterTable: Sendable, Equatable {
     /// The name without the prefix `godwit-`.
     package let name: String
-    /// Sets and chains in the language of nft(8), which wants a line end before the closing brace of each.
+    /// The sets and chains in nft(8) syntax, which requires a newline before each closing brace.
     package let body: String
 
     /// `body` is not escaped, so it must contain no user input.
@@ -22,14 +22,16 @@ package protocol PacketFilter: Sendable {
     func remove(_ name: String) async throws
 }
 
-/// The kernel's filter, through nft(8). Each table has one caller at a time.
+/// The kernel's packet filter, configured through nft(8).
+///
+/// Calls for the same table must not overlap.
 package actor Nftables: PacketFilter {
     private var written: [String: String] = [:]
 
     package init() {}
 
     package func replace(_ table: FilterTable) async throws {
-        // A firewall that is reloaded may remove all tables.
+        // Check that the table still exists, because reloading another firewall may remove all tables.
         if written[table.name] == table.body, Self.exists(table.name) { return }
         written[table.name] = nil
         // Adding the table first lets the deletion succeed whether or not it existed.
@@ -51,7 +53,7 @@ package actor Nftables: PacketFilter {
         return (try? NetlinkSocket(.netfilter).request(NFT.getTable, body: body, doing: "find")) != nil
     }
 
-    /// One script is one transaction.
+    /// Runs an nft script as a single transaction.
     private func run(_ script: String) async throws {
         _ = try await FilterProgram.run("nft", ["-f", "-"], input: script)
     }

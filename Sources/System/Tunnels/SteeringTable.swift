@@ -10,7 +10,7 @@ package import Overlay
 /// netlink, which is fast enough for a failover. All entries of one index change in one transaction, so no packet sees
 /// half of a change.
 package struct SteeringTable: Sendable {
-    /// Where the packets with one receiver index go.
+    /// The destination of the packets with one receiver index.
     package enum Target: Sendable, Equatable {
         case onward(Hop)
         /// To the local interface on port `listener`, which expects its peer at port `sender`.
@@ -25,7 +25,7 @@ package struct SteeringTable: Sendable {
 
     /// The name of its ``FilterTable``.
     package static let name = "paths"
-    /// An element that is missing if another program has recreated the table.
+    /// A sentinel element, whose absence shows that another program has recreated the table.
     private static let witness = Element(set: "witness", key: [0, 1])
 
     private let socket: Socket

@@ -30,7 +30,7 @@ extension SystemNetwork {
         try change(.link, [], making: [], removing: [("the interface \(name)", Self.naming(name))])
     }
 
-    /// Applies the given settings to an interface, marked or not, and brings it up.
+    /// Applies the given settings to any interface, even one that is not marked as Godwit's, and brings it up.
     package func startLink(
         _ name: String,
         mtu: Int? = nil,

@@ -34,7 +34,7 @@ extension SystemNetwork {
         return String(decoding: name.prefix { $0 != 0 }.map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self)
     }
 
-    /// A route that changes is replaced in one step.
+    /// Sets one owner's routes, replacing each changed route atomically.
     package func setRoutes(_ wanted: [KernelRoute], of owner: RouteOwner) throws(SystemError) {
         let found = Set(
             try routes(in: Self.mark) {

@@ -6,7 +6,9 @@ package import LinuxSystem
 enum WireGuardChange {
     /// Sets the private key and the listening port; port 0 keeps the current one.
     case identify(secret: [UInt8], port: UInt16)
-    /// Adds a peer, or prefixes to one; no other peer has them afterwards.
+    /// Adds a peer, or adds prefixes to an existing peer.
+    ///
+    /// WireGuard removes those prefixes from all other peers.
     case add(WireGuardPeer)
     case remove([UInt8])
 }
@@ -17,11 +19,11 @@ protocol WireGuardControl {
     func apply(_ changes: [WireGuardChange]) throws(SystemError)
 }
 
-/// The kernel's WireGuard where it has one, else wireguard-go.
+/// Uses the kernel's WireGuard if available, and wireguard-go otherwise.
 package struct SystemWireGuard: WireGuard {
     private let kernel: any KernelNetwork
 
-    /// Its interfaces carry the mark of `kernel`.
+    /// Uses `kernel` to create the interfaces and mark them as Godwit's.
     package init(_ kernel: any KernelNetwork) { self.kernel = kernel }
 
     private func control(_ name: String) throws(SystemError) -> any WireGuardControl {

@@ -5,14 +5,16 @@ internal import Synchronization
 
 /// The DNS domain of each user on this node.
 ///
-/// A name server answers all containers alike, so names are private because nobody else can guess their domain.
+/// The name server gives all containers the same answers, so a user's names are kept private by an unguessable domain.
 package final class UserDomains: Sendable {
     private let keyFile: String
     private let known = Mutex<[UserID: String]>([:])
     /// Keeps two instances from both creating the key.
     private static let making = Mutex(())
 
-    /// The folder lasts as long as containers do; the key is made there when it is first needed.
+    /// Stores the secret key in `runtimeFolder`, which lasts as long as the containers.
+    ///
+    /// The key is generated on first use.
     package init(runtimeFolder: String) { keyFile = runtimeFolder + "/name-key" }
 
     /// Returns a user's domain, such as `9f86d081884c7d659a2f.godwit`.

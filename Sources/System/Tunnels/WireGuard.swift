@@ -19,7 +19,9 @@ package struct WireGuardPeer: Sendable, Equatable {
     package var allowed: [IPPrefix]
     /// The peer's initial address; it is written but never read back.
     package var endpoint: UDPEndpoint?
-    /// Reported by WireGuard, and ignored when peers are set.
+    /// The time of the last handshake, as reported by WireGuard.
+    ///
+    /// It is ignored when peers are set.
     package var lastHandshake: Timestamp?
 
     package init(key: [UInt8], allowed: [IPPrefix], endpoint: UDPEndpoint? = nil) {

@@ -11,10 +11,12 @@ package enum YAMLDocument {
     package static let depthLimit = 32
     /// The maximum number of nodes, after aliases are expanded.
     package static let partLimit = 100_000
-    /// Bytes by which aliases may make the texts of a document longer.
+    /// The maximum number of bytes that alias expansion may add.
     package static let repeatedByteLimit = 4 << 20
 
-    /// Reads the only document of a text; an empty text is an empty scalar.
+    /// Parses input that holds a single document.
+    ///
+    /// Empty input gives an empty scalar.
     ///
     /// - Throws: the place and the remedy.
     package static func read(_ bytes: [UInt8], byteLimit: Int = byteLimit) throws(DocumentProblems) -> DocumentNode {
@@ -42,8 +44,8 @@ package enum YAMLDocument {
 
     static func isJSON(_ text: String) -> Bool { text.first { !$0.isWhitespace } == "{" }
 
-    /// JSON with each escaped pair of surrogates (`\ud83d\udcbb`) as the character that it is: YAML knows no such
-    /// pairs.
+    /// Replaces JSON's escaped surrogate pairs (`\ud83d\udcbb`) with their characters, because YAML does not support
+    /// them.
     private static func withoutPairs(_ text: String) -> String {
         guard text.utf8.contains(UInt8(ascii: "\\")) else { return text }
         return text.replacing(/\\(?:u([dD][89abAB][0-9a-fA-F]{2})\\u([dD][c-fC-F][0-9a-fA-F]{2})|.)/) { match in

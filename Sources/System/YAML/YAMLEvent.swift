@@ -19,7 +19,7 @@ struct YAMLEvent {
     /// The events of a text's only document; parsing stops beyond the depth or node limit.
     static func all(in text: String) throws(YAMLParseError) -> [YAMLEvent] {
         let bytes = UnsafeMutableBufferPointer<UInt8>.allocate(capacity: text.utf8.count + 1)
-        // The parser holds its own address.
+        // The parser stores a pointer to itself, so it needs a stable address.
         let parser = UnsafeMutablePointer<yaml_parser_t>.allocate(capacity: 1)
         defer { _ = unsafe (bytes.deallocate(), parser.deallocate()) }
         guard unsafe yaml_parser_initialize(parser) == 1 else { throw YAMLParseError(problem: "memory is exhausted") }
@@ -39,7 +39,7 @@ struct YAMLEvent {
             }
             guard let event = unsafe YAMLEvent(raw) else { continue }
             depth += event.kind == .end ? -1 : event.kind == .sequence || event.kind == .mapping ? 1 : 0
-            // The keys of mappings are no parts, hence twice the limit.
+            // This count includes mapping keys, which `partLimit` excludes, so the loop allows twice that limit.
             partCount += event.kind == .end ? 0 : 1
             events.append(event)
         }

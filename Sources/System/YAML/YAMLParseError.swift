@@ -4,9 +4,9 @@ import ClusterModel
 struct YAMLParseError: Error {
     var problem: String
     var place = DocumentPlace.start
-    /// Whether a character is at fault that YAML does not allow anywhere.
+    /// Whether the cause is a character that YAML does not allow anywhere.
     var isOfCharacter = false
-    /// What it was reading, and where that began.
+    /// The construct that the parser was reading, and its start position.
     var context: (text: String, place: DocumentPlace)?
 
     /// The error's usual cause, with the remedy.

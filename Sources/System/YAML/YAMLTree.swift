@@ -8,13 +8,13 @@ struct YAMLTree {
     private var events: [YAMLEvent]
     private var partCount = 0
     private var repeatedBytes = 0
-    /// The events of what has an anchor, with those that its own aliases stand for.
+    /// The range of each anchored node's events in `taken`, with nested aliases already expanded.
     private var anchors: [String: Range<Int>] = [:]
     private var taken: [YAMLEvent] = []
 
     init(_ events: [YAMLEvent]) { self.events = events.reversed() }
 
-    /// The next part; an empty scalar when there is none.
+    /// Builds the next node; returns an empty scalar if no events are left.
     mutating func node(depth: Int = 1, path: String = "") throws(DocumentProblems) -> DocumentNode {
         guard let event = try next(path) else {
             return DocumentNode(content: .scalar(text: "", isQuoted: false), place: .start)
@@ -65,7 +65,7 @@ struct YAMLTree {
                 throw DocumentProblems(key.place, path: path, "a key must be a text, not a list or a mapping")
             }
             if let anchor = key.anchor { anchors[anchor] = taken.count - 1..<taken.count }
-            // Every part below the key copies its path.
+            // Truncate the key, because every node below it copies its path.
             let name = String(text.unicodeScalars.prefix(256))
             let full = path.isEmpty ? name : "\(path).\(name)"
             guard text != "<<" || !isPlain else {
@@ -119,9 +119,9 @@ struct YAMLTree {
         "\u{201C}", "\u{201D}", "\u{201E}", "\u{2018}", "\u{2019}",
     ]
 
-    /// Word processors and phones turn quotes into curly ones, which would become part of the text.
+    /// Rejects a scalar that starts with a curly quote, which word processors and phones substitute for a straight one.
     ///
-    /// A text that goes on behind what it quotes means them, as does one that begins with an apostrophe.
+    /// The quotes are taken as intentional if more text follows the closing quote, or if the first is an apostrophe.
     private func checkQuotes(_ text: String, _ place: DocumentPlace, _ path: String) throws(DocumentProblems) {
         guard let first = text.unicodeScalars.first, Self.curlyQuotes.contains(first), first != "\u{2019}",
             !text.unicodeScalars.dropFirst().dropLast().contains(where: { Self.curlyQuotes.contains($0) })

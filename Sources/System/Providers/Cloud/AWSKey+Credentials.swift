@@ -21,7 +21,7 @@ extension AWSKey {
         self = key
     }
 
-    /// The values of a profile by their names in capitals, which are those of the environment.
+    /// Reads a profile's values, with upper-case keys to match the names of the environment variables.
     private static func section(_ profile: String, of lines: [String]) -> [String: String] {
         var values: [String: String] = [:]
         var isInside = false

@@ -4,7 +4,7 @@ internal import HTTPClient
 package struct CloudTimeouts: Sendable {
     /// The delays between attempts; jitter shortens each by up to half.
     package var pauses: [Duration]
-    /// How long after it was asked for a machine may still appear.
+    /// How long a requested machine may take to appear in the cloud's listings.
     package var settlingTime: Duration
 
     package init(pauses: [Duration] = [0.5, 1, 2, 4, 8].map { .seconds($0) }, settlingTime: Duration = .seconds(120)) {
@@ -12,7 +12,7 @@ package struct CloudTimeouts: Sendable {
         self.settlingTime = settlingTime
     }
 
-    /// Waits after a try, counted from 0; false when that was the last.
+    /// Sleeps before the retry of `attempt`, counted from 0; returns false if no retries are left.
     func pause(after attempt: Int) async throws(ProviderError) -> Bool {
         guard attempt < pauses.count else { return false }
         do { try await Task.sleep(for: pauses[attempt] * Double.random(in: 0.5...1)) } catch {

@@ -2,18 +2,20 @@ internal import HTTPClient
 internal import Glibc
 internal import LinuxSystem
 
-/// Where a provider's credentials are: never among its settings, which are shown and copied.
+/// The location of a cloud provider's credentials.
+///
+/// They are kept apart from its settings, because settings are displayed and copied.
 package enum CredentialSource: Sendable, CustomStringConvertible, CustomReflectable {
-    /// Read again for each call, so that it can be replaced while the agent runs.
+    /// A file that is reread for each call, so that credentials can be rotated while the agent runs.
     case file(String)
     case environment([String: String])
 
     package var description: String { if case .file(let path) = self { path } else { "the environment" } }
 
-    /// Empty, so that printing a provider shows no variable.
+    /// An empty mirror, so that printing a provider cannot leak its credentials.
     package var customMirror: Mirror { Mirror(self, children: []) }
 
-    /// The lines of a file that only its owner can read or change.
+    /// Reads a file's lines, and throws if anyone but its owner can read or write it.
     static func lines(of path: String) throws(ProviderError) -> [String] {
         var status = stat()
         var bytes: [UInt8] = []

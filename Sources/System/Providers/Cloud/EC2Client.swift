@@ -1,6 +1,6 @@
 internal import HTTPClient
 
-/// Calls of EC2's Query API.
+/// A client for EC2's Query API.
 struct EC2Client: Sendable {
     /// Why a call has failed.
     struct Failure: Error {
@@ -12,7 +12,9 @@ struct EC2Client: Sendable {
     let configuration: EC2Provider.Configuration
     let http: any HTTPClient
 
-    /// Makes a call, and retries while it is throttled or its instance is not known yet; neither has an effect.
+    /// Calls an action, and retries if it is throttled or the instance is not visible yet.
+    ///
+    /// Retrying is safe, because the call had no effect in either case.
     func call(
         _ action: String,
         _ parameters: [String: String],
@@ -48,7 +50,7 @@ struct EC2Client: Sendable {
     }
 
     private func request(_ action: String, _ parameters: [String: String], _ key: AWSKey) -> HTTPRequest {
-        // As a form: libcurl 7.88 signs queries wrongly.
+        // Send the parameters in the body, because libcurl 7.88 signs query strings incorrectly.
         let fields =
             [("Action", action), ("Version", "2016-11-15")]
             + parameters.sorted { $0.key < $1.key }.map { ($0.key, $0.value) }
@@ -75,7 +77,7 @@ struct EC2Client: Sendable {
             (.uncertain, "the request will be retried")
         case _ where passing.contains(code) || status == 429:
             (.uncertain, "the request will be retried; if this persists, ask AWS for a higher rate of requests")
-        // These come with status 500, and yet nothing was done.
+        // Capacity errors have status 500, but are definite refusals.
         case _ where code.hasPrefix("Insufficient") && code.hasSuffix("Capacity"), "UnfulfillableCapacity":
             (.refused, "wait, or add a class of another type or in another subnet")
         case "InsufficientFreeAddressesInSubnet": (.refused, "name a subnet with free addresses")

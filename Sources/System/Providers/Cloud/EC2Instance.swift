@@ -11,7 +11,7 @@ struct EC2Instance {
     let state: String
     let mark: MachineMark
     let canHibernate: Bool
-    /// Why it is in its state, where EC2 says so.
+    /// EC2's reason for the instance's state; may be empty.
     let reason: String
 
     init(_ item: XMLElement) {
@@ -27,7 +27,7 @@ struct EC2Instance {
 
     var isEnding: Bool { state == "shutting-down" || state == "terminated" }
 
-    /// Why it does not run although it was told to start; nil while it still may.
+    /// The reason why a requested start failed; nil if the instance runs or may still start.
     var startFailure: String? {
         if isEnding { return "EC2 terminated it" + (reason.isEmpty ? "" : ": \(printable(reason))") }
         // Right after StartInstances, EC2 may still report the last stop, such as Client.UserInitiatedShutdown.
@@ -38,7 +38,7 @@ struct EC2Instance {
         return "EC2 stopped it again: \(printable(reason))"
     }
 
-    /// Nil when it is gone.
+    /// The instance's lifecycle state; nil once it is terminated.
     var condition: FoundMachine.Condition? {
         switch state {
         case "terminated": nil
@@ -53,8 +53,8 @@ struct EC2Instance {
 struct EC2Order {
     private(set) var parameters = [
         "MinCount": "1", "MaxCount": "1", "TagSpecification.1.ResourceType": "instance",
-        // Keeps user data from containers with a network of their own. Those in the node's network can read it, but
-        // its key is void before the first job starts.
+        // The hop limit hides the user data from containers that have their own network. Containers on the host network
+        // can read it, but the key in it is invalidated before the first job starts.
         "MetadataOptions.HttpEndpoint": "enabled", "MetadataOptions.HttpTokens": "required",
         "MetadataOptions.HttpPutResponseHopLimit": "1",
     ]
@@ -107,7 +107,9 @@ struct EC2Order {
         secrets = data.secrets
     }
 
-    /// The same for every agent and every release; a whole mark is too long for EC2's 64 characters, hence FNV-1a.
+    /// The idempotency token, which must be the same on every agent and release.
+    ///
+    /// Owner and name are hashed (FNV-1a) to fit EC2's limit of 64 characters.
     private static func clientToken(of machine: MachineMark) -> String {
         "godwit-\(machine.token)-\(String(stableHash("\(machine.owner)/\(machine.name)"), radix: 16))"
     }

@@ -4,22 +4,28 @@ package import ClusterModel
 extension EC2Provider {
     /// The EC2 endpoint and credentials.
     package struct Configuration: Sendable {
-        /// Such as `eu-central-1`.
+        /// The AWS region, such as `eu-central-1`.
         package var region: String
-        /// A URL without a slash at its end.
+        /// The URL of the EC2 API, without a trailing slash.
         package var endpoint: String
         package var credentials: CredentialSource
-        /// The section of a file of credentials.
+        /// The profile to read from the credentials file.
         package var profile = "default"
-        /// PEM with the CAs to trust instead of the system's.
+        /// The path of a PEM file with the CAs to trust instead of the system's.
         package var caFile: String?
-        /// Where spot machines read their notice; only written into their user data.
+        /// The URL at which spot instances poll for interruption notices.
+        ///
+        /// The provider only passes it on in their user data.
         package var noticeAddress = "http://169.254.169.254"
-        /// Instances in one answer, 5 to 1,000; each takes some 10 KB of it.
+        /// The number of instances per response, from 5 to 1,000.
+        ///
+        /// Each takes about 10 KB.
         package var pageSize = 200
         package var timeouts = CloudTimeouts()
 
-        /// Without an endpoint it is AWS's own for the region.
+        /// Creates a configuration.
+        ///
+        /// The endpoint defaults to AWS's endpoint for the region.
         package init(region: String, endpoint: String? = nil, credentials: CredentialSource) {
             self.region = region
             self.credentials = credentials
@@ -27,10 +33,10 @@ extension EC2Provider {
         }
     }
 
-    /// The keys of its settings, beside `kind`.
+    /// The allowed keys of the provider's settings, other than `kind`.
     package static let keys = ["region", "credentials", "profile", "endpoint", "caFile", "noticeAddress"]
 
-    /// Reads the settings and tries to read the credentials, without a request; nil when it has reported a problem.
+    /// Reads the settings and credentials, without contacting EC2; returns nil after reporting a problem to `reader`.
     package init?(
         _ settings: DocumentMapping,
         reader: inout DocumentReader,

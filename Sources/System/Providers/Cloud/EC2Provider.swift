@@ -1,8 +1,9 @@
 package import HTTPClient
 
-/// Machines that are instances of Amazon's EC2, on demand or spot.
+/// An autoscaling provider for on-demand and spot instances of Amazon EC2.
 ///
-/// Tags carry the mark, and a client token made of it lets EC2 itself refuse a second instance.
+/// Each instance is tagged with its identity (``MachineMark``). The client token is derived from that identity, so EC2
+/// itself rejects a duplicate.
 package struct EC2Provider: Provider {
     /// The options of a machine class.
     package static let options = [
@@ -19,7 +20,7 @@ package struct EC2Provider: Provider {
     }
 
     package func start(_ machine: MachineMark, _ launch: Launch) async throws(ProviderError) {
-        // Before the options are validated: they may have changed since an earlier call created the instance.
+        // Look for the instance before validating the options, which may have changed since an earlier call created it.
         let found = try await findExisting(machine)
         if let instance = found.first(where: { !$0.isEnding }) {
             do { return try await wake(instance) } catch { throw launch.isWaking ? error : error.asUncertain }
@@ -84,13 +85,13 @@ package struct EC2Provider: Provider {
         let order = try EC2Order(machine, launch, noticeAddress: client.configuration.noticeAddress)
         let answer: XMLElement
         do { answer = try await client.call("RunInstances", order.parameters, hiding: order.secrets) } catch {
-            // Made already, with another certificate in its user data.
+            // An earlier request, with a different certificate in its user data, has already created the instance.
             guard error.code != "IdempotentParameterMismatch" else { return recent.note(machine) }
             guard error.error.kind == .refused else {
                 recent.note(machine)
                 throw error.error
             }
-            // Another agent's instance may be the one that has used up the quota.
+            // Another agent may have created this same instance, and so used up the quota.
             if try await findExisting(machine).contains(where: { !$0.isEnding }) { return }
             throw error.error
         }
@@ -113,7 +114,9 @@ package struct EC2Provider: Provider {
         do { _ = try await client.call("StartInstances", ["InstanceId.1": instance.id]) } catch { throw error.error }
     }
 
-    /// False if the instance cannot hibernate, as in its first minutes; stopping it saves the same cost.
+    /// Hibernates an instance; returns false if that is unsupported, as in its first minutes.
+    ///
+    /// The caller then stops it, which saves the same cost.
     private func hibernate(_ parameters: [String: String]) async throws(EC2Client.Failure) -> Bool {
         do { _ = try await client.call("StopInstances", parameters.merging(["Hibernate": "true"]) { $1 }) } catch {
             guard error.code.hasPrefix("Unsupported") else { throw error }

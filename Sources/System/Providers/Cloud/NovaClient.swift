@@ -2,12 +2,12 @@ internal import HTTPClient
 internal import FoundationEssentials
 internal import Synchronization
 
-/// Calls of OpenStack's compute service, with a token from Keystone.
+/// A client for Nova, OpenStack's compute service, which authenticates through Keystone.
 final class NovaClient: Sendable {
-    /// An answer, whatever its status.
+    /// A response with any status code.
     struct Reply {
         let answer: HTTPAnswer
-        /// Such as `Nova POST /servers`.
+        /// The request's name for error messages, such as `Nova POST /servers`.
         let subject: String
         let secrets: [String]
 
@@ -129,7 +129,7 @@ final class NovaClient: Sendable {
     private func endpoint(in grant: Grant, _ credentials: OpenRC, isSecure: Bool) throws(ProviderError) -> String {
         if let endpoint = configuration.endpoint { return endpoint }
         let region = configuration.region ?? credentials["REGION_NAME"]
-        // Older files write publicURL.
+        // Older openrc files use `publicURL` instead of `public`.
         let interface =
             configuration.interface?.rawValue ?? String((credentials["INTERFACE"] ?? "public").prefix { $0 != "U" })
         let all = (grant.token.catalog ?? []).filter { $0.type == "compute" }.flatMap(\.endpoints)
@@ -139,7 +139,7 @@ final class NovaClient: Sendable {
             let detail = all.isEmpty ? "has no compute service" : "offers compute as \(printable(offers))"
             throw ProviderError(.refused, "Keystone's catalog \(detail); set region and interface, or endpoint")
         }
-        // Tokens and the keys of nodes would travel in the clear without anybody having chosen that.
+        // Refuse a silent downgrade to HTTP, which would expose tokens and the nodes' private keys.
         guard !isSecure || url.hasPrefix("https:") else {
             let remedy = "to use it all the same, write it into the setting endpoint"
             throw ProviderError(.refused, "Keystone's catalog names \(printable(url)), without TLS; \(remedy)")

@@ -3,7 +3,9 @@ internal import ClusterModel
 
 /// A server as Nova describes it.
 struct NovaServer: Decodable {
-    /// A tag has at most 60 characters, too few for a name; that is in the metadata, where renaming leaves it.
+    /// The prefix of the owner's tag.
+    ///
+    /// The machine's name may exceed a tag's 60 characters, so it is stored in the metadata, which survives a rename.
     static let ownerTag = "godwit:"
     static let tokenTag = "godwit-token:"
     static let nameKey = "godwit:name"
@@ -18,7 +20,7 @@ struct NovaServer: Decodable {
     let id: String
     let name: String?
     let status: String
-    /// ISO 8601 in UTC, which sorts as text.
+    /// The creation time as ISO 8601 in UTC, so that it sorts as a string.
     let created: String?
     let tags: [String]?
     let metadata: [String: String]?
@@ -59,10 +61,10 @@ struct NovaServer: Decodable {
 
 /// The request for a new server.
 struct NovaOrder {
-    /// An id or a name.
+    /// The flavor's ID or name.
     let flavor: String
     let secrets: [String]
-    /// JSON by key.
+    /// The request's fields, with JSON-encoded values.
     private var fields: [String: String] = [:]
 
     init(_ machine: MachineMark, _ launch: Launch) throws(ProviderError) {

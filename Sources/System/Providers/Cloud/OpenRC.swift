@@ -32,7 +32,7 @@ struct OpenRC: Equatable {
         self.login = login
     }
 
-    /// The value of `OS_` and this name, unless it is empty.
+    /// The value of the variable `OS_<name>`; nil if it is unset or empty.
     subscript(name: String) -> String? { values["OS_\(name)"].flatMap { $0.isEmpty ? nil : $0 } }
 
     var secrets: [String] { [self["PASSWORD"], self["APPLICATION_CREDENTIAL_SECRET"]].compactMap { $0 } }
@@ -68,7 +68,7 @@ struct OpenRC: Equatable {
         return self[name].map { #""name":\#(jsonString($0)),"domain":{\#(domain)}"# }
     }
 
-    /// The first word as a shell reads it; nil where it would expand something, or read on in the next line.
+    /// Unquotes the first word as a shell would; returns nil if it needs expansion or continues on the next line.
     private static func word(_ text: Substring) -> String? {
         var rest = text
         var word = ""

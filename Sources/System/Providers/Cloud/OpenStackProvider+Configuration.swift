@@ -4,20 +4,20 @@ package import ClusterModel
 extension OpenStackProvider {
     /// The OpenStack endpoints and credentials; nil values are taken from the credentials' variables.
     package struct Configuration: Sendable {
-        /// Which of a service's addresses in the catalog is used.
+        /// The kind of endpoint to choose from Keystone's service catalog.
         package enum Interface: String, CaseIterable, Sendable { case `public`, `internal`, admin }
 
         package var credentials: CredentialSource
         /// Keystone's URL.
         package var authURL: String?
-        /// Needed where the catalog has several.
+        /// The region, which is required if the catalog has several.
         package var region: String?
         package var interface: Interface?
         /// Nova's URL, instead of the catalog's.
         package var endpoint: String?
-        /// PEM with the CAs to trust instead of the system's.
+        /// The path of a PEM file with the CAs to trust instead of the system's.
         package var caFile: String?
-        /// Servers or flavors in one answer.
+        /// The number of servers or flavors per response.
         package var pageSize = 200
         package var timeouts = CloudTimeouts()
 
@@ -34,10 +34,11 @@ extension OpenStackProvider {
         }
     }
 
-    /// The keys of its settings, beside `kind`.
+    /// The allowed keys of the provider's settings, other than `kind`.
     package static let keys = ["credentials", "authURL", "region", "interface", "endpoint", "caFile"]
 
-    /// Reads the settings and tries to read the credentials, without a request; nil when it has reported a problem.
+    /// Reads the settings and credentials, without contacting the cloud; returns nil after reporting a problem to
+    /// `reader`.
     package init?(
         _ settings: DocumentMapping,
         reader: inout DocumentReader,

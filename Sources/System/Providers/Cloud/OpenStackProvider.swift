@@ -2,10 +2,10 @@ package import HTTPClient
 internal import ClusterModel
 internal import LinuxSystem
 
-/// Machines that are servers of an OpenStack cloud.
+/// An autoscaling provider for OpenStack servers.
 ///
-/// Nova has no client token, so two agents at once can make two servers with one mark. Whoever sees them keeps the
-/// oldest and deletes the others; all choose the same one.
+/// Nova has no idempotency token, so concurrent agents can create two servers with the same identity (``MachineMark``).
+/// An agent that finds duplicates keeps the oldest and deletes the rest, so all agents keep the same one.
 package struct OpenStackProvider: Provider {
     /// The options of a machine class.
     package static let options = [
@@ -47,7 +47,7 @@ package struct OpenStackProvider: Provider {
     }
 
     package func start(_ machine: MachineMark, _ launch: Launch) async throws(ProviderError) {
-        // Before the options are validated: they may have changed since an earlier call created the server.
+        // Look for the server before validating the options, which may have changed since an earlier call created it.
         if let server = try await findExisting(machine) {
             guard !server.isEnding else { throw ProviderError(.refused, "machine \(machine.name) is being deleted") }
             do { return try await wake(server, machine) } catch { throw launch.isWaking ? error : error.asUncertain }
@@ -68,7 +68,7 @@ package struct OpenStackProvider: Provider {
             return try await requireCompleteList()
         }
         guard server.condition == .running else { return }
-        // Not `suspend`: not every hypervisor can.
+        // Stop the server, because not every hypervisor supports Nova's `suspend` action.
         try await act("os-stop", on: server, machine) { $0?.condition != .running }
     }
 
@@ -92,8 +92,10 @@ package struct OpenStackProvider: Provider {
         return found.sorted { ($0.mark.name, $0.mark.token) < ($1.mark.name, $1.mark.token) }
     }
 
-    /// A list with a filter or a limit silently omits the servers of a cell that is down; only a list without either
-    /// shows them, as UNKNOWN.
+    /// Throws if a Nova cell is down.
+    ///
+    /// A listing with a filter or a limit silently omits that cell's servers, while a plain listing shows them as
+    /// UNKNOWN.
     package func requireCompleteList() async throws(ProviderError) {
         struct Summary: Decodable { let status: String? }
         let servers: [Summary]
@@ -122,7 +124,7 @@ package struct OpenStackProvider: Provider {
                 recent.note(machine)
                 throw error
             }
-            // Another agent's server may be the one that has used up the quota.
+            // Another agent may have created this same server, and so used up the quota.
             if try await findExisting(machine)?.isEnding == false { return }
             throw error
         }
@@ -145,7 +147,7 @@ package struct OpenStackProvider: Provider {
         if server.condition == .stopping {
             throw ProviderError(.uncertain, "machine \(machine.name) is still stopping; it is woken later")
         }
-        // A failed server exists too, and the listing reports it.
+        // A failed server is not an error here, because the listing reports it.
         guard server.condition == .suspended, let action = server.waking else { return }
         try await act(action, on: server, machine) { $0?.condition == .running }
     }
@@ -201,12 +203,12 @@ package struct OpenStackProvider: Provider {
     private func servers(tagged tags: [String]) async throws(ProviderError) -> [NovaServer] {
         let path = "/servers/detail?tags=\(percentEncoded(tags.joined(separator: ",")))&"
         let found = try await pages(path, id: \NovaServer.id)
-        // What Nova has listed once, it lists until it is gone.
+        // Once Nova has listed a server, it keeps listing it until it is deleted.
         for mark in found.compactMap(\.mark) { recent.forget(mark) }
         return found.filter { !$0.isGone }
     }
 
-    /// All pages of a list; one that changes under its markers is read anew after a pause.
+    /// Reads all pages of a list, and starts again after a pause if the list changes during pagination.
     private func pages<Item: Decodable>(_ path: String, id: (Item) -> String) async throws(ProviderError) -> [Item] {
         var attempt = 0
         repeat {
@@ -216,7 +218,9 @@ package struct OpenStackProvider: Provider {
         throw ProviderError(.uncertain, "Nova: a list keeps changing while its pages are read")
     }
 
-    /// By markers, not by the links: those may name another host, which must not get the token.
+    /// Reads all pages; returns nil if the list changed meanwhile.
+    ///
+    /// It uses markers instead of the `next` links, which may point to another host that must not get the token.
     private func pagesOnce<Item: Decodable>(
         _ path: String,
         id: (Item) -> String
@@ -227,10 +231,11 @@ package struct OpenStackProvider: Provider {
             // The marker's server has gone since the last page.
             if reply.answer.status == 400, !marker.isEmpty { return nil }
             let page = try reply.value(Page<Item>.self)
-            // After a marker whose server is being placed, Nova begins again with the first.
+            // If the marker's server is still being scheduled, Nova restarts from the first server.
             guard page.items.allSatisfy({ seen.insert(id($0)).inserted }) else { return nil }
             items += page.items
-            // Nova counts a server twice while it is placed, shows it once, and takes the short page for the last.
+            // Nova counts a server twice while scheduling it, so a page can be short and lack a `next` link without
+            // being the last.
             let mayGoOn = page.hasNext || page.items.count * 2 >= nova.configuration.pageSize
             guard mayGoOn, let last = page.items.last else { return items }
             marker = "&marker=\(percentEncoded(id(last)))"

@@ -6,7 +6,7 @@ internal import Synchronization
 /// such a machine later by its mark.
 final class RecentStarts: Sendable {
     struct Entry {
-        /// Nil until a response has named the ID.
+        /// The cloud's ID for the machine; nil until a response has returned it.
         var id: String?
         let end: ContinuousClock.Instant
     }
@@ -30,7 +30,7 @@ final class RecentStarts: Sendable {
 
     func forget(_ machine: MachineMark) { entries.withLock { $0[machine] = nil } }
 
-    /// The error of a start, which is no refusal while the machine may still appear.
+    /// Turns a start error into `uncertain` while an earlier request may still create the machine.
     func qualify(_ error: ProviderError, of machine: MachineMark) -> ProviderError {
         self[machine] == nil ? error : error.asUncertain
     }

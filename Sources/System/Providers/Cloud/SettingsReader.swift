@@ -10,12 +10,12 @@ extension DocumentReader {
     mutating func url(_ key: String, in settings: DocumentMapping) -> String? {
         guard let text = text(key, in: settings) else { return nil }
         let url = baseURL(text)
-        // The value is not quoted, because it may contain a password.
+        // The message omits the value, which may contain a password.
         if url == nil { report(key, in: settings, "expected a URL with https:// or http://, without user or query") }
         return url
     }
 
-    /// Adds a problem at a key's value, or at the mapping where it has none.
+    /// Reports a problem at a key's value, or at the mapping if the key is missing.
     mutating func report(_ key: String, in settings: DocumentMapping, _ message: String) {
         report(settings[key]?.place ?? settings.place, settings.path(key), message)
     }

@@ -23,7 +23,7 @@ package struct SpotNotice: Sendable {
         self.http = http
     }
 
-    /// The moment at which the machine is taken back; nil while none is announced.
+    /// Returns the time of the announced interruption, or nil if there is no notice.
     package func read() async throws(ProviderError) -> Timestamp? {
         guard let base = baseURL(address) else {
             throw ProviderError(.refused, "the address of spot notices is no URL; write http://HOST")
@@ -36,7 +36,7 @@ package struct SpotNotice: Sendable {
             HTTPRequest("GET", "\(base)/latest/meta-data/spot/instance-action", headers: headers)
         )
         if answer.status == 404 { return nil }
-        // Whether it says terminate, stop or hibernate: the jobs must be gone by then.
+        // Ignore the action (terminate, stop or hibernate), because the jobs must leave in every case.
         guard answer.status == 200, let action = try? JSONDecoder().decode(Action.self, from: Data(answer.body)),
             let moment = Timestamp(text: action.time)
         else { throw failure("readable notice", answer) }

@@ -6,7 +6,9 @@ final class AsyncSemaphore: Sendable {
 
     init(limit: Int) { state = Mutex((limit, [])) }
 
-    /// Waits for a slot, even when cancelled; every holder has a timeout.
+    /// Waits for a slot, ignoring cancellation.
+    ///
+    /// The wait is bounded, because every holder has a timeout.
     func acquire() async {
         await withCheckedContinuation { continuation in
             state.withLock { state in

@@ -5,10 +5,12 @@ internal import LinuxSystem
 struct ExecCall {
     let action: String
     let arguments: [String]
-    /// By their names after `MACHINE_`.
+    /// The environment variables, without their `MACHINE_` prefix.
     private var variables: [String: String]
     private var secrets: [(variable: String, file: String, text: String)] = []
-    /// Contains the agent's PID, so that leftovers of a killed agent can be told from files in use.
+    /// The name of the folder for this call's secret files.
+    ///
+    /// It contains the agent's PID, so that a killed agent's leftovers can be told from files in use.
     private let secretsName = "\(Self.prefix)\(ProcessControl.id)-\(UInt64.random(in: .min ... .max))"
 
     private static let prefix = ".call-"
@@ -29,7 +31,7 @@ struct ExecCall {
     /// Adds the variables that describe the machine.
     mutating func add(_ launch: Launch, name: String) throws(ProviderError) {
         variables["CLASS"] = launch.className
-        // Whole numbers, since a shell has no others.
+        // Round up, because shell arithmetic supports only integers.
         variables["VCPUS"] = launch.vcpus.rounded(.up).documentText
         variables["MEMORY"] = String(launch.memory)
         variables["SEEDS"] = launch.seeds.joined(separator: ",")
@@ -63,7 +65,7 @@ struct ExecCall {
         return variables.map { "MACHINE_\($0.key)=\($0.value)" }.sorted()
     }
 
-    /// Removes its secrets, and those of agents that were killed during a call.
+    /// Removes this call's secret files, and any left by agents that were killed during a call.
     func removeSecrets(in folder: String) {
         bestEffort("remove a provider's secret files") { try FileSystem.removeAll("\(folder)/\(secretsName)") }
         for name in (try? FileSystem.list(folder)) ?? [] where name.hasPrefix(Self.prefix) {
@@ -74,7 +76,7 @@ struct ExecCall {
         }
     }
 
-    /// `diskSize` and `disk-size` become `DISK_SIZE`.
+    /// Converts an option's key to a variable name: `diskSize` and `disk-size` become `DISK_SIZE`.
     private static func variable(of key: String) -> String {
         var name = ""
         var followsLowercase = false

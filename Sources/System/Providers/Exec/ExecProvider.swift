@@ -4,10 +4,10 @@ internal import LinuxSystem
 
 /// Starts and stops machines with the administrator's own programs.
 ///
-/// It remembers nothing: the next call may be another leader's, so what one agent had noted would soon be wrong.
-/// Keeping the promises of ``Provider`` about repeated calls and tokens is therefore the programs' part.
+/// The provider is stateless, because the next call may come from another leader. The programs themselves must
+/// therefore be idempotent and check machine tokens, as ``Provider`` requires.
 package struct ExecProvider: Provider {
-    /// The keys of its file, for ``DocumentReader``.
+    /// The allowed keys of the provider's configuration file.
     package static let keys = ["kind", "start", "stop", "list", "timeout", "folder"]
     /// The exit status that says "refused, nothing was done": EX_UNAVAILABLE of sysexits(3).
     package static let refusalStatus: Int32 = 69
@@ -24,7 +24,7 @@ package struct ExecProvider: Provider {
     private let environment: [String]
     private let slots = AsyncSemaphore(limit: programLimit)
 
-    /// Takes absolute paths; touches nothing yet.
+    /// Creates the provider from absolute paths, without accessing them.
     package init(
         start: String,
         stop: String,
@@ -41,7 +41,7 @@ package struct ExecProvider: Provider {
         self.environment = Programs.environment(from: environment)
     }
 
-    /// Reads a mapping that was opened with ``keys``; nil when it has told the reader of a problem.
+    /// Reads settings whose keys were checked against ``keys``; returns nil after reporting a problem to `reader`.
     ///
     /// Without `defaultFolder` the file must name a folder.
     package init?(_ settings: DocumentMapping, reader: inout DocumentReader, defaultFolder: String? = nil) {
@@ -102,7 +102,7 @@ package struct ExecProvider: Provider {
         do {
             result = try await ProcessRunner.run(command, timeout: timeout, outputLimit: Self.outputLimit)
         } catch let error as SystemError {
-            // Only the failure of the start itself proves that nothing ran.
+            // Only a failure to spawn the program proves that it had no effect.
             throw ProviderError(error.operation == "start" ? .refused : .uncertain, error.description)
         } catch {
             throw ProviderError(.uncertain, "\(title) was cancelled")
@@ -124,7 +124,9 @@ package struct ExecProvider: Provider {
 
     // MARK: Reading the list
 
-    /// One bad line spoils the list: a machine that is left out would count as gone.
+    /// Parses the output of the `list` program.
+    ///
+    /// One invalid line fails the whole list, because a skipped machine would count as gone.
     private static func machines(
         of owner: String,
         in output: [UInt8],

@@ -5,9 +5,11 @@ internal import Waiting
 
 /// A lock between the tasks and processes that share a folder of machines; the kernel releases it at exit.
 ///
-/// Each subject is one byte of one file, so that no file is left of a machine that is gone.
+/// Each name locks one byte of a shared file, so that a deleted machine leaves no lock file behind.
 enum LocalLock {
-    /// The lock for the addresses and the bridge; it is taken after a machine's lock, and is no valid machine name.
+    /// The name of the lock for addresses and the bridge, which cannot collide with a machine's name.
+    ///
+    /// It must be taken after a machine's lock.
     static let network = "."
 
     static func holding<Result>(
@@ -30,7 +32,7 @@ enum LocalLock {
         return try await body()
     }
 
-    /// The error number, if it fails.
+    /// Locks or unlocks one byte; returns the errno on failure.
     private static func set(_ kind: Int32, at byte: Int, of file: Int32) -> Int32? {
         var range = flock(l_type: Int16(kind), l_whence: Int16(SEEK_SET), l_start: byte, l_len: 1, l_pid: 0)
         // F_OFD_SETLK, which also excludes other descriptors of the same process; Swift does not import it.

@@ -4,21 +4,22 @@ internal import LinuxSystem
 internal import Waiting
 
 extension LocalMachine {
-    /// Keys that keep machines apart, or by which their remains are found.
+    /// The agent settings that cannot be overridden, because they isolate the machines or are needed for cleanup.
     static let ownSettings: Set = [
         "identity.bundle", "listen.address", "cluster.join", "cluster.advertise", "cluster.voter", "folders.state",
         "folders.runtime", "cgroup.parent", "checkpoints.tmpfs",
     ]
 
-    /// Executes the agent only after reading a line, which is sent once its PID is recorded; so no agent runs
-    /// untracked.
+    /// A script that waits for a line on standard input before it executes the agent.
+    ///
+    /// The line is sent once the PID is recorded, so no agent runs untracked.
     private static let gate = #"read -r delay || exit; [ "$delay" = 0 ] || sleep "$delay"; exec "$@" </dev/null"#
 
-    /// Starts its agent in its namespace, which must be there.
+    /// Starts the machine's agent in its network namespace, which must already exist.
     mutating func startAgent(_ program: String, _ launch: Launch, settings: [String], after delay: Duration) throws {
         let identity = "\(folder)/node.pem"
         let configuration = "\(folder)/agent.yaml"
-        // The agent replaces it by one with a key of its own.
+        // Keep an existing identity file, because the agent replaces the initial one with its own key.
         if !FileSystem.exists(identity) { try FileSystem.writeAtomically(launch.identity, to: identity, mode: 0o600) }
         let text = """
             identity: {bundle: \(jsonString(identity))}
@@ -32,7 +33,7 @@ extension LocalMachine {
 
             """
         try FileSystem.writeAtomically(text, to: configuration, mode: 0o600)
-        // nsenter(1) becomes its program; ip-netns(8) would also make a mount namespace, which CRIU refuses.
+        // nsenter(1) execs the program directly. ip-netns(8) would also create a mount namespace, which CRIU refuses.
         var words = ["--net=\(NetworkNamespace.path(title))", BundledPrograms.shell, "-c", Self.gate, "boot"]
         words += [program, "run", "--config", configuration]
         words += launch.seeds.flatMap { ["--join", $0] } + settings.flatMap { ["--set", $0] }
@@ -45,21 +46,21 @@ extension LocalMachine {
             standardOutput: output.rawValue,
             standardError: output.rawValue
         )
-        // Before the child can be reaped, so that its PID cannot have been reused.
+        // Read the identity before the child can be reaped, so that its PID cannot have been reused.
         let agent = ProcessIdentity(of: pid)
         try SystemThread.start(name: "godwit-machine") { _ = try? ProcessControl.waitForChild(pid) }
         try enter(.running, process: agent)
         try pipe.writing.write(Array("\(delay > .zero ? "\(delay.inSeconds)" : "0")\n".utf8))
     }
 
-    /// Switches it off: ends its agent, shims and containers, and takes its network away.
+    /// Simulates a power-off: kills the machine's agent, shims and containers, and removes its network.
     func halt() async throws {
         if let agent {
             Self.send(SIGTERM, to: agent)
-            // Time to say goodbye to its peers.
+            // Give the agent time to notify its peers.
             try await waitUntil(within: .seconds(3), every: .milliseconds(5)) { !agent.isAlive }
         }
-        // The shims go first, or they would record an end of their jobs.
+        // Kill the shims before their containers, or they would record the jobs as exited.
         let end = ContinuousClock.now + .seconds(30)
         var left = Set(agent.map { [$0] } ?? [])
         while true {
@@ -78,10 +79,10 @@ extension LocalMachine {
         try await LocalNetwork.disconnect(self)
     }
 
-    /// Removes all that a halted machine has, but for its record.
+    /// Removes a halted machine's cgroups, mounts and files, except its record.
     func removeContents() async throws {
         try await slice().remove()
-        // As `ContainerLink` names those of the containers of one agent.
+        // This must match how `ContainerLink` names the network namespaces of an agent's containers.
         let prefix = "godwit-\(hexDigits(stableHash(stateFolder), count: 6))-"
         let containers = (try? FileSystem.list("\(stateFolder)/containers")) ?? []
         let namespaces = containers.map { prefix + $0 }.filter { FileSystem.exists(NetworkNamespace.path($0)) }
@@ -96,7 +97,7 @@ extension LocalMachine {
 
     private func slice() throws -> CgroupSlice { try CgroupSlice(in: CgroupHierarchy.detect(), path: cgroupParent) }
 
-    /// The processes in its network namespace.
+    /// The processes in the machine's network namespace.
     private func namespaceProcesses() throws -> [ProcessIdentity] {
         guard let own = FileSystem.status(NetworkNamespace.path(title)) else { return [] }
         func isInside(_ pid: Int32) -> Bool {
@@ -108,6 +109,6 @@ extension LocalMachine {
             .compactMap { ProcessIdentity(of: $0) }.filter { isInside($0.pid) }
     }
 
-    /// One that has ended needs no signal.
+    /// Sends a signal, ignoring a process that has already exited.
     private static func send(_ signal: Int32, to process: ProcessIdentity) { try? Pidfd(of: process).signal(signal) }
 }

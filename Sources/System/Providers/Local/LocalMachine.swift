@@ -3,12 +3,13 @@ internal import FoundationEssentials
 internal import Glibc
 internal import LinuxSystem
 
-/// A local machine, whose entire state is in its folder.
+/// A simulated machine of the ``LocalProvider``, whose entire state is in its folder.
 struct LocalMachine: Sendable {
-    /// The last operation that was started on it.
+    /// The machine's lifecycle phase.
     enum Phase: String, Codable { case starting, running, stopping, suspended, removing }
 
-    /// Written before anything else is made, and removed after all else.
+    /// The machine's persistent record, which is written first and removed last so that its resources can always be
+    /// found.
     struct Record: Codable, Equatable {
         var owner: String
         var name: String
@@ -17,7 +18,7 @@ struct LocalMachine: Sendable {
         var id: String
         var address: IPv4Address
         var phase: Phase
-        /// Its agent; while it is starting, the process that starts it.
+        /// The machine's agent or, in the `starting` phase, the process that is starting it.
         var process: ProcessIdentity?
     }
 
@@ -28,7 +29,7 @@ struct LocalMachine: Sendable {
 
     var mark: MachineMark { MachineMark(owner: record.owner, name: record.name, token: record.token) }
     var agent: ProcessIdentity? { record.phase == .starting ? nil : record.process }
-    /// The name of its namespace, its cgroup and its folder in memory.
+    /// The name of the machine's network namespace, cgroup and tmpfs folder.
     var title: String { "godwit-machine-\(record.id)" }
     var cgroupParent: String { "/\(title)" }
     var memoryFolder: String { "/dev/shm/\(title)" }
@@ -56,7 +57,7 @@ struct LocalMachine: Sendable {
         return line.isEmpty ? "its log is empty" : line
     }
 
-    /// Notes a phase, so that it holds after a crash.
+    /// Records a new phase durably.
     mutating func enter(_ phase: Phase, process: ProcessIdentity?) throws {
         guard (record.phase, record.process) != (phase, process) else { return }
         record.phase = phase
@@ -71,7 +72,7 @@ struct LocalMachine: Sendable {
 }
 
 extension LocalMachine {
-    /// nil when there is no machine.
+    /// Loads the machine in a folder; returns nil if there is none.
     init?(at folder: String) throws {
         let path = "\(folder)/\(Self.recordName)"
         do {
@@ -91,7 +92,7 @@ extension LocalMachine {
     static func make(_ mark: MachineMark, address: IPv4Address, in parent: String) throws -> LocalMachine {
         let folder = "\(parent)/\(mark.name)"
         try FileSystem.createFolder(folder, mode: 0o700)
-        // It would be removed with the machine.
+        // Refuse a folder with unrelated files, which would be deleted with the machine.
         guard try FileSystem.list(folder).allSatisfy({ $0.hasPrefix(recordName) }) else {
             throw ProviderError(.refused, "\(folder) holds files that are not a machine's; move them away")
         }

@@ -25,14 +25,14 @@ struct LocalNetwork {
     }
     private var hasBridge: Bool { unsafe if_nametoindex(bridge) != 0 }
 
-    /// Makes its own bridge unless that is there.
+    /// Creates the provider's bridge if necessary, or checks that the configured bridge exists.
     func makeBridge() async throws {
         guard isOwn else {
             if hasBridge { return }
             throw ProviderError(.refused, "there is no bridge \(bridge); make it, or leave `bridge` out")
         }
         if hasBridge, ownAddresses.contains(first) { return }
-        // Its route would take packets away from whoever has that network.
+        // Refuse a subnet that is already routed, because the bridge would divert its traffic.
         let routes = try await Self.ip(["route show root \(subnet)", "route show match \(subnet)"])
         let taken = routes.split(separator: "\n").first { $0.contains(" scope link") && !$0.contains(bridge) }
         if let taken, !taken.hasPrefix("default") {
@@ -45,12 +45,12 @@ struct LocalNetwork {
         )
     }
 
-    /// Removes its own bridge, if that is there.
+    /// Removes the bridge if the provider created it.
     func removeBridge() async throws {
         if isOwn, hasBridge { try await Self.ip(["link delete \(bridge)"]) }
     }
 
-    /// Makes a machine's namespace and plugs it in.
+    /// Creates a machine's network namespace, and connects it to the bridge.
     func connect(_ machine: LocalMachine) async throws {
         let namespace = machine.title
         let address = machine.record.address
@@ -74,8 +74,8 @@ struct LocalNetwork {
     /// Removes a machine's namespace with its port, if they are there.
     static func disconnect(_ machine: LocalMachine) async throws {
         guard FileSystem.exists(NetworkNamespace.path(machine.title)) else { return }
-        // The kernel would delete the link only later. This runs inside the namespace, since the port may be in another
-        // agent's. It fails if a failed start never created the link.
+        // Delete the veth pair now, because the kernel would do so asynchronously. Use the inner end, since the bridge
+        // port may be in another agent's namespace. A failed start may never have created the pair.
         _ = try? await ip(["link delete eth0"], in: machine.title)
         try await remove(namespaces: [machine.title])
     }

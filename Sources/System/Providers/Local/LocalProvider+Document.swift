@@ -1,10 +1,10 @@
 package import ClusterModel
 
 extension LocalProvider {
-    /// The keys of its file, for ``DocumentReader``.
+    /// The allowed keys of the provider's configuration file.
     package static let keys = ["kind", "folder", "subnet", "range", "bridge", "program", "settings"]
 
-    /// Reads a mapping that was opened with ``keys``; nil when it has told the reader of a problem.
+    /// Reads settings whose keys were checked against ``keys``; returns nil after reporting a problem to `reader`.
     ///
     /// Without `defaultFolder` the file must name a folder.
     package init?(_ settings: DocumentMapping, reader: inout DocumentReader, defaultFolder: String? = nil) {

@@ -2,13 +2,13 @@ internal import HTTPClient
 package import ClusterModel
 internal import LinuxSystem
 
-/// Runs real agents in network namespaces of this machine, for trying and for tests.
+/// An autoscaling provider for demos and tests, which runs real agents in network namespaces of this machine.
 ///
-/// All that it knows is in its folder, so its machines outlive the agent that started them.
+/// All its state is in its folder, so its machines outlive the agent that started them.
 package struct LocalProvider: Provider {
-    /// The option of a class that says how long a machine takes to boot.
+    /// The machine class option that sets a simulated boot time.
     package static let bootDelayOption = "bootDelay"
-    /// In the benchmarking range of RFC 2544, which no real machine uses.
+    /// The default subnet, in the benchmarking range of RFC 2544, which no real machine uses.
     package static let defaultSubnet = IPv4Prefix(IPv4Address(rawValue: 0xC613_FF00), length: 24)
 
     /// The path of the running program.
@@ -28,7 +28,7 @@ package struct LocalProvider: Provider {
 
     /// Creates the provider without touching the machine.
     ///
-    /// No two providers may have one folder, or each takes the other's machines for its own.
+    /// Providers must not share a folder, or each would treat the other's machines as its own.
     package init(
         folder: String,
         subnet: IPv4Prefix = defaultSubnet,
@@ -109,14 +109,14 @@ package struct LocalProvider: Provider {
 
     // MARK: Steps
 
-    /// Runs `body` with the machine of that name, if any, and the provider's folder, while nobody else changes it.
+    /// Runs `body` under the machine's lock, passing the machine (if it exists) and the provider's folder.
     private func change(
         _ machine: MachineMark,
         _ body: @escaping @Sendable (LocalMachine?, _ folder: String) async throws -> Void
     ) async throws(ProviderError) {
         try machine.requireName()
         let folder = try Programs.makeFolder(folder)
-        // A task of its own is not cancelled half-way; each of its steps has a time limit.
+        // Use a separate task, so that cancellation cannot interrupt the change. Each of its steps has a timeout.
         let task = Task {
             try await LocalLock.holding(machine.name, in: folder) {
                 try await body(LocalMachine(at: "\(folder)/\(machine.name)"), folder)
@@ -166,7 +166,7 @@ package struct LocalProvider: Provider {
         try await machine.halt()
         try await machine.removeContents()
         try await LocalLock.holding(LocalLock.network, in: folder) {
-            // The record goes last, so that whatever is left is listed, and destroyed again.
+            // Remove the record last, so that a partly removed machine is still listed and the removal is retried.
             if try LocalMachine.all(in: folder).count == 1 { try await network(in: folder).removeBridge() }
             try FileSystem.removeAll(machine.folder)
         }

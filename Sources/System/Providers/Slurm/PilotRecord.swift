@@ -1,29 +1,33 @@
 import BatchSystem
 import ClusterModel
 
-/// What the login node knows of one pilot; it is stored before `sbatch` runs, so no pilot is submitted twice.
+/// The login node's record of one pilot (an agent that runs as a Slurm job).
+///
+/// It is stored before `sbatch` runs, so that no pilot is submitted twice.
 struct PilotRecord: Codable, Equatable, Sendable {
-    /// What a listing of the batch system implies for a pilot.
+    /// A pilot's state and the required cleanup, derived from a listing of the batch queue.
     struct Verdict: Equatable {
-        /// Nil when it holds nothing at the batch system.
+        /// The pilot's state; nil if it has no batch job left.
         var condition: FoundMachine.Condition?
         /// The IDs of jobs to cancel.
         var cancellations: [String] = []
-        /// Whether its record is no longer needed.
+        /// Whether the pilot's record can be deleted.
         var isForgotten = false
     }
 
     /// How long an unanswered submission may still reach the batch system.
     static let settlingTime = Duration.seconds(180)
 
-    /// When `sbatch` was started, or when it answered.
+    /// The time when `sbatch` returned a job ID or, until then, when it was started.
     var since: Timestamp
-    /// Nil while no answer has come.
+    /// The batch job's ID; nil until `sbatch` has returned it.
     var id: String?
-    /// Whether the cluster has given the pilot up.
+    /// Whether the cluster has asked to destroy the pilot.
     var isCancelled = false
 
-    /// `jobs` are those with the pilot's token in a list that was begun at `listed`.
+    /// Determines the pilot's state.
+    ///
+    /// `jobs` are the batch jobs with the pilot's token, from a listing that started at `listed`.
     func verdict(on jobs: [BatchJob], listed: Timestamp) -> Verdict {
         let live = jobs.filter { !$0.state.isFinal }
         let isListConclusive = !jobs.isEmpty || listed > since + (id == nil ? Self.settlingTime : .zero)
@@ -31,7 +35,7 @@ struct PilotRecord: Codable, Equatable, Sendable {
             guard live.isEmpty else {
                 return Verdict(condition: .stopping, cancellations: live.filter { $0.state != .ending }.map(\.id))
             }
-            // One that nobody has seen does not hold up the next; its record stays in case it still appears.
+            // An unconfirmed submission must not block the next pilot. Its record stays, in case the job still appears.
             return Verdict(condition: isListConclusive || id == nil ? nil : .stopping, isForgotten: isListConclusive)
         }
         guard isListConclusive else { return Verdict(condition: .running) }
@@ -50,7 +54,9 @@ struct PilotRecord: Codable, Equatable, Sendable {
         return Verdict(condition: .failed("batch job \(job.id) has ended (\(job.state.rawValue)\(status)\(reason))"))
     }
 
-    /// Many sites accept a request beyond their limits, and let it wait for ever with one of these reasons.
+    /// Whether a pending reason is permanent.
+    ///
+    /// Many sites accept a job that exceeds their limits, and leave it pending for ever.
     private static func neverStarts(_ reason: String) -> Bool {
         let starts = ["PartitionTimeLimit", "PartitionNodeLimit", "PartitionConfig", "BadConstraints", "Invalid"]
         return starts.contains(where: reason.hasPrefix) || reason.contains("PerJob")
@@ -60,10 +66,10 @@ struct PilotRecord: Codable, Equatable, Sendable {
 extension MachineMark {
     private static let batchPrefix = "pilot:"
 
-    /// The token of its batch job, and the name of its folder.
+    /// The token that identifies the pilot's batch job and names its folder.
     var batchToken: String { "\(Self.batchPrefix)\(owner):\(name):\(token)" }
 
-    /// Nil for the token of another kind of batch job.
+    /// Parses a batch job's token; returns nil if the job is not a pilot.
     init?(batchToken: String) {
         let parts = batchToken.dropFirst(Self.batchPrefix.count).split(separator: ":").map(String.init)
         guard batchToken.hasPrefix(Self.batchPrefix), parts.count == 3, parts.allSatisfy(Self.isName) else {

@@ -1,36 +1,37 @@
 import ClusterModel
 import LinuxSystem
 
-/// How a pilot's agent is started inside its allocation; the settings of a provider's file.
+/// Builds the batch script and `sbatch` options of a pilot (an agent that runs as a Slurm job).
 package struct PilotScript: Sendable {
-    /// The keys of its file, for ``DocumentReader``.
+    /// The allowed keys of the provider's configuration file.
     static let keys = ["kind", "program", "scratch", "setup", "sbatch", "settings"]
-    /// The options of a class; each becomes the option of `sbatch` with the same name.
+    /// The machine class options, each of which is passed to `sbatch` under the same name.
     private static let classOptions = [
         "partition", "account", "qos", "constraint", "reservation", "gres", "nodelist", "exclude",
     ]
-    /// Keys that keep the pilots of one machine apart, or that follow from the class.
+    /// The agent settings that cannot be overridden, because they isolate pilots on one host or come from the machine
+    /// class.
     private static let ownSettings: Set = [
         "identity.bundle", "cluster.join", "cluster.voter", "folders.state", "folders.runtime", "checkpoints.tmpfs",
         "machines.providers", "machines.allocationEnd",
     ]
-    /// Asked for in addition to the memory of the jobs.
+    /// The memory that is requested for the agent, in addition to that of its jobs.
     private static let agentMemoryBytes: Int64 = 256 << 20
 
-    /// `godwitd`, as the compute nodes see it.
+    /// The path of `godwitd` on the compute nodes.
     package var program = LocalProvider.ownProgram
-    /// A folder on the compute node's own disk; nil: `$TMPDIR`, else /tmp.
+    /// A folder on the compute node's local disk; nil means `$TMPDIR`, or /tmp if that is unset.
     package var scratch: String?
     /// Shell commands that run first, such as `module load apptainer`.
     package var setup = ""
-    /// Further words for `sbatch`.
+    /// Extra arguments for `sbatch`.
     package var options: [String] = []
-    /// Words `section.key=value` for the agent.
+    /// Extra settings for the agent, as `section.key=value`.
     package var settings: [String] = []
 
     package init() {}
 
-    /// Reads a mapping that was opened with ``keys``.
+    /// Reads settings whose keys were checked against ``keys``.
     init(_ file: DocumentMapping, reader: inout DocumentReader) {
         program = reader.absolutePath("program", of: file) ?? program
         scratch = reader.absolutePath("scratch", of: file)
@@ -45,10 +46,10 @@ package struct PilotScript: Sendable {
         }
     }
 
-    /// The words for `sbatch`.
+    /// Builds the arguments for `sbatch`.
     func options(for name: String, _ launch: Launch, timeLimit: Duration) throws(ProviderError) -> [String] {
         let given = try ClassOptions(launch, known: Self.classOptions)
-        // A pilot's identity is void after its first use, so a requeued one could not join.
+        // A pilot's initial identity can be used only once, so a requeued pilot could not join.
         var words = ["--job-name=godwit-\(name)", "--nodes=1", "--ntasks=1", "--no-requeue", "--open-mode=truncate"]
         words.append("--cpus-per-task=\(Int(launch.vcpus.rounded(.up)))")
         words.append("--mem=\((launch.memory + Self.agentMemoryBytes) >> 20)M")
@@ -59,8 +60,8 @@ package struct PilotScript: Sendable {
 
     /// The batch script; `folder` has the pilot's first identity and an empty configuration.
     ///
-    /// The agent is no step of `srun`: Slurm would send SIGTERM to a step, and so to its containers, when the grace
-    /// time of a preemption begins.
+    /// The agent is not started with `srun`. When the grace time of a preemption begins, Slurm sends SIGTERM to job
+    /// steps, which would also reach the containers.
     func text(_ launch: Launch, timeLimit: Duration, folder: String) -> String {
         var own = [
             "cluster.voter=never", "listen.port=0", "metrics.enabled=false",

@@ -12,9 +12,13 @@ package actor SlurmProvider: Provider {
     private let folder: String
     private let script: PilotScript
     private let now: @Sendable () -> Timestamp
-    /// Owners of whom the last list showed no pilot; the batch system is left alone until one is submitted.
+    /// The clusters that had no pilot in the last listing.
+    ///
+    /// Slurm is not polled for them until a pilot is submitted.
     private var withoutPilots: Set<String> = []
-    /// The list whose cancellations were made; callers ask far more often than it is renewed.
+    /// The time of the last listing whose cancellations were sent.
+    ///
+    /// Listings are cached, so this avoids repeating the cancellations on every call.
     private var handled: Timestamp?
 
     package init(
@@ -56,7 +60,8 @@ package actor SlurmProvider: Provider {
         withoutPilots.remove(machine.owner)
         do {
             let id = try await queue.commands.submit(request)
-            // It may have been given up meanwhile. Without the ID the token still finds it.
+            // The pilot may have been cancelled meanwhile. If storing the ID fails, the job is still found by its
+            // token.
             let isCancelled = record(of: machine)?.isCancelled ?? true
             bestEffort("store a pilot's job ID") {
                 try store(PilotRecord(since: now(), id: id, isCancelled: isCancelled), of: machine)
@@ -75,7 +80,7 @@ package actor SlurmProvider: Provider {
 
     package func destroy(_ machine: MachineMark) async throws(ProviderError) {
         let own = try folder(of: machine)
-        // Without a record it may be an orphan, which the next list cancels by its token.
+        // A pilot without a record may be an orphan, which the next listing finds by its token and cancels.
         var record = record(of: machine) ?? PilotRecord(since: .epoch)
         record.isCancelled = true
         do {
@@ -131,7 +136,7 @@ package actor SlurmProvider: Provider {
         return "\(folder)/\(machine.batchToken)"
     }
 
-    /// It stays until the next pilot of that name is submitted.
+    /// The path of a pilot's log, which is kept until the next pilot of that name is submitted.
     private func log(of machine: MachineMark) -> String { "\(folder)/\(machine.name).log" }
 
     private func lastWords(of machine: MachineMark) -> String {
