@@ -19,17 +19,19 @@ package enum AccessCommand: SubsystemCommand {
     case allowVoters([NodeID], by: UserID, time: Timestamp)
     /// Sets where batch scripts without an image run.
     case setScripts(ScriptRules, by: UserID, time: Timestamp)
-    /// Allows host names or ports for routes, or withdraws that.
+    /// Grants or withdraws permission to use host names or ports for service routes.
     case setClaim(RouteClaim, isAllowed: Bool, by: UserID, time: Timestamp)
-    /// Allows the images of a scope, in place of an earlier rule for it.
+    /// Allows images from a registry or path, replacing any earlier rule for that scope.
     case setImageRule(ImageRule, by: UserID, time: Timestamp)
     case removeImageRule(scope: String, by: UserID, time: Timestamp)
-    /// Allows a user to bring nodes, or withdraws that.
+    /// Grants or withdraws a user's permission to add their own nodes to the cluster.
     case setOwnerRule(OwnerRule, isAllowed: Bool, by: UserID, time: Timestamp)
     case setRequestRate(perSecond: Int, by: UserID, time: Timestamp)
     /// Sets how long audit entries and usage records are kept.
     case setRecordRetention(Duration, by: UserID, time: Timestamp)
-    /// Stores a template, in place of one with its name; existing work spaces do not change.
+    /// Stores a work space template, replacing any of the same name.
+    ///
+    /// Existing work spaces do not change.
     case setWorkspaceTemplate(WorkspaceTemplate, by: UserID, time: Timestamp)
     case removeWorkspaceTemplate(name: String, by: UserID, time: Timestamp)
 

@@ -5,7 +5,7 @@ import StateCore
 extension AccessPolicy {
     private static let templateLimits = (count: 32, bytes: 16 << 10)
 
-    /// Sorted by name.
+    /// The work space templates, sorted by name.
     package var workspaceTemplates: [WorkspaceTemplate] { templates ?? [] }
 
     /// Stores a template, and returns the message for the audit log.

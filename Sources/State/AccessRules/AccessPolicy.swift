@@ -10,7 +10,7 @@ package enum SecuritySetting: String, Sendable, Codable, CaseIterable {
     /// Hides and isolates each user's work from other users with the submit role.
     case privacy
 
-    /// The version of the state that all nodes must know before it can be changed.
+    /// The state format that all nodes must support before this setting can be changed.
     package var since: Int { self == .privacy ? StateFeature.privacy.version : StateFeature.attributedCommands.version }
 
     /// The setting's name in the CLI.
@@ -29,7 +29,9 @@ package struct ScriptRules: Sendable, Codable, Equatable {
     package var image: String?
     /// Whether jobs may use the node's own root file system in place of an image.
     package var runsOnNodes: Bool
-    /// Whether `checkpoint.recovery` of Slurm and PBS scripts defaults to `restore`; nil rather than false.
+    /// Whether `checkpoint.recovery` of Slurm and PBS scripts defaults to `restore`.
+    ///
+    /// False is stored as nil.
     package var restores: Bool?
 
     package init(image: String? = nil, runsOnNodes: Bool = false) {
@@ -50,30 +52,30 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
     package private(set) var accounts: [String: UnixUser] = [:]
     /// The nodes that may vote, sorted; empty when any may.
     package private(set) var voters: [NodeID] = []
-    /// Left out of the stored form until one is opened.
+    /// The storage for `openAddresses`; nil, and so not encoded, until an address is opened.
     private var addresses: [OpenAddress]?
-    /// Left out of the stored form until one is allowed.
+    /// The storage for `routeClaims`; nil, and so not encoded, while there are none.
     private var claims: [RouteClaim]?
-    /// Left out of the stored form until it is set.
+    /// The storage for `recordRetention`; nil, and so not encoded, until it is set.
     private var retention: Duration?
-    /// Nil until an administrator sets them.
+    /// The rules for batch scripts; nil until an administrator sets them.
     package private(set) var scripts: ScriptRules?
 
-    /// Sorted by scope; left out of the stored form until there is one.
+    /// The image rules, sorted by scope; nil, and so not encoded, while there are none.
     var images: [ImageRule]?
-    /// Sorted by user; left out of the stored form until there is one.
+    /// The rules for user-owned nodes, sorted by user; nil, and so not encoded, while there are none.
     var owners: [OwnerRule]?
-    /// Sorted by name; left out of the stored form until there is one.
+    /// The work space templates, sorted by name; nil, and so not encoded, while there are none.
     var templates: [WorkspaceTemplate]?
-    /// Nil until an administrator sets it.
+    /// The storage for `requestRate`; nil until an administrator sets it.
     private var rate: Int?
 
-    /// The most entries in each list.
+    /// The maximum number of entries in each list.
     package static let entryLimit = 2048
-    /// The most bytes of a path.
+    /// The maximum length of a path, in bytes.
     package static let pathLimit = 1024
 
-    /// Allows what earlier releases allowed.
+    /// Creates a policy that enforces nothing, like the releases without security settings.
     package init() {}
 
     /// Whether a security setting is enforced.
@@ -81,7 +83,7 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
         setting == .privacy ? isPrivate == true : closedGates.contains(setting)
     }
 
-    /// The requests per second of one user that an agent answers while `privacy` is enforced.
+    /// The rate limit per user and agent while `privacy` is enforced, in requests per second.
     package var requestRate: Int { rate ?? 100 }
 
     /// Relaxes `privacy` because a node has joined that cannot enforce it.
@@ -102,7 +104,7 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
     /// Whether administrators let a node vote.
     package func mayVote(_ node: NodeID) -> Bool { voters.isEmpty || voters.contains(node) }
 
-    /// The part of the policy that an owned node needs to run the jobs of these users.
+    /// The part of the policy that a user-owned node needs to run the jobs of these users.
     package func restricted(to users: Set<UserID>) -> AccessPolicy {
         var policy = AccessPolicy()
         policy.closedGates = closedGates

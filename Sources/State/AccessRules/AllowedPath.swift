@@ -1,8 +1,8 @@
 package import JobModel
 
-/// A file or folder of the nodes that jobs may use, with all that is below it.
+/// A host file or folder that jobs may use, including everything below it.
 package struct AllowedPath: Sendable, Codable, Hashable {
-    /// Absolute, without `.`, `..` and needless slashes.
+    /// The absolute path, without `.`, `..` or redundant slashes.
     package let path: String
     /// Whether a job may mount it for writing.
     package let isWritable: Bool
@@ -33,7 +33,7 @@ package struct NodePath: Sendable, Equatable {
     /// Whether one of the two contains the other.
     package func overlaps(_ other: NodePath) -> Bool { contains(other) || other.contains(self) }
 
-    /// Absolute, without needless slashes.
+    /// The absolute path, without redundant slashes.
     package var text: String { "/" + String(decoding: Array(names.joined(separator: "/".utf8)), as: UTF8.self) }
 
     var isDirect: Bool { !names.contains { $0.elementsEqual(".".utf8) || $0.elementsEqual("..".utf8) } }

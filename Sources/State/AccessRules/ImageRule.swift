@@ -71,7 +71,7 @@ package struct ImageRule: Sendable, Codable, Hashable {
 }
 
 extension AccessDenial {
-    /// The refusal of a node that has image rules, and lacks the record to apply them to.
+    /// The denial for a node that cannot check the image rules because it lacks the job's record.
     package static let unknownImage = AccessDenial(
         "The image rules cannot be checked, because this node does not know the job yet.",
         remedy: "Try again."
@@ -86,7 +86,8 @@ extension AccessPolicy {
 
     /// The most specific rule that allows a job's image; nil when no rule is needed.
     package func imageRule(for job: JobSpecification) throws(AccessDenial) -> ImageRule? {
-        // The node's own programs have a setting of their own, and a warm function starts no container.
+        // A separate setting governs jobs on the host's root file system, and a function backed by a service has no
+        // container.
         guard let images, !job.runsOnNodeFiles, job.hasContainer else { return nil }
         let isUpload = job.files.imageDigest != nil
         if !isUpload, let rule = images.last(where: { $0.covers(job.image) }) { return rule }

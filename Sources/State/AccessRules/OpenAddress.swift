@@ -6,10 +6,12 @@ package struct OpenAddress: Sendable, Codable, Hashable, CustomStringConvertible
     package let network: IPv4Prefix
     /// A TCP port.
     package let port: UInt16
-    /// The node that connects, since one address can be another machine in each site; nil means any.
+    /// The node that may connect; nil for any.
+    ///
+    /// This matters because one address can belong to a different machine in each site.
     package let node: NodeID?
 
-    /// Takes any address of the network.
+    /// Creates an entry, clearing the host bits of `network`.
     package init(_ network: IPv4Prefix, port: UInt16, node: NodeID? = nil) {
         self.network = network.network
         self.port = port

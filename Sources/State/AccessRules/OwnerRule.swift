@@ -1,16 +1,18 @@
 package import JobModel
 import StateCore
 
-/// Allows a user to bring nodes of their own.
+/// Allows a user to add their own machines to the cluster, as untrusted "owned nodes".
 package struct OwnerRule: Sendable, Codable, Equatable {
-    /// The most owned nodes of all users together, so that the cluster has room for its own.
+    /// The maximum number of owned nodes across all users, which leaves room for the cluster's own nodes.
     package static let totalNodeLimit = 768
 
-    /// Nil: every user who has no rule of their own.
+    /// The user that the rule applies to; nil for every user without a rule of their own.
     package var user: UserID?
-    /// An account whose jobs those nodes take as well; its members have to trust the user.
+    /// An account whose jobs may also run on the user's nodes.
+    ///
+    /// Its members must trust that user.
     package var account: AccountID?
-    /// The most nodes of one user.
+    /// The maximum number of nodes per user.
     package var nodeLimit: Int
 
     package init(user: UserID?, account: AccountID? = nil, nodeLimit: Int = 100) {

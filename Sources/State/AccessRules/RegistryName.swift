@@ -9,7 +9,7 @@ package struct RegistryName {
     /// A digest, or else a tag.
     package let version: String
 
-    /// Where its API is served.
+    /// The host that serves the registry's API.
     package var host: String { domain == "docker.io" ? "registry-1.docker.io" : domain }
 
     /// Returns nil for another transport or an invalid name.

@@ -3,7 +3,7 @@ import StateCore
 
 /// Host names or ports that users may claim for the routes of their services.
 package struct RouteClaim: Sendable, Codable, Equatable, CustomStringConvertible {
-    /// What may be claimed.
+    /// The host names or ports that a claim covers.
     package enum Target: Sendable, Codable, Equatable {
         /// A host name, or `*.DOMAIN` for all names below a domain.
         case hosts(String)
@@ -11,7 +11,7 @@ package struct RouteClaim: Sendable, Codable, Equatable, CustomStringConvertible
     }
 
     package var target: Target
-    /// Nil allows every user.
+    /// The user who may use the target; nil for every user.
     package var user: UserID?
 
     /// Does not validate the values; the policy does.

@@ -2,7 +2,7 @@ package import JobModel
 
 /// The host paths and the Unix user of one job; both the leader and the job's node check the job against it.
 package struct SecurityContext: Sendable, Hashable {
-    /// Who submitted the job.
+    /// The user who submitted the job.
     package let user: UserID
     package let unixUser: UnixUser
     let paths: [AllowedPath]
@@ -11,7 +11,7 @@ package struct SecurityContext: Sendable, Hashable {
     /// Whether jobs may use the node's own root file system.
     var mayRunOnNodeFiles = false
 
-    /// `paths` are those that are allowed to this user.
+    /// Creates a context, where `paths` are the host paths that this user may use.
     package init(user: UserID, unixUser: UnixUser, paths: [AllowedPath]) {
         self.user = user
         self.unixUser = unixUser
@@ -97,11 +97,11 @@ package struct SecurityContext: Sendable, Hashable {
     }
 }
 
-/// Something that administrators have not allowed.
+/// The error for a request that the access policy does not allow.
 package struct AccessDenial: Error, Equatable, CustomStringConvertible {
-    /// What is missing, as a sentence.
+    /// A sentence that names the missing permission.
     package let reason: String
-    /// Who can allow it and how, as a sentence.
+    /// A sentence that says how to get the permission.
     package let remedy: String
 
     init(_ reason: String, remedy: String) {
@@ -113,7 +113,7 @@ package struct AccessDenial: Error, Equatable, CustomStringConvertible {
 }
 
 extension JobSpecification {
-    /// Whether its constraints keep it on the nodes that a user owns.
+    /// Whether the job's constraints restrict it to the nodes that a user owns.
     package func isForNodes(of user: UserID) -> Bool {
         constraints.labels.contains(Label(key: NodeOwner.labelKey, value: user.rawValue))
     }
@@ -130,7 +130,7 @@ extension AccessPolicy {
     /// - Returns: the Unix user that the job is permanently bound to; nil when it needs none.
     package func admit(_ job: JobSpecification, of user: UserID) throws(AccessDenial) -> UnixUser? {
         guard isEnforced(.paths) || job.runsOnNodeFiles else { return nil }
-        // With every other transport skopeo reads files or stores of the node, as root.
+        // With any transport except `docker://`, skopeo reads the node's files or image stores as root.
         if case .registry(let reference) = job.image, !reference.hasPrefix("docker://"), job.hasContainer {
             throw AccessDenial(
                 "The image \(reference) would be read as root, which needs the admin role.",

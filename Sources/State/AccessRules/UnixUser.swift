@@ -1,6 +1,6 @@
 /// The Unix identity that a user is mapped to, as numeric IDs because names may differ between nodes.
 package struct UnixUser: Sendable, Codable, Hashable, CustomStringConvertible {
-    /// The most supplementary groups.
+    /// The maximum number of supplementary groups.
     package static let groupLimit = 64
 
     /// A placeholder for a job that may use paths only on its submitter's owned nodes.
@@ -8,7 +8,7 @@ package struct UnixUser: Sendable, Codable, Hashable, CustomStringConvertible {
 
     /// The numeric user ID.
     package let uid: UInt32
-    /// Its primary group.
+    /// The primary group ID.
     package let gid: UInt32
     /// The supplementary groups, sorted.
     package let groups: [UInt32]
@@ -23,7 +23,9 @@ package struct UnixUser: Sendable, Codable, Hashable, CustomStringConvertible {
     /// Whether it is root, or in root's group.
     package var isRoot: Bool { numbers.contains(0) }
 
-    /// runc accepts 31 bits, and the kernel reads the largest ID as "unchanged", which would leave the job root.
+    /// Whether the group count is within its limit and all IDs fit in 31 bits, as runc requires.
+    ///
+    /// The kernel reads the largest 32-bit ID as "unchanged", which would leave the job running as root.
     var isValid: Bool { groups.count <= Self.groupLimit && numbers.allSatisfy { $0 <= Int32.max } }
 
     private var numbers: [UInt32] { [uid, gid] + groups }

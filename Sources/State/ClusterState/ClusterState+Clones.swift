@@ -3,7 +3,7 @@ package import JobModel
 extension ClusterState {
     /// The checkpoint of a running sibling that a new instance starts from, if its service has `sleep.clones`.
     ///
-    /// Only the first start has one: a restart from the same memory could fail in the same way.
+    /// Only an instance's first start is cloned, because a restart from the same memory could fail in the same way.
     package func cloneSource(for record: JobRecord) -> (job: JobID, checkpoint: CatalogEntry)? {
         guard let instance = record.instance, let service = record.parent, record.state == .starting,
             record.incarnation.rawValue == 1, record.specification.service?.sleep.clones == true

@@ -2,15 +2,19 @@ package import JobModel
 
 // Queries about arrays and schedules.
 extension ClusterState {
-    /// The tasks without a record that may start now, in their order; a command that names one gives it its record.
+    /// The array tasks that may start now but have no record yet, in order.
+    ///
+    /// A task gets its record when a command first names it.
     package func upcomingTasks(of array: JobID, limit: Int) -> [JobID] {
         jobTable.upcomingTasks(of: array, limit: limit)
     }
 
-    /// The record that a task will get; nil for any other identity.
+    /// The record that an array task without one would get; nil for any other ID.
     package func implicitTask(_ id: JobID) -> JobRecord? { jobTable.implicitTask(id) }
 
-    /// What a leader proposes for the schedules that are due; `zone` reads its own files.
+    /// The leader's commands for the schedules that are due.
+    ///
+    /// `zone` looks up a time zone in the leader's local files.
     package func dueRuns(at now: Timestamp, zone: (String) -> ZoneRules? = { _ in nil }) -> [Command] {
         jobTable.dueRuns(at: now, in: context, zone: zone).map(Command.flow)
     }

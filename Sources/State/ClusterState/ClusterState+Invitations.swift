@@ -6,7 +6,7 @@ extension Invitation {
         case open, used, expired, revoked
     }
 
-    /// The URI name in the certificate of a node or user that it grants.
+    /// The URI SAN of the certificate that this invitation grants to a node or user.
     package func uri(of name: String) -> String {
         switch grant {
         case .nodes(let site, _), .ownedNodes(let site): "spiffe://\(cluster)/site/\(site)/node/\(name)"
@@ -17,11 +17,11 @@ extension Invitation {
     fileprivate func uri(ofUser user: UserID) -> String { "spiffe://\(cluster)/user/\(user)" }
 }
 
-// Who may redeem an invitation, and under which name.
+// The rules for redeeming invitations, the join tokens with which nodes and users get their first certificate.
 extension ClusterState {
     /// Whether an invitation can be redeemed at a time.
     ///
-    /// Revoking or disabling the user who made it, or the one whom it is for, revokes it too.
+    /// An invitation also counts as revoked if its creator or its invitee is revoked or disabled.
     package func condition(of invitation: Invitation, at time: Timestamp) -> Invitation.Condition {
         var users = [invitation.by]
         if case .user(let name, _) = invitation.grant { users.append(name) }
@@ -59,7 +59,9 @@ extension ClusterState {
             || audit.contains { $0.by == user.rawValue }
     }
 
-    /// Up to five agents that the holder of an invitation is likely to reach; `home` is the site for users.
+    /// The addresses of up to five agents that an invitee is likely to reach.
+    ///
+    /// Invited users get agents of the site `home`.
     package func addresses(for grant: Invitation.Grant, home: SiteID) -> [String] {
         guard case .nodes(let site, let role) = grant else { return seeds(at: home) }
         let own = seeds(at: site)
@@ -124,7 +126,8 @@ extension ClusterState {
         if let owner = machines.classes.first(where: { $0.nodes.isEmpty && $0.number(of: name) != nil }) {
             throw Refusal(.conflict, "The name \(name) belongs to machine class \(owner.name). \(remedy).")
         }
-        // A machine that has its certificate is no node until its agent starts.
+        // A machine that has redeemed an invitation has no node record until its agent starts, so check those names
+        // too.
         let left = record?.since ?? .epoch
         let holder = invitations.all.first { other in
             if case .user = other.grant { return false }

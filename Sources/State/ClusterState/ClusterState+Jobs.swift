@@ -12,7 +12,7 @@ extension ClusterState {
         )
     }
 
-    /// What running jobs have used since their last usage records.
+    /// The usage of running jobs since their last usage records.
     package func openUsage(at time: Timestamp) -> [UsageRecord] { jobTable.openUsage(at: time, in: context) }
 
     /// A copy of the state with other job records, used to store a large state in parts.
@@ -28,28 +28,28 @@ extension ClusterState {
     /// The number of the newest decision.
     package var lastDecision: UInt64 { jobTable.lastDecision }
 
-    /// Every job, by rising submission time; copies them all.
+    /// A copy of every job record, in submission order.
     package var jobs: [JobRecord] { jobTable.jobs }
 
-    /// Jobs that have not ended, by rising submission time; copies them all.
+    /// A copy of every job that has not ended, in submission order.
     package var liveJobs: [JobRecord] { jobTable.liveJobs }
 
-    /// Live jobs without those that only wait, by rising submission time.
+    /// The live jobs except ``waitingJobs``, in submission order.
     package var activeJobs: [JobRecord] { jobTable.activeJobs }
 
-    /// Live jobs that a node runs, ran last, is to begin, or takes part in the move of.
+    /// The live jobs that a node runs, ran last or is assigned, or that are migrating to or from it.
     package func activeJobs(on node: NodeID) -> [JobRecord] { Array(jobs(in: .on(node))) }
 
-    /// Jobs that only wait, by rising submission time.
+    /// The jobs that are waiting in the queue, in submission order.
     package var waitingJobs: JobSequence { jobs(in: .waiting) }
 
     /// The waiting jobs that have an objective.
     package var waitingDeadlineJobs: [JobRecord] { Array(jobs(in: .waitingDeadline)) }
 
-    /// How many jobs only wait.
+    /// The number of ``waitingJobs``.
     package var waitingJobCount: Int { count(of: .waiting) }
 
-    /// The jobs of a group by rising submission time, all or those after a mark.
+    /// The jobs of a group in submission order, starting after `sortKey` if it is given.
     package func jobs(in group: JobGroup, after sortKey: JobSortKey? = nil) -> JobSequence {
         jobTable.jobs(in: group, after: sortKey)
     }
@@ -81,7 +81,7 @@ extension ClusterState {
         try jobTable.job(named: name, for: viewer).flatMap { $0.state.isFinal ? nil : $0 }
     }
 
-    /// The number of the newest job that left for the archive.
+    /// The archive sequence number of the most recently archived job.
     package var lastArchived: UInt64 { jobTable.lastArchived }
 
     /// The greatest number that a job or task has had.
@@ -102,7 +102,7 @@ extension ClusterState {
     /// Checkpoints whose files are to be deleted.
     package var retiringCheckpoints: [(job: JobID, generation: CheckpointGeneration)] { jobTable.retiringCheckpoints }
 
-    /// Every address that a job has or has asked for, and that nobody else may have.
+    /// The IP addresses that jobs hold or have requested, and that are therefore unavailable.
     package var usedAddresses: Set<IPv4Address> { jobTable.usedAddresses }
 
     /// The Unix user and host paths that a job may use now; nil for a job without a Unix user.
@@ -142,7 +142,8 @@ extension ClusterState {
         try jobTable.resolve(reference, for: visibility(for: viewer))
     }
 
-    /// Jobs with a container on a node, or about to have one, by rising submission time: what a drain waits for.
+    /// The jobs that a drain waits for: those that have or are about to have a container on the node, in submission
+    /// order.
     package func jobsLeft(on node: NodeID) -> [JobRecord] { jobTable.jobsLeft(on: node) }
 
     /// The unavailable nodes that hold the checkpoint which a queued job needs.

@@ -1,8 +1,10 @@
 package import JobModel
 
-// What the members of a gang need to reach each other.
+// Queries that let the members of a gang (a multi-node job) reach each other.
 extension ClusterState {
-    /// All members of a member's gang by number; an owned node may lack the gang's own record.
+    /// All members of a member's gang, in order.
+    ///
+    /// This does not use the gang's own record, which a user-owned node may lack.
     package func siblings(of member: JobRecord) -> [JobRecord] {
         guard let gang = member.gangID else { return [] }
         return (0..<member.specification.memberCount).compactMap { job(gang.child($0)) }

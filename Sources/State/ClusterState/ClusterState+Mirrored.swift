@@ -1,8 +1,9 @@
 package import JobModel
 
-// Mirrored jobs and pilots use up the same allocation of a site, so they share a budget.
+// Budget accounting for mirrored jobs, which run in an external batch system. They use the same site allocation as
+// pilots (agents started as batch jobs), so the two share a budget.
 extension ClusterState {
-    /// The first class of pilots with a budget that has the site and the owner of a login node.
+    /// The first budgeted class of pilots whose site and owner match those of a login node.
     package func budgetedClass(ofMirrorNode name: NodeID) -> ClassSettings? {
         guard let node = node(name) else { return nil }
         return machines.classes.first {

@@ -3,7 +3,7 @@ package import JobModel
 // Applies commands of the cluster network, and derives the addresses of nodes and jobs.
 
 extension ClusterState {
-    /// The nodes that have an address in the network, by name.
+    /// The nodes that have an address in the network, sorted by name.
     package var networkMembers: [NetworkMember] {
         let served = Set(nodes.filter { $0.role == .gateway && $0.state != .left }.map(\.site))
         var counts: [SiteID: Int] = [:]
@@ -59,7 +59,7 @@ extension ClusterState {
 
     /// Adds the node's network to a command that starts a job, unless the node has a manually configured bridge.
     func addressed(_ command: JobCommand) -> JobCommand {
-        // Every site would route an address with a prefix of 32 bits to whoever names it.
+        // Replace a /32 subnet too, because every site would route that address to whichever node claimed it.
         guard case .begin(let job, let node, let time, let named) = command,
             named == nil || named?.isRouted == true || named?.subnet.length == 32
         else { return command }
@@ -100,7 +100,9 @@ extension JobRecord {
         return placed
     }
 
-    /// Its name in DNS and in firewall rules; the instances of a service share the service's.
+    /// The job's name in DNS and in firewall rules.
+    ///
+    /// The instances of a service use the service's name.
     package var networkName: String {
         role.sharesParentsName ? String(specification.name.prefix { $0 != "[" }) : specification.name
     }

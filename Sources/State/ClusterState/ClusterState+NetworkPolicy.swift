@@ -2,10 +2,11 @@ package import JobModel
 
 // Firewall rules, VPN clients and DNS names of the cluster network.
 extension ClusterState {
-    /// The names below `godwit` as files of hosts(5): one for isolated containers, and one for everybody else.
+    /// The DNS names under `.godwit` as two hosts(5) files: one for isolated containers, and one for all others.
     ///
-    /// A job without an address of its own has that of its node, and a service those of its ready instances. Each job
-    /// also has names in its owner's domain, which only the owner's containers know; an isolated job has no others.
+    /// A job without its own address resolves to its node's address, and a service to its ready instances. Each job
+    /// also has names in its owner's domain, which only the owner's containers know. An isolated job has only those
+    /// names.
     package func hosts(
         in plan: NetworkPlan,
         domain: (UserID) throws -> String
@@ -43,7 +44,8 @@ extension ClusterState {
         return (shared, isolated)
     }
 
-    /// `NAME.OWNER` in the domains of the users whose isolated containers a rule lets talk to this very job.
+    /// The job's `NAME.OWNER` aliases, one in the domain of each user whom a firewall rule allows to connect to this
+    /// job.
     private func namesByRules(
         of job: JobRecord,
         in plan: NetworkPlan,

@@ -2,19 +2,21 @@ package import JobModel
 
 // Node membership. A command changes the node's record first, and then the jobs that depend on the node.
 extension ClusterState {
-    /// Every node that is known, also those lost and left, by name.
+    /// All known nodes, including lost and departed ones, sorted by name.
     package var nodes: [NodeRecord] { nodeTable.all }
 
-    /// The nodes without an owner, which have the whole state and may serve every user, by name.
+    /// The nodes that no user owns, sorted by name.
+    ///
+    /// They replicate the whole state and may serve every user.
     package var members: [NodeRecord] { nodeTable.members }
 
     /// Whether no second node is known, not even one that is lost or has left.
     package var isSingleNode: Bool { nodes.count <= 1 }
 
-    /// Whether it is a single node for which autoscaling starts no others.
+    /// Whether the cluster has a single node and no autoscaling.
     package var isStandalone: Bool { isSingleNode && machines.classes.isEmpty }
 
-    /// Whether a single node's record or jobs still have an older name than this one.
+    /// Whether the node record or the jobs of a single-node cluster still use a previous name of this node.
     package func needsRename(to node: NodeID) -> Bool {
         isSingleNode && nodeTable[node] == nil && (!nodes.isEmpty || jobs.contains { $0.namesNode(otherThan: node) })
     }
@@ -46,7 +48,7 @@ extension ClusterState {
 
     private mutating func register(_ registration: NodeRegistration) throws(Refusal) -> Acceptance {
         let node = registration.node
-        // The agent sent this before it learned that it has left. Taking it would bring back a node that is gone.
+        // The agent sent this before it learned of its removal. Accepting it would bring the removed node back.
         if has(.finalDepartures), registration.isReady, let known = nodeTable[node], known.state == .left,
             known.member == registration.member
         {
@@ -61,7 +63,7 @@ extension ClusterState {
         let isOlderNewcomer =
             !nodes.isEmpty && nodeTable[node] == nil && !StateFeature.privacy.exists(in: registration.speaks)
         guard try nodeTable.register(registration, version: version, audit: &auditLog) else { return Acceptance() }
-        // Only possible before the first private job, which raises the version.
+        // An older node can join only before the first private job, because that job raises the state format.
         if isOlderNewcomer { access.relaxPrivacy() }
         _ = bind(node)
         if isFurtherSite, has(.sites) { sites.noteFurtherSite(at: registration.time) }

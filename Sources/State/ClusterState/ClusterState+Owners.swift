@@ -18,7 +18,7 @@ extension ClusterState {
         return Refusal(.conflict, "User \(user) is disabled or has to log in again, so their nodes are refused.")
     }
 
-    /// Why an owned node is refused whose certificate was issued at a time; nil when it is not.
+    /// Checks an owned node, given its certificate's issue time; nil if the node is accepted.
     package func refusal(ofOwned node: NodeID, in cluster: ClusterID, issued: Timestamp) -> Refusal? {
         guard let user = node.owner, self.node(node).map({ $0.owner != nil || $0.state == .left }) != false else {
             return Refusal(.conflict, "The name \(node) belongs to another node. Join with another name.")
@@ -66,12 +66,12 @@ extension ClusterState {
 }
 
 extension Command {
-    /// How far ahead of the leader's clock that of an owned node may be.
+    /// The maximum clock skew between an owned node and the leader.
     private static let clockTolerance = Duration.seconds(300)
 
     /// Why an owned node may never send this command, regardless of its jobs; nil if it may.
     package func refusal(fromOwned node: NodeID, at site: SiteID, now: Timestamp) -> Refusal? {
-        // Later times would make the state forget and settle other users' work early.
+        // A timestamp in the future would expire other users' records and timers early.
         if let time, time > now + Self.clockTolerance {
             return Refusal(.invalid, "The clock of node \(node) is ahead of the leader's by minutes. Set it.")
         }

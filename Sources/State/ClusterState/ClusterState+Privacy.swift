@@ -1,6 +1,6 @@
 package import JobModel
 
-// What the security setting `privacy` hides, and from whom.
+// The visibility and isolation rules of the `privacy` security setting.
 extension ClusterState {
     /// Problems whose messages are about nodes and never name a job; any other is shown only by its code.
     private static let publicProblems: Set<Reason.Code> = [
@@ -27,7 +27,8 @@ extension ClusterState {
         guard !wasPrivate, context.isPrivate, case .setGates(_, _, let user?, let time, _) = command else {
             return acceptance
         }
-        // Jobs do not record their owner's role, and the state does not know that of a certificate.
+        // Jobs do not record their owner's role, and the state does not know the roles in certificates. So collect the
+        // administrators that it does know.
         let administrators = Set(
             [user] + users.keys(at: time).filter { $0.role == .admin }.map(\.user)
                 + users.records.values.filter { $0.membership.flatMap(users.role) == .admin }.map(\.name)
@@ -58,12 +59,13 @@ extension ClusterState {
         network.settings != nil && !(job.isPortable && access.owner(user) != nil)
     }
 
-    /// Whose work a viewer may see.
+    /// The rules for which users' and accounts' work a viewer may see.
     package func visibility(for viewer: Viewer) -> Visibility {
         Visibility(of: viewer, shares: shares, isPrivate: access.isEnforced(.privacy))
     }
 
-    /// Whether a message that is stored with a job may name another job: all who see the first must see the second.
+    /// Whether a message stored with `job` may name `other`, which requires that everyone who sees `job` also sees
+    /// `other`.
     package func mayName(_ other: JobRecord, to job: JobRecord) -> Bool {
         guard access.isEnforced(.privacy) else { return true }
         let isShared = shares.account(job.shareAccount)?.sharesWork == true
@@ -85,8 +87,8 @@ extension ClusterState {
 
     /// Why a node may not connect to an IP address for the isolated work of an account; nil if it may.
     ///
-    /// The node reaches what an isolated container must not: nodes' own services, metadata and other containers.
-    /// `localAddresses` are those of its interfaces.
+    /// This prevents request forgery: a node can reach node-local services, cloud metadata and other containers, which
+    /// an isolated container must not. `localAddresses` are the addresses of the node's interfaces.
     package func refusal(
         ofConnectionTo text: String,
         port: UInt16,

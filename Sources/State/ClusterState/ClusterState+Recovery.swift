@@ -34,7 +34,7 @@ extension ClusterState {
 
     func isUnsettled(_ record: NodeRecord) -> Bool {
         guard let recovery, record.state.isLive, recovery.formerMembers.contains(record.member) else { return false }
-        // An owned node has no log to discard, and comes back under its old number.
+        // A user-owned node has no log to discard, so it rejoins with its old member ID.
         return record.owner == nil || record.since <= recovery.time
     }
 
@@ -49,10 +49,11 @@ extension ClusterState {
         // The lost writes may include uses and revocations of invitations and keys.
         invitations = InvitationTable()
         users.removeKeys { _ in true }
-        // Forgotten jobs have left files with their numbers in the names, such as slurm-N.out.
+        // Skip the numbers that lost jobs may have had, because they appear in file names such as slurm-N.out.
         jobTable.lastNumber += 1_000_000
         volumes.skipNumbers(1_000_000)
-        // From version 11 a job waits for the adoption of its newer checkpoints.
+        // Since state format 11, a job can wait for an administrator to adopt checkpoints that are newer than this
+        // state.
         if setsOwnVersion, count(of: .checkpointed) > 0 {
             version = max(version, StateFeature.checkpointAdoption.version)
         }

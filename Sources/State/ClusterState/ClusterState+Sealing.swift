@@ -29,7 +29,7 @@ package enum SealingCommand: SubsystemCommand {
 
 /// The nodes' public encryption keys, and which nodes must erase old secrets from their logs and snapshots.
 ///
-/// Erasures are numbered, so that an agent can note on its disk how far it has come.
+/// Erasures are numbered, so that an agent can record on its disk the last one that it has completed.
 struct SealingRecords: Sendable, Codable, Equatable {
     struct Recipient: Sendable, Codable, Equatable {
         var node: NodeID
@@ -81,12 +81,12 @@ extension ClusterState {
         return sealing.recipients.filter { recipients.contains($0.publicKey) }.map(\.node).sorted()
     }
 
-    /// A counter that rises whenever a node's old log and snapshots hold a secret that it may no longer have.
+    /// A counter that rises whenever a node must erase a secret from its old log and snapshots.
     package func erasure(on node: NodeID) -> Int {
         max(sealing.erasureForAll, sealing.recipients.first { $0.node == node }?.erasure ?? 0)
     }
 
-    /// Jobs with an environment that is not encrypted with a key, by identity.
+    /// The jobs whose environment is not encrypted with the given key, sorted by ID.
     package func jobs(notSealedUnder key: UInt64) -> [JobRecord] { jobTable.jobs(notSealedUnder: key) }
 
     mutating func accept(_ command: SealingCommand) throws(Refusal) -> Acceptance {

@@ -20,14 +20,14 @@ extension ClusterState {
 }
 
 extension ClusterState {
-    /// The service that a warm function, or a call of one, posts its files to.
+    /// The service to which a warm function, or one of its calls, posts its files instead of starting a container.
     package func service(calledBy job: JobRecord) -> ServiceView? {
         let owner = job.submitter
         return job.specification.function?.service.flatMap { holder(ofName: $0, for: owner) }
             .flatMap { $0.submitter == owner && !$0.specification.type.isOwnerOnly ? jobTable.view($0) : nil }
     }
 
-    /// The services that warm functions name.
+    /// The services that back warm functions.
     package var calledServices: Set<JobID> { Set(jobs(in: .functions).compactMap { service(calledBy: $0)?.record.id }) }
 }
 
@@ -39,7 +39,7 @@ extension ClusterState {
 }
 
 extension ServiceView {
-    /// Refuses a removal that would discard the unsaved data of a sleeping instance, which a lock keeps from waking.
+    /// Refuses to remove a service if a sleeping instance has unsaved data and an access lock prevents waking it.
     package func requireWakeable() throws(Refusal) {
         for job in instances where job.needsWakeToStop && job.instance?.retirement?.purpose != .stop {
             guard let lock = job.lockMessage else { continue }

@@ -11,7 +11,7 @@ extension ClusterState {
     /// The CAs that are trusted in addition to the cluster's root CA, oldest first.
     package var authorities: [TrustedAuthority] { trustRecords.authorities }
 
-    /// What is revoked, oldest first.
+    /// The revocations, oldest first.
     package var revocations: [Revocation] { trustRecords.revocations.all }
 
     /// The retained audit entries, oldest first.
@@ -53,7 +53,7 @@ extension ClusterState {
     /// The keys that no stored or ongoing checkpoint needs.
     package func surplusCheckpointKeys(at time: Timestamp) -> [UInt64] {
         var needed = jobTable.neededKeys().union(secrets.all.map(\.key))
-        // This key decrypts the checkpoints that the recovered state does not know.
+        // Keep the last key from before the recovery, which may decrypt checkpoints missing from the recovered state.
         if let recovery, let key = keys.all.last(where: { $0.time < recovery.time }) { needed.insert(key.number) }
         return keys.surplus(needed: needed, at: time)
     }

@@ -1,9 +1,9 @@
 import JobModel
 
-// Tokens, logins, and what follows for accounts, Unix users and schedules.
+// Applies token and login commands, and updates the affected accounts, Unix users and schedules.
 extension ClusterState {
     mutating func accept(_ command: UserCommand) throws(Refusal) -> Acceptance {
-        // A command changes several tables, and a refusal by the last must leave the first as it was.
+        // Work on a copy, because a command changes several tables and may be refused after the first change.
         var changed = self
         var acceptance = Acceptance()
         try changed.execute(command, into: &acceptance)
@@ -62,7 +62,7 @@ extension ClusterState {
         }
     }
 
-    /// Deletes the keys that an accepted revocation ends.
+    /// Deletes the tokens and sessions that an accepted revocation invalidates.
     mutating func endKeys(after command: TrustCommand, into acceptance: inout Acceptance) {
         switch command {
         case .trust(let added) where added.fingerprint == users.removedAuthority?.fingerprint:
@@ -186,7 +186,7 @@ extension ClusterState {
         guard let provider = users.provider(issuer: login.issuer) else {
             throw Refusal(.conflict, "This provider has been removed. Ask an administrator.")
         }
-        // A repeated request finds its key, also on another leader.
+        // A retried login has already created its key, possibly under an earlier leader.
         guard users.key(hash: login.keyHash, at: login.time) == nil else { return }
         let known = users.user(issuer: login.issuer, subject: login.subject)
         let role = UserRole(mappings: provider.mappings(of: login.groups))
@@ -315,7 +315,7 @@ extension ClusterState {
         users[name] = record
         guard !schedules.isEmpty else { return }
         let control = JobControl(hasAccess ? .release : .hold, by: actor, isAdministrator: true, time: time)
-        // A schedule that cannot be held must not keep its owner's access alive.
+        // Ignore a failure to hold the schedules, which must not block revoking their owner's access.
         guard let steered = try? jobTable.apply(.steer(control, jobs: schedules), shares: shares, in: context) else {
             return
         }

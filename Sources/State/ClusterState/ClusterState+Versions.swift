@@ -2,7 +2,9 @@ import JobModel
 
 // Version checks for rolling upgrades, during which nodes run different releases.
 extension ClusterState {
-    /// Whether the state's version includes a feature; the rules of the state ask this.
+    /// Whether the state's current version includes a feature.
+    ///
+    /// Use this, not `mayUse`, while applying a command.
     package func has(_ feature: StateFeature) -> Bool { feature.exists(in: version) }
 
     /// Whether an agent may begin to use a feature: the state has it, or there is no other node to wait for.
@@ -26,14 +28,17 @@ extension ClusterState {
         setsOwnVersion || needed <= version ? nil : upgradeNeeded(to: needed)
     }
 
-    /// Whether the version rises with the first command that needs it, as a single node has nobody to wait for.
+    /// Whether the first command that needs a newer version raises it, as is safe when there is no other node to
+    /// upgrade.
     ///
-    /// Earlier releases did so only without any node record, and their logs must give the same state.
+    /// Earlier releases did this only while there was no node record, and replaying their logs must give the same
+    /// state.
     var setsOwnVersion: Bool { nodes.isEmpty || isSingleNode && version >= StateVersion.initial }
 
     /// The version that a node of this release registers with.
     ///
-    /// A registration raises the cluster's version, so a single node holds back: earlier releases can still join it.
+    /// A registration raises the cluster's version. A single node therefore registers an older one, so that earlier
+    /// releases can still join.
     package var versionToRegister: Int { isSingleNode ? max(version, StateVersion.initial) : Self.newestVersion }
 
     func upgradeNeeded(to needed: Int) -> Refusal {
@@ -59,6 +64,6 @@ extension ClusterState {
         version = max(version, spoken)
     }
 
-    /// Whether every node knows jobs that wait for what is in the way of their restore.
+    /// Whether all nodes support keeping a job queued while an external problem blocks its restore.
     package var keepsWaitingRestores: Bool { context.keepsWaitingRestores }
 }

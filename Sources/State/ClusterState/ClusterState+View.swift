@@ -1,8 +1,9 @@
 package import JobModel
 
-// The part of the state that an owned node gets. It begins empty, so whatever is not named here is withheld.
+// A view is the part of the state that an owned node (a user's untrusted machine) receives. It starts empty, so
+// anything that is not copied here is withheld.
 extension ClusterState {
-    /// What an owned node may know, without any jobs.
+    /// The view for a user's owned nodes, without any jobs.
     func view(for user: UserID) -> ClusterState {
         let owner = owner(user)
         var view = ClusterState()
@@ -64,7 +65,7 @@ extension ClusterState {
     }
 }
 
-/// What an owned node has to change in its view of the state.
+/// An update to an owned node's view of the state.
 package struct ViewChanges: Sendable, Codable {
     /// Whether this replaces all jobs of the view.
     var isWhole = false
@@ -84,14 +85,14 @@ package struct ViewFeed: Sendable {
     private var known: Set<JobID>
     private var last: (state: ClusterState, view: ClusterState)?
 
-    /// `known` are the jobs whose records the node says that it has.
+    /// Creates a feed for a node that reports already having the records of the `known` jobs.
     package init(for node: NodeID, of owner: UserID, known: [JobID]) {
         self.node = node
         self.owner = owner
         self.known = Set(known)
     }
 
-    /// The whole view at the first call, and then what differs from the last.
+    /// Returns the whole view on the first call, and afterwards the changes since the previous call.
     package mutating func changes(in state: ClusterState) -> ViewChanges {
         let view = last.flatMap { $0.state.withoutWork == state.withoutWork ? $0.view : nil } ?? state.view(for: owner)
         var changes = ViewChanges(isWhole: last == nil, rest: view == last?.view ? nil : view)

@@ -60,7 +60,7 @@ extension ClusterState {
     ) throws(Refusal) -> Acceptance {
         let storage = try volumes.existingStorage(name)
         try volumes.adopt(folder, on: storage, measurement: measurement)
-        // No record says whether a job with restricted data has written it.
+        // A job with site-restricted data may have written this folder, so restrict the volume as a precaution.
         if datasets.restrictsData(at: sites(of: storage)) { volumes.restrict(folder.id, to: sites(of: storage)) }
         auditVolumes("Volume \(folder.id) is adopted on storage \(name).", by: user, at: measurement.time)
         return bindJobs(mounting: [folder.id], to: storage, at: measurement.time)

@@ -1,6 +1,6 @@
 package import JobModel
 
-// Which volumes are exclusive, and the refusal of work that would wait for one for ever.
+// Decides which volumes allow only one writer, and refuses jobs that would wait for such a volume forever.
 extension ClusterState {
     /// Makes the writable volumes of a service with one instance exclusive, and refuses a second writer.
     package func admitVolumeWriter(_ job: JobSpecification, of user: UserID) throws(Refusal) -> JobSpecification {
@@ -13,7 +13,7 @@ extension ClusterState {
             guard job.unsharedVolumes.contains(mount), !hasSeveralInstances(job, replacing: existing) else { continue }
             try requireNoOverlap(of: job, on: mount.name)
             if let other = lastingWriter(of: id, beside: existing) {
-                // Services from before version 11 keep the writers that they have.
+                // Services created before state format 11 may keep sharing the volume.
                 let before = existing?.record.specification.unsharedVolumes.first { $0.name == mount.name }
                 if let before, before.isExclusive == nil { continue }
                 throw .secondWriter(
@@ -27,7 +27,7 @@ extension ClusterState {
     }
 
     private func hasSeveralInstances(_ job: JobSpecification, replacing existing: ServiceView?) -> Bool {
-        // What `service scale` has set lasts until the file's own bounds change.
+        // Bounds set by `service scale` stay in effect until the bounds in the service's file change.
         let scaled = existing?.settings.instances == job.service?.instances ? existing?.status.scaledTo : nil
         return job.service?.instances.allowsSeveral == true || scaled?.allowsSeveral == true
     }

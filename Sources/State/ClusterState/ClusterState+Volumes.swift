@@ -43,7 +43,7 @@ extension ClusterState {
         throw Refusal(.conflict, "Node \(name) lacks the storage of volume '\(volume.id.name)'. Submit the job again.")
     }
 
-    /// The node that is to delete the files of a removed volume; the one that saw them last is preferred.
+    /// The node that should delete a removed volume's files, preferably the one that measured them last.
     package func deleter(of volume: Volume) -> NodeID? {
         guard let storage = volumes.storage(volume.storage) else { return nil }
         let able = nodes.filter { $0.state == .active && $0.hasStorage(of: storage.nodes) }
@@ -58,7 +58,7 @@ extension ClusterState {
             || job.specification.volumes.contains { volumes[VolumeID($0.name, of: job.submitter)] == nil }
     }
 
-    /// The restrictions of a job's volumes.
+    /// The site restriction of each of a job's volumes.
     func volumeSites(of job: JobSpecification, for user: UserID) -> [[SiteID]?] {
         job.volumes.map { volumes[VolumeID($0.name, of: user)]?.sites }
     }
@@ -184,14 +184,16 @@ extension ClusterState {
 }
 
 extension JobRecord {
-    /// The volumes that its containers can write.
+    /// The volumes that the job's containers can write.
     package var writtenVolumes: [VolumeID] {
         specification.volumes.filter { !$0.isReadOnly }.map { VolumeID($0.name, of: submitter) }
     }
 }
 
 extension NodeRecord {
-    /// Whether it is among the nodes of a storage; an owned node never is.
+    /// Whether this node matches a storage's constraints.
+    ///
+    /// A user-owned node never does.
     package func hasStorage(of place: JobSpecification.Constraints) -> Bool {
         guard owner == nil, place.sites.contains(site) || place.nodes.contains(node) else { return false }
         return place.labels.allSatisfy { wanted in allLabels.first { $0.key == wanted.key } == wanted }

@@ -56,7 +56,7 @@ package struct ClusterState: Sendable, Equatable {
     package mutating func apply(_ command: Command) -> Outcome {
         let before = version
         let required = command.requiredVersion
-        // From here on no older agent can join.
+        // Once the version is raised, older agents can no longer join.
         if setsOwnVersion, required >= StateVersion.firstRaisedByCommands { version = max(version, required) }
         // Older logs contain such commands, from leaders that did not check the version before they proposed.
         guard required <= version else { return .refused(upgradeNeeded(to: required)) }
@@ -144,22 +144,22 @@ package struct ClusterState: Sendable, Equatable {
 extension ClusterState: Codable {
     private enum CodingKeys: String, CodingKey {
         case formatVersion, limits, lastDecision, jobs
-        // From version 2.
+        // Stored since state format 2.
         case nodes, lastMember, trust, audit
-        // From version 4.
+        // Stored since state format 4.
         case checkpointKeys
-        // From version 8.
+        // Stored since state format 8.
         case access, sealing, sites
         case replayCache = "spentStamps"
-        // From version 9.
+        // Stored since state format 9.
         case shares, usage, machines, network, secrets
         case networkPolicy = "perimeter"
-        // From version 10.
+        // Stored since state format 10.
         case users, lastJobNumber, datasets, volumes
         case runNumbers, handledObjects, invitations
         // Present only after a recovery; the other nodes then reject an agent that is too old to know it.
         case recovery
-        // Once a job was archived.
+        // Present only after a job has been archived.
         case lastArchived
     }
 

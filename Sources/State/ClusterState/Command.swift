@@ -76,14 +76,14 @@ package indirect enum Command: Sendable, Equatable {
         ].joined()
     )
 
-    /// The version of the state below which this is refused when it is applied.
+    /// The minimum state format in which this command can be applied.
     package var requiredVersion: Int { content.requiredVersion }
 
     /// When the command was created; nil if it has no timestamp.
     package var time: Timestamp? { content.time }
 }
 
-// Only the content is stored, so a command can move to another subsystem and keep its bytes.
+// The subsystem is not encoded, so a command can move to another subsystem without changing its stored form.
 extension Command: Codable {
     private typealias Reader = @Sendable (any Decoder) throws -> Command
 

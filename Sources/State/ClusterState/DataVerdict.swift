@@ -1,16 +1,18 @@
 package import JobModel
 
-/// What the state says about users' data on a node's disk; a node deletes only what is ``deleted``.
+/// Whether the cluster state still wants user data that is on a node's disk.
+///
+/// A node deletes data only if the verdict is ``deleted``.
 package enum DataVerdict: Sendable {
     case wanted
-    /// The state has had a record of it, and has dropped that.
+    /// The state had a record of the data, and has removed it.
     case deleted
-    /// The state may never have had a record of it. It stays until an administrator adopts or deletes it.
+    /// The state may never have had a record of the data, so it is kept until an administrator adopts or deletes it.
     case unknown
 }
 
 extension ClusterState {
-    /// How far the clock of a node may have been ahead of the one that made a recovery.
+    /// The tolerated clock skew between a node that took a checkpoint and the node that recovered the cluster.
     private static let clockMargin = Duration.seconds(60)
 
     /// Decides whether a node keeps a checkpoint that is on its disk.
@@ -46,6 +48,6 @@ extension Reason.Code {
     package static let unknownData = Self(rawValue: "unknownData")
     /// All nodes of a storage with volumes have left.
     package static let volumesStranded = Self(rawValue: "volumesStranded")
-    /// Versions of data sets lack replicas or are damaged, or a node cannot delete what was withdrawn.
+    /// Data set versions lack replicas or are damaged, or a node cannot delete withdrawn files.
     package static let datasetStorage = Self(rawValue: "datasetStorage")
 }

@@ -1,4 +1,4 @@
-// Who reads the state reads its records, and need not know in which module each is.
+// Re-exports the record types, so that users of the state need not import each rules module.
 @_exported public import AccessRules
 @_exported public import DataRules
 @_exported public import JobRules

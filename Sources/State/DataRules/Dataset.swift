@@ -2,31 +2,33 @@ package import ClusterModel
 
 /// A named series of immutable versions, with its owner and grants.
 ///
-/// File names can identify patients, so the state has neither them nor the manifests.
+/// File names can identify patients, so the state stores neither file names nor manifests.
 package struct Dataset: Sendable, Codable, Equatable {
     /// The bounds of ``replicas``.
     package static let replicaRange = 1...9
-    /// The replicas of a data set whose creator names no number.
+    /// The default number of replicas.
     package static let defaultReplicas = 2
-    /// The most grants of one data set.
+    /// The maximum number of grants per data set.
     package static let grantLimit = 256
 
     package let name: DatasetID
     package internal(set) var owner: UserID
     package let created: Timestamp
-    /// The sites that its bytes must not leave, sorted; nil is no restriction.
+    /// The sites that the data must not leave, sorted; nil if it is unrestricted.
     package let sites: [SiteID]?
     /// How many nodes keep each stored version.
     package let replicas: Int
-    /// At most one for each grantee.
+    /// The grants, at most one per grantee.
     package internal(set) var grants: [DatasetGrant] = []
-    /// Sorted by rising number, including withdrawn and removed ones.
+    /// The versions in ascending order, including withdrawn and removed ones.
     package internal(set) var versions: [DatasetVersion] = []
     /// The greatest number that a version has had.
     package internal(set) var lastNumber = 0
-    /// Nil until single files are withdrawn.
+    /// The fingerprints of individually withdrawn files; nil if there are none.
     package internal(set) var withdrawnFiles: WithdrawnFiles?
-    /// A removed data set keeps its record, so that lineage and withdrawals pass through it.
+    /// The time of removal.
+    ///
+    /// The record is kept, so that lineage queries and withdrawals still reach derived data sets.
     package internal(set) var removed: Timestamp?
 
     package init(
@@ -55,14 +57,16 @@ package struct Dataset: Sendable, Codable, Equatable {
     }
 }
 
-/// What a grant allows; writing includes reading.
+/// The access that a grant allows.
+///
+/// Writing includes reading.
 package enum DatasetAccess: String, Sendable, Codable {
     case read, write
 }
 
 /// The permission of a user, or of all members of an account, to use a data set.
 package struct DatasetGrant: Sendable, Codable, Equatable {
-    /// Who has a grant.
+    /// The user or account that holds a grant.
     package enum Grantee: Sendable, Codable, Equatable, CustomStringConvertible {
         case user(name: UserID)
         case account(name: AccountID)

@@ -1,7 +1,9 @@
 package import ClusterModel
 package import StateCore
 
-/// What changes the catalog of data sets; it needs version 10 or later.
+/// The commands that change the catalog of data sets.
+///
+/// They require state format 10 or later.
 package indirect enum DatasetCommand: SubsystemCommand {
     /// Creates a data set, together with its first version if there is one.
     case createDataset(Dataset, first: NewDatasetVersion?)
@@ -9,21 +11,23 @@ package indirect enum DatasetCommand: SubsystemCommand {
     case addDatasetVersion(NewDatasetVersion, name: DatasetID, by: UserID, time: Timestamp)
     /// Adds the output of a job that has not ended yet; the job's node holds it.
     case addDatasetOutput(DatasetContent, job: JobID, incarnation: Incarnation, time: Timestamp)
-    /// What only the owner or an administrator may do.
+    /// Makes a change that only the owner or an administrator may make.
     case manageDataset(DatasetChange, name: DatasetID, by: UserID, isAdministrator: Bool, time: Timestamp)
     /// Checks and audits a download.
     case readDataset(DatasetVersionID, by: UserID, time: Timestamp)
-    /// Deletes the grants whose time is over.
+    /// Deletes expired grants.
     case expireDatasetGrants(time: Timestamp)
-    /// The leader replaces the wanted holders of a version, and drops some holders.
+    /// The leader sets the nodes that should fetch a replica of a version, and drops some existing replicas.
     case placeDataset(DatasetVersionID, wanted: [NodeID], dropped: [NodeID])
     /// A node reports that it has received a complete version, or that it no longer has it.
     case holdDataset(DatasetVersionID, node: NodeID, isHeld: Bool)
     /// A node names the image that it runs a job with, for the job's provenance.
     case reportImage(job: JobID, digest: String)
-    /// The leader has sent a mail, or has given up.
+    /// The leader has sent a withdrawal notice by mail, or has given up on it.
     case finishWithdrawalMail(WithdrawalMail)
-    /// Makes a record for a version that nodes have found on their disks. Version 11.
+    /// Creates a record for a version that nodes have found on their disks.
+    ///
+    /// Requires state format 11.
     case adoptDatasetVersion(DatasetNote, holders: [NodeID], by: UserID, time: Timestamp)
 
     /// The stored names of the commands.
@@ -45,7 +49,7 @@ package indirect enum DatasetCommand: SubsystemCommand {
         }
     }
 
-    /// Whether users ask for it.
+    /// Whether the command comes from a user rather than an agent.
     package var isUserRequest: Bool {
         switch self {
         case .createDataset, .addDatasetVersion, .manageDataset, .readDataset, .adoptDatasetVersion: true
@@ -59,7 +63,7 @@ package indirect enum DatasetCommand: SubsystemCommand {
 package struct NewDatasetVersion: Sendable, Codable, Equatable {
     package var content: DatasetContent
     package var holder: NodeID
-    /// The version of the same data set whose files it takes over, and so its inputs and restrictions.
+    /// An earlier version of the same data set whose files, inputs and restrictions this one inherits.
     package var base: Int?
 
     package init(_ content: DatasetContent, holder: NodeID, base: Int? = nil) {
@@ -74,9 +78,11 @@ package enum DatasetChange: Sendable, Codable, Equatable {
     /// Replaces an earlier grant to the same grantee.
     case grant(DatasetGrant)
     case revoke(DatasetGrant.Grantee)
-    /// Lifts the site restrictions of a version that come from the user's data sets, whoever owns the version.
+    /// Lifts the site restrictions that a version inherited from the caller's data sets, even if another user owns it.
     case release(version: Int)
-    /// Withdraws versions, or all of them; `successor` is a copy without the files in question.
+    /// Withdraws the given versions, or all for nil.
+    ///
+    /// `successor` is a new version without the withdrawn files.
     case withdraw(versions: [Int]?, successor: NewDatasetVersion?, search: WithdrawalSearch? = nil)
     /// Removes a version, or the whole data set.
     case remove(version: Int?)
@@ -103,7 +109,7 @@ extension Refusal {
         self.init(code, message, reason: Reason(reason, names: ["dataset": dataset.rawValue]))
     }
 
-    /// The same answer for a missing data set and for one that the user may not know of.
+    /// The refusal for both a missing and a forbidden data set, so that it does not reveal which names exist.
     package static func noDataset(_ name: DatasetID, for user: UserID) -> Refusal {
         Refusal(
             .notFound,

@@ -1,13 +1,15 @@
 package import JobModel
 package import StateCore
 
-/// What a node writes beside the files of a version, so that the version can be adopted if the state forgets it.
+/// Metadata that a node stores beside a version's files, so that a restored state can adopt a version that it lacks.
 package struct DatasetNote: Sendable, Codable, Equatable {
     /// The data set, without its versions and grants.
     package var dataset: Dataset
     /// The version, without its holders and readers.
     package var version: DatasetVersion
-    /// The manifests of its inputs in their order, because a restored state gives version numbers out again.
+    /// The manifest digests of the version's inputs, in order.
+    ///
+    /// They are needed because a restored state reuses version numbers.
     var inputManifests: [String] = []
 
     package init(_ version: DatasetVersion, of dataset: Dataset, in table: DatasetTable) {
@@ -19,7 +21,9 @@ package struct DatasetNote: Sendable, Codable, Equatable {
         inputManifests = version.inputs.map { table[$0]?.content.manifest ?? "" }
     }
 
-    /// For files that have no note; `sites` stands in for the restrictions that they may have had.
+    /// Creates a note for files that have none.
+    ///
+    /// `sites` replaces their unknown original restrictions.
     package init(_ content: DatasetContent, of dataset: Dataset, created: Timestamp, sites: [SiteID]?) {
         self.dataset = dataset.withoutContent
         let id = DatasetVersionID(dataset.name, dataset.lastNumber + 1)
@@ -33,7 +37,7 @@ extension Dataset {
         Dataset(name: name, owner: owner, created: created, sites: sites, replicas: replicas)
     }
 
-    /// Whether it has a record of the noted version, be that withdrawn or removed.
+    /// Whether the data set has a record of the noted version, even a withdrawn or removed one.
     package func knows(_ note: DatasetNote) -> Bool {
         versions.contains { $0.created == note.version.created && $0.content == note.version.content }
     }
@@ -83,6 +87,8 @@ extension DatasetTable {
         return version
     }
 
+    /// Finds a note's inputs by their manifest digests.
+    ///
     /// An input that is not adopted yet keeps its noted number.
     private func inputs(of note: DatasetNote) -> [DatasetVersionID] {
         zip(note.version.inputs, note.inputManifests).map { id, manifest in

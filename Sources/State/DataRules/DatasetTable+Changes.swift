@@ -49,7 +49,9 @@ extension DatasetTable {
         return [DatasetEvent(.datasetGrantChanged, name, "Revoked the grant of data set \(name) to \(grantee).")]
     }
 
-    /// Deletes grants that have ended by themselves; `cause` completes the sentence of each.
+    /// Deletes the grants that match `hasEnded`.
+    ///
+    /// `cause` is the end of each audit message, such as "has expired".
     package mutating func endGrants(_ cause: String, where hasEnded: (DatasetGrant) -> Bool) -> [DatasetEvent] {
         var events: [DatasetEvent] = []
         for dataset in all where dataset.grants.contains(where: hasEnded) {
@@ -71,7 +73,7 @@ extension DatasetTable {
         return DatasetEvent(.datasetChanged, name, "Transferred data set \(name) from \(old) to \(new).")
     }
 
-    /// Who may lift a restriction, besides administrators.
+    /// The user who may lift a restriction, in addition to administrators.
     package func owner(of restriction: SiteRestriction) -> UserID? { restriction.source.flatMap { self[$0]?.owner } }
 
     /// Lifts those restrictions of a version that the user may lift.
@@ -94,7 +96,9 @@ extension DatasetTable {
         return [DatasetEvent(.datasetChanged, version.id.name, sentence)]
     }
 
-    /// Withdraws versions and marks all that is derived from them as invalid; a repetition changes nothing.
+    /// Withdraws versions, and marks all versions derived from them as invalid.
+    ///
+    /// This is idempotent.
     package mutating func withdraw(_ roots: [DatasetVersionID], by user: UserID, at time: Timestamp) -> [DatasetEvent] {
         var sources = Dictionary(roots.map { ($0, $0) }) { first, _ in first }
         var events: [DatasetEvent] = []

@@ -12,7 +12,9 @@ extension DatasetTable {
     private static let noticePeriod = Duration.seconds(30 * 86400)
     private static let noticeLimit = 10
 
-    /// The withdrawals that concern a user, newest first: for 30 days, and while the user keeps an invalid version.
+    /// A user's withdrawal notices, newest first.
+    ///
+    /// Each is shown for 30 days, or for as long as the user keeps the invalid version.
     package func notices(for user: UserID, at time: Timestamp) -> [String] {
         var found: [(time: Timestamp, text: String)] = []
         for dataset in all {
@@ -36,7 +38,7 @@ extension DatasetTable {
             ? newest + ["Withdrawals concern \(rest) more of the versions that you own or have read."] : newest
     }
 
-    /// Notes a mail for each user whom a withdrawal concerns.
+    /// Queues a mail for each user affected by a withdrawal.
     package mutating func queueMails(forWithdrawalAt time: Timestamp, hasAddress: (UserID) -> Bool) {
         var users: Set<UserID> = []
         for dataset in all {
@@ -50,7 +52,9 @@ extension DatasetTable {
 }
 
 extension Dataset {
-    /// An owner who withdraws a version, or has removed it, needs no notice.
+    /// The users to notify of a withdrawal.
+    ///
+    /// The owner and creator are left out if the owner withdrew the version, or it is removed.
     fileprivate func concernedUsers(of version: DatasetVersion) -> [UserID] {
         let isKnown = version.isWithdrawn && version.withdrawal?.by == owner || version.removed != nil
         return version.readers + (isKnown ? [] : [owner, version.creator])

@@ -3,14 +3,14 @@ package import StateCore
 
 /// All data sets, including removed ones.
 package struct DatasetTable: Sendable, Codable, Equatable {
-    /// The most data sets of one owner, and of the cluster.
+    /// The maximum number of data sets per owner and per cluster.
     package static let datasetLimits = (owner: 1000, cluster: 10_000)
-    /// The most versions of one owner, and of the cluster.
+    /// The maximum number of versions per owner and per cluster.
     package static let versionLimits = (owner: 10_000, cluster: 50_000)
 
-    /// Sorted by name.
+    /// The data sets, sorted by name.
     package internal(set) var all: [Dataset] = []
-    /// At most one for each user, oldest first.
+    /// The unsent withdrawal mails, oldest first and at most one per user.
     package var pendingMails: [WithdrawalMail] = []
 
     package init() {}
@@ -39,7 +39,7 @@ package struct DatasetTable: Sendable, Codable, Equatable {
 
     /// Adds a data set.
     ///
-    /// Only its owner may use the name of a removed one again, and the version numbers continue.
+    /// Only the owner of a removed data set may reuse its name, and its version numbers then continue.
     package mutating func create(_ new: Dataset) throws(Refusal) {
         let sites = new.sites ?? []
         guard isLabel(new.name.rawValue), sites.count <= 64, sites.allSatisfy({ isLabel($0.rawValue) }) else {
@@ -96,8 +96,8 @@ package struct DatasetTable: Sendable, Codable, Equatable {
             version.job = base.job
             version.inputs = base.inputs
             restrictions += base.restrictions
-            // The base's holders link its files before they purge it after a withdrawal. The holders of a released base
-            // may be at any site, so they are reused only if the sites are the same.
+            // Prefer the nodes that hold the base version, which can link its files before a withdrawal purges them. Do
+            // so only if both versions allow the same sites, since the base's restrictions may have been lifted.
             if SiteRestriction.intersection(of: restrictions.map(\.sites)) == base.sites {
                 version.wantedHolders = base.holders.filter { $0 != new.holder }
             }
@@ -105,7 +105,7 @@ package struct DatasetTable: Sendable, Codable, Equatable {
         for restriction in restrictions where !version.restrictions.contains(restriction) {
             version.restrictions.append(restriction)
         }
-        // The job has also seen restricted data that is in no data set, as in a volume.
+        // The job also had access to restricted data outside data sets, such as in a volume.
         if let sites = producer?.sites, version.sites?.allSatisfy(sites.contains) != true {
             version.restrictions.append(SiteRestriction(source: nil, sites: sites))
         }
@@ -118,7 +118,8 @@ package struct DatasetTable: Sendable, Codable, Equatable {
         return version
     }
 
-    /// At a limit, forgets the owner's removed versions from which no other is derived.
+    /// Makes room for a version if a limit is reached, by dropping the owner's removed versions that nothing is derived
+    /// from.
     mutating func freeVersionSlot(of owner: UserID) throws(Refusal) {
         while !isBelowVersionLimit(of: owner) {
             let needed = Set(all.flatMap(\.versions).flatMap(\.inputs))
@@ -199,7 +200,7 @@ extension Dataset {
 }
 
 extension DatasetVersion {
-    /// Says that it is withdrawn or invalid; nil if it is neither.
+    /// A message saying that the version is withdrawn or invalid; nil if it is neither.
     package var withdrawalSentence: String? {
         withdrawal.map {
             isWithdrawn

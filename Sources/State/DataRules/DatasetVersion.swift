@@ -1,12 +1,14 @@
 package import JobModel
 
-/// What the state knows of the files of a version.
+/// A summary of a version's files.
 package struct DatasetContent: Sendable, Codable, Equatable {
-    /// Where the files are.
+    /// The location of the files.
     package enum Origin: Sendable, Codable, Equatable {
         /// On the version's holders.
         case stored
-        /// Below a prefix in S3; `login` is a secret of the version's creator.
+        /// Under a prefix in S3.
+        ///
+        /// `login` names the creator's secret with the credentials.
         case storage(place: StoragePlace, login: String)
         /// On a shared file system.
         case folder(path: String)
@@ -15,10 +17,12 @@ package struct DatasetContent: Sendable, Codable, Equatable {
     /// The SHA-256 of the manifest, in lower-case hexadecimal digits.
     package var manifest: String
     package var size: ByteCount
-    /// How many files it has.
+    /// The number of files.
     package var fileCount: Int
     package var origin: Origin
-    /// True if the creator was no administrator, so that the rules for their jobs apply to the source; else nil.
+    /// True if the creator was not an administrator, and otherwise nil.
+    ///
+    /// The access rules for the creator's jobs then also apply to the source.
     package var isConfined: Bool?
 
     package init(manifest: String, size: ByteCount, fileCount: Int, origin: Origin = .stored) {
@@ -43,13 +47,15 @@ package struct DatasetVersion: Sendable, Codable, Equatable {
     package let content: DatasetContent
     package let creator: UserID
     package let created: Timestamp
-    /// The job that wrote it, or that wrote the version of which it is a changed copy.
+    /// The job that wrote this version, or the version that it is based on.
     package internal(set) var job: JobID?
     /// The versions that it is directly derived from, sorted.
     package internal(set) var inputs: [DatasetVersionID] = []
     /// The site restrictions of its data set and of its inputs, unless they were released.
     package internal(set) var restrictions: [SiteRestriction] = []
-    /// The nodes that keep its manifest and, if it is stored, its files; sorted.
+    /// The nodes that keep this version's manifest, sorted.
+    ///
+    /// They also keep its files if the origin is `stored`.
     ///
     /// Caches are not listed.
     package internal(set) var holders: [NodeID] = []
@@ -64,17 +70,19 @@ package struct DatasetVersion: Sendable, Codable, Equatable {
     package var isWithdrawn: Bool { withdrawal?.source == id }
     /// Whether jobs and users may read it.
     package var isUsable: Bool { withdrawal == nil && removed == nil }
-    /// Whether nodes may keep its files; those of an invalid version stay until its owner removes it.
+    /// Whether nodes may keep this version's files.
+    ///
+    /// A version derived from a withdrawn one keeps them until its owner removes it.
     package var keepsFiles: Bool { !isWithdrawn && removed == nil }
-    /// The only sites that may have its files and manifest, sorted; nil is all.
+    /// The sites that may store this version's files and manifest, sorted; nil if all may.
     package var sites: [SiteID]? { SiteRestriction.intersection(of: restrictions.map(\.sites)) }
 }
 
 /// The sites to which a data set confines its versions and all that is derived from them.
 package struct SiteRestriction: Sendable, Codable, Equatable {
-    /// The data set whose owner may release a version from it; nil leaves that to administrators.
+    /// The data set that imposes the restriction, and whose owner may lift it; nil if only administrators may.
     package var source: DatasetID?
-    /// Sorted.
+    /// The allowed sites, sorted.
     package var sites: [SiteID]
 
     /// The sites that all lists allow, where nil allows every site.

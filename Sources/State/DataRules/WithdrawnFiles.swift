@@ -1,14 +1,16 @@
 import ClusterModel
 package import StateCore
 
-/// What a data set remembers of its withdrawn files, so that an update cannot bring them back unnoticed.
+/// The fingerprints of a data set's withdrawn files, kept so that an update cannot bring them back unnoticed.
 package struct WithdrawnFiles: Sendable, Codable, Equatable {
-    /// The most fingerprints of one withdrawal, which must fit a message; of one owner; and of the cluster.
+    /// The maximum number of fingerprints per withdrawal, owner and cluster.
+    ///
+    /// Those of one withdrawal must fit in a message.
     package static let limits = (withdrawal: 40_000, owner: 200_000, cluster: 1_000_000)
 
     /// The first 64 bits of the SHA-256 of each file's content.
     package internal(set) var fingerprints: [UInt64] = []
-    /// Whether a limit has left some out.
+    /// Whether some fingerprints were dropped because of a limit.
     package internal(set) var isIncomplete = false
 }
 
@@ -25,9 +27,9 @@ package struct WithdrawalSearch: Sendable, Codable, Equatable {
 }
 
 extension DatasetTable {
-    /// Remembers the files of a search, and refuses one that has missed a version.
+    /// Stores the fingerprints that a search found, or refuses if a version was added during the search.
     ///
-    /// A limit never refuses it, since a withdrawal must always be possible.
+    /// Fingerprints beyond a limit are dropped instead of refused, because a withdrawal must always be possible.
     package mutating func remember(_ search: WithdrawalSearch, in dataset: Dataset) throws(Refusal) {
         guard search.lastNumber == dataset.lastNumber else {
             throw Refusal(.conflict, "Data set '\(dataset.name)' got a version during the search. Repeat the command.")

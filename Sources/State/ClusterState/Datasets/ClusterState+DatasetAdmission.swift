@@ -9,7 +9,7 @@ extension ClusterState {
         reading inputs: [DatasetVersionID]
     ) -> [SiteID]? {
         var lists: [[SiteID]?] = inputs.map { datasets[$0]?.sites }
-        // Its node becomes the first holder of its output.
+        // The output's restriction applies too, because the job's node stores the first replica.
         lists.append(job.outputDataset.flatMap { datasets[$0]?.sites })
         return SiteRestriction.intersection(of: lists + volumeSites(of: job, for: user))
     }
@@ -39,7 +39,7 @@ extension ClusterState {
                 _ = try state.pins(of: job, for: user, at: time)
                 continue
             }
-            // Its version may be written before it starts.
+            // The job starts later, so it may name a version that does not exist yet.
             for use in job.datasets ?? [] {
                 let dataset = try state.dataset(use.reference.name, for: user, to: .read, at: time)
                 if let number = use.reference.number, number <= dataset.lastNumber {
@@ -50,7 +50,9 @@ extension ClusterState {
         return created
     }
 
-    /// The versions that a job would be pinned to now, and its sites; what `producers` wrote is preferred.
+    /// The data set versions that a job would be pinned to now, and its allowed sites.
+    ///
+    /// Versions written by `producers` are preferred over the newest.
     package func pins(
         of job: JobSpecification,
         for user: UserID,
@@ -90,9 +92,9 @@ extension ClusterState {
         if let name = job.specification.outputDataset { _ = try dataset(name, for: user, to: .write, at: time) }
     }
 
-    /// Why a user may not get what a job has made of its data sets: logs, files, checkpoints or a connection.
+    /// Checks whether a user may access the logs, files, checkpoints or ports of a job that uses data sets; nil if so.
     ///
-    /// Whoever asks needs a grant for each of them, including the job's owner.
+    /// The user needs access to each of those data sets, even if they own the job.
     package func refusal(ofDataOf job: JobRecord, to user: UserID, at time: Timestamp) -> Refusal? {
         var names: [DatasetID] = job.specification.datasets?.map(\.reference.name) ?? []
         if let output = job.specification.outputDataset, user != job.submitter { names.append(output) }
@@ -100,7 +102,7 @@ extension ClusterState {
         return refusal(ofJob: job.specification.name, using: names, inputs: inputs, to: user, at: time)
     }
 
-    /// The same for a job that the cluster has forgotten.
+    /// Makes the same check from the provenance record, for a job whose own record is gone.
     package func refusal(ofDataOf job: ProvenanceRecord, to user: UserID, at time: Timestamp) -> Refusal? {
         refusal(ofJob: job.name, using: job.inputs.map(\.name), inputs: job.inputs, to: user, at: time)
     }

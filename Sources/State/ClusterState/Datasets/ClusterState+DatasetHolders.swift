@@ -1,7 +1,9 @@
 package import JobModel
 
 extension NodeRecord {
-    /// Whether a copy of a data set on it counts as a replica: the node is there, and is not expected to go.
+    /// Whether data set copies on this node count as replicas.
+    ///
+    /// The node must be live, and not draining, user-owned or autoscaled.
     package var keepsReplicas: Bool { state.isLive && !isDraining && owner == nil && machineRank == nil }
 }
 

@@ -3,7 +3,7 @@ import JobModel
 // Pins jobs to versions of data sets, and stops jobs that lose access. This happens in the same log entry as its cause,
 // so a change of leader cannot separate the two.
 extension ClusterState {
-    /// Refuses a submission that may not use its data sets, and returns those that its output needs.
+    /// Refuses a submission that may not use its data sets, and returns the data sets to create for its output.
     func admitDatasets(of command: Command) throws(Refusal) -> [Dataset] {
         let submissions: [Submission]
         switch command {
@@ -30,7 +30,7 @@ extension ClusterState {
             log([DatasetEvent(created: dataset)], by: dataset.owner, at: time)
         }
         if case .share = command {
-            // A later account of the same name must not inherit them.
+            // End the grants of removed accounts, so that a later account of the same name does not inherit them.
             let events = datasets.endGrants("ended with that account") { [shares] grant in
                 if case .account(let name) = grant.grantee { shares.account(name) == nil } else { false }
             }
@@ -95,7 +95,7 @@ extension ClusterState {
         jobTable.pin(job, to: chosen.inputs, sites: chosen.sites, at: time, in: context, into: &acceptance)
     }
 
-    /// Audits the first start of a job, and hands out its provenance at its end.
+    /// Audits a job's first start, and emits its provenance record when it ends.
     private mutating func recordUse(by job: JobRecord, at time: Timestamp, into acceptance: inout Acceptance) {
         guard let node = job.node, let pinned = job.datasets, !pinned.isRecorded else { return }
         if pinned.firstUse == nil {
@@ -114,7 +114,7 @@ extension ClusterState {
 }
 
 extension ProvenanceRecord {
-    /// What a job has done so far.
+    /// Builds the provenance of a job from its current record.
     package init(_ job: JobRecord) {
         let specification = job.specification
         let pinned = job.datasets

@@ -1,12 +1,12 @@
 package import JobModel
 
-// Who may use a data set, and the commands that change the catalog.
+// Access checks for data sets, and the commands that change their catalog.
 extension ClusterState {
-    /// What a user may do with a data set's files.
+    /// A user's access to a data set's files; nil if they have none.
     ///
     /// Administrators need a grant like everybody else.
     package func access(of user: UserID, to dataset: Dataset, at time: Timestamp) -> DatasetAccess? {
-        // From version 11 a disabled user's jobs are locked, and must not fail.
+        // Since state format 11, a disabled user's jobs are locked. Denying access here would fail them instead.
         guard dataset.removed == nil, has(.accessLocks) || users[user]?.isDisabled != true else { return nil }
         guard dataset.owner != user else { return .write }
         let held = dataset.grants.filter { grant in
@@ -92,7 +92,8 @@ extension ClusterState {
         case .reportImage(let id, let digest):
             guard let known = job(id)?.datasets?.imageDigests, !known.contains(digest), known.count < 8 else { break }
             guard digest.utf8.count <= 200 else { throw Refusal(.invalid, "That is not the digest of an image.") }
-            // The tasks of a block share the image, and must not each wait for the log.
+            // The array tasks in one block (a batch leased to a node) share the image, so one log entry covers them
+            // all.
             let followers = jobs(in: .blockQueue(id)).filter { $0.datasets?.imageDigests.isEmpty == true }
             acceptance.changed = ([id] + followers.map(\.id)).sorted()
             for id in acceptance.changed { jobTable.updateDatasets(of: id) { $0.imageDigests.append(digest) } }
@@ -104,7 +105,7 @@ extension ClusterState {
         return acceptance
     }
 
-    /// Writes events to the audit log; without a user they are the leader's.
+    /// Writes events to the audit log, attributed to the leader if `user` is nil.
     mutating func log(_ events: [DatasetEvent], by user: UserID?, at time: Timestamp) {
         for event in events {
             auditLog.add(event.sentence, reason: event.reason, by: user?.rawValue ?? "leader", at: time)
@@ -188,7 +189,7 @@ extension ClusterState {
             }
             var events: [DatasetEvent] = []
             if let successor {
-                // The login of a source in S3 is a secret of the creator.
+                // Keep the base version's creator, whose secret holds the credentials for an S3 source.
                 let creator = successor.base.flatMap(dataset.version)?.creator ?? user
                 events.append(try added(table.add(successor, to: dataset, by: creator, at: time)))
             }

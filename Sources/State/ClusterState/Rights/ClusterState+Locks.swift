@@ -1,17 +1,18 @@
 import JobModel
 
-// Work starts only with its owner's present memberships. `reconcileDatasets` does the same for grants.
+// Locks jobs, so that they cannot start, when their owner loses access or an account or queue membership.
+// `reconcileDatasets` makes the corresponding check for data set grants.
 extension ClusterState {
-    /// Names a node that may not learn of a revocation; empty when all can.
+    /// A warning about a lost node that may not learn of a revocation; empty if no node is lost.
     package var revocationWarnings: [String] {
         members.filter { $0.state == .lost }.prefix(1).map {
             "Node \($0.node) is lost. If its agent still runs, it answers this credential's reading requests."
         }
     }
 
-    /// Brings the locks of jobs in line with their owners' rights, in the entry that changes either.
+    /// Updates the jobs' access locks, in the same log entry that changes a job or its owner's permissions.
     ///
-    /// Runs, calls, tasks and instances that are made later in that entry are copies of a reviewed record.
+    /// Runs, calls, tasks and instances created later in that entry need no check, because they copy a checked record.
     mutating func reviewAccess(after command: Command, from oldVersion: Int, into acceptance: inout Acceptance) {
         let isUpgrade = !StateFeature.accessLocks.exists(in: oldVersion)
         // The command with which a single node raises its version has no time.
@@ -36,7 +37,7 @@ extension ClusterState {
     }
 
     private func lock(for job: JobRecord) -> AccessLock? {
-        // A member follows its gang.
+        // A gang member's lock is set through its gang.
         guard job.role.hasOwnLifecycle else { return job.lock }
         if let owner = users[job.submitter] {
             if owner.isDisabled { return .ownerDisabled }
@@ -51,7 +52,8 @@ extension ClusterState {
         max(job.parent.flatMap(self.job).map(admissionTime) ?? job.submitted, job.readmitted ?? .epoch)
     }
 
-    /// Adds to an account or queue what only the state may say: who has left it, and whether it is a group.
+    /// Fills in the fields of an account or queue that clients may not set: its former members, and whether it is a
+    /// group.
     func recordingMembers(of command: ShareCommand) -> ShareCommand {
         if has(.accessLocks), case .setQueue(var queue, let user, let time) = command,
             let old = shares.queue(queue.name)
@@ -78,7 +80,9 @@ extension ClusterState {
         return .setAccountShare(account, by: user, time: time)
     }
 
-    /// An account becomes a group with its first member; an existing user of its name stays in it, and is listed.
+    /// Marks an account as a group once it has a member.
+    ///
+    /// An existing user with the account's name becomes an explicit member, and so keeps access.
     private func markIfGroup(_ account: inout ShareAccount, at time: Timestamp) {
         guard account.isGroup == nil, !account.members.isEmpty else { return }
         account.isGroup = true

@@ -15,9 +15,9 @@ package struct UserResource: Sendable, Equatable {
     package var detail = ""
 }
 
-// What a user owns, and its transfer or removal when that user leaves.
+// Lists a user's resources, and transfers or deletes them when the user is removed.
 extension ClusterState {
-    /// All that the state has under a user's name, except keys, memberships and ended jobs.
+    /// All resources of a user, except keys, memberships and ended jobs.
     package func possessions(of user: UserID) -> [UserResource] {
         var all = work { $0.submitter == user }.map(UserResource.init)
         func add(_ kind: UserResource.Kind, _ name: some CustomStringConvertible, _ detail: String = "") {
@@ -49,7 +49,7 @@ extension ClusterState {
             || datasets.all.contains { $0.owner == user || $0.grants.contains { $0.grantee == .user(name: user) } }
     }
 
-    /// Gives the named data sets and volumes of a user to another; all of them without any name.
+    /// Transfers the named data sets and volumes to another user, or all of them if `names` is empty.
     mutating func transferData(
         of user: UserID,
         to successor: UserID,
@@ -83,14 +83,16 @@ extension ClusterState {
         }
     }
 
-    /// Cancels a user's work, and removes the rest once that has ended; until then the command must be repeated.
+    /// Cancels a user's jobs, and removes the user's other resources if all jobs have ended.
+    ///
+    /// Otherwise the command must be repeated later.
     mutating func remove(_ removal: UserRemoval, into acceptance: inout Acceptance) throws(Refusal) {
         try check(removal)
         let user = removal.user
         let actor = removal.by
         let time = removal.time
         for job in work(where: { $0.submitter == user }) {
-            // It may have ended with a job that it depends on.
+            // Cancelling an earlier job may already have ended this dependent one.
             guard self.job(job.id)?.state.isFinal == false else { continue }
             let cancel = JobCommand.requestCancel(job: job.id, grace: nil, by: actor, time: time)
             let cancelled = try jobTable.apply(cancel, in: context)
@@ -120,7 +122,7 @@ extension ClusterState {
         guard users[user]?.isDisabled == true else {
             throw Refusal(.conflict, "Only a disabled user is removed. Run `godwit user disable \(user)` first.")
         }
-        // Its machines may cost money, and are stopped with the user's secrets.
+        // The class's machines may cost money, and stopping them needs the user's secrets.
         if let owned = machines.classes.first(where: { $0.owner == user }) {
             throw Refusal(.conflict, "\(user) owns the machine class \(owned.name). Remove that first.")
         }

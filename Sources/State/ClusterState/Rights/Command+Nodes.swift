@@ -26,7 +26,9 @@ extension Command {
         }
     }
 
-    /// Nil for commands of users and leaders, which is the default for a new command.
+    /// The condition under which a non-voter may send this command.
+    ///
+    /// It is nil for users' and leaders' commands, and by default for any new command.
     var claim: NodeClaim? {
         switch self {
         case .job(let command): command.claim
@@ -39,7 +41,7 @@ extension Command {
         case .migration(let command): command.claim
         case .dataset(.addDatasetOutput(_, let job, _, _)), .dataset(.reportImage(let job, _)): .job(job)
         case .dataset(.holdDataset(_, let node, _)): .itself(node)
-        // Their rules leave out the tasks of other nodes.
+        // Applying these commands ignores the tasks of other nodes.
         case .flow(.leaseTasks(_, _, let node, _)), .flow(.reportTasks(_, let node, _)): .itself(node)
         case .flow(.returnTasks(_, _, let node, _)): .itself(node)
         case .volume(.useVolumes(let job, _)): .job(job)

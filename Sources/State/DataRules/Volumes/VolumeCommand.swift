@@ -4,23 +4,32 @@ import StateCore
 /// Changes volumes and their storage.
 package enum VolumeCommand: SubsystemCommand {
     case setVolumeStorage(storage: VolumeStorage, by: UserID, time: Timestamp)
-    /// `forgetsVolumes` drops the records of its volumes, and leaves their files.
+    /// Removes a storage.
+    ///
+    /// `forgetsVolumes` also drops the records of its volumes, but leaves their files.
     case removeVolumeStorage(name: String, forgetsVolumes: Bool, by: UserID, time: Timestamp)
-    /// A nil storage means the only one that is open to the caller.
+    /// Creates a volume.
+    ///
+    /// If `storage` is nil, exactly one storage must be available to the caller.
     case createVolume(change: VolumeChange, storage: String?)
     case resizeVolume(change: VolumeChange)
     case removeVolume(id: VolumeID, by: UserID, time: Timestamp)
-    /// Lifts its restriction to sites.
+    /// Lifts a volume's site restriction.
     case releaseVolume(id: VolumeID, by: UserID, time: Timestamp)
-    /// A node is about to start a job: creates its owner's home, and restricts the volumes that it can write.
+    /// Sent before a job starts, to create its owner's home volume and pass its site restriction on to its writable
+    /// volumes.
     case useVolumes(job: JobID, time: Timestamp)
     /// A node has created or measured the folder.
     case volumeMeasured(id: VolumeID, number: Int, measurement: Volume.Measurement)
     /// A node has deleted the files of a removed volume.
     case volumeDeleted(id: VolumeID, number: Int, node: NodeID)
-    /// Changes a storage whose files are now at another path or on other nodes. Version 11.
+    /// Updates a storage whose files have moved to another path or other nodes.
+    ///
+    /// Requires state format 11.
     case repointVolumeStorage(storage: VolumeStorage, by: UserID, time: Timestamp)
-    /// Makes a record for a folder that a node has found on a storage. Version 11.
+    /// Creates a record for a folder that a node has found on a storage.
+    ///
+    /// Requires state format 11.
     case adoptVolume(id: VolumeID, number: Int, storage: String, measurement: Volume.Measurement, by: UserID)
 
     /// The stored names of the commands.

@@ -1,16 +1,16 @@
 package import JobModel
 
-/// A folder of the nodes in which administrators let users have volumes.
+/// A host folder that administrators provide for users' volumes.
 package struct VolumeStorage: Sendable, Codable, Equatable {
-    /// 1 to 63 of `[a-z0-9-]`.
+    /// The storage's name: 1 to 63 characters of `[a-z0-9-]`.
     package var name: String
-    /// Absolute, and the same on all of its nodes.
+    /// The folder's absolute path, which is the same on all of its nodes.
     package var path: String
-    /// One site, perhaps narrowed by labels, or one node.
+    /// The nodes that have the folder: either one site, optionally narrowed by labels, or one node.
     package var nodes = JobSpecification.Constraints()
     /// The limit on the sum of one user's quotas; with zero, only administrators create volumes.
     package var userLimit = ByteCount.zero
-    /// The quota of new homes; zero unless they are created here.
+    /// The quota of new home volumes; zero if they are not created on this storage.
     package var homeQuota = ByteCount.zero
 
     package init(name: String, path: String) {
@@ -25,7 +25,7 @@ package struct VolumeStorage: Sendable, Codable, Equatable {
 /// Identifies a volume; each user has their own names.
 package struct VolumeID: Sendable, Codable, Hashable, CustomStringConvertible {
     package var owner: UserID
-    /// 1 to 63 of `[a-z0-9-]`.
+    /// The volume's name: 1 to 63 characters of `[a-z0-9-]`.
     package var name: String
 
     package init(_ name: String, of owner: UserID) {
@@ -38,17 +38,19 @@ package struct VolumeID: Sendable, Codable, Hashable, CustomStringConvertible {
 
 /// A named, writable folder of one user.
 package struct Volume: Sendable, Codable, Equatable {
-    /// What jobs may do with a volume.
+    /// A volume's state, which determines how jobs may use it.
     package enum State: String, Sendable {
         case ready
         /// Over its quota: jobs may delete files, and are killed when it grows.
         case full
-        /// So far over its quota that jobs may only read it; this bounds what repeated overruns can add up to.
+        /// Read-only, because the volume is far over its quota.
+        ///
+        /// This stops repeated overruns from adding up without limit.
         case locked
         case removing
     }
 
-    /// The last report of a node.
+    /// A node's report of a volume's disk usage.
     package struct Measurement: Sendable, Codable, Equatable {
         package var used: ByteCount
         package var node: NodeID
@@ -68,13 +70,17 @@ package struct Volume: Sendable, Codable, Equatable {
     package let storage: String
     package var quota: ByteCount
     package let created: Timestamp
-    /// Nil until a node has created its folder.
+    /// The latest usage report; nil until a node has created the volume's folder.
     package var measurement: Measurement?
-    /// The sites that its content must not leave, since a job with restricted data could write it; nil for none.
+    /// The sites that the content must not leave; nil if it is unrestricted.
+    ///
+    /// It is set once a job with restricted data can write the volume.
     package internal(set) var sites: [SiteID]?
     /// When it was removed; the record stays until its files are deleted.
     var removed: Timestamp?
-    /// Its ID before it was first transferred, which still names its folder; version 11.
+    /// The volume's ID before its first transfer, which still names its folder.
+    ///
+    /// Stored since state format 11.
     package internal(set) var firstID: VolumeID?
 
     /// The space in use at the last measurement.
@@ -87,7 +93,7 @@ package struct Volume: Sendable, Codable, Equatable {
         return used - quota > max(quota, .gibibytes(1)) ? .locked : .full
     }
 
-    /// Where its files are on the nodes.
+    /// The absolute path of the volume's folder on the nodes.
     package func folder(on storage: VolumeStorage) -> String { "\(storage.root)/\(folderName)" }
 
     /// Its folder below the root of its storage.
@@ -105,7 +111,7 @@ package struct VolumeFolderName: Sendable, Hashable, CustomStringConvertible {
         self.number = number
     }
 
-    /// Nil for any other path.
+    /// Parses `USER/NAME.NUMBER`, and returns nil for any other text.
     package init?(text: String) {
         let parts = text.split { $0 == "/" || $0 == "." }.map(String.init)
         guard parts.count == 3, parts.allSatisfy(isLabel), let number = Int32(parts[2]), number > 0 else { return nil }

@@ -6,12 +6,12 @@ package struct VolumeTable: Sendable, Codable, Equatable {
     private static let storageLimit = 1000
     private static let volumeLimit = 20_000
     private static let limitPerUser = 100
-    /// Small enough for the sum of all quotas not to overflow.
+    /// The allowed range of a quota, small enough that the sum of all quotas cannot overflow.
     private static let quotas = ByteCount.mebibytes(1)...ByteCount.gibibytes(256 << 10)
 
-    /// Sorted by name.
+    /// The storages, sorted by name.
     package private(set) var storages: [VolumeStorage] = []
-    /// Sorted by owner and name.
+    /// The volumes, sorted by owner and name.
     package private(set) var all: [Volume] = []
     private var lastNumber = 0
 
@@ -35,7 +35,7 @@ package struct VolumeTable: Sendable, Codable, Equatable {
         all.firstSortedIndex { ($0.id.owner.rawValue, $0.id.name) >= (id.owner.rawValue, id.name) }
     }
 
-    /// The volume that a job of a user means by a name; it may be a home that the job's start will create.
+    /// Looks up a user's volume by name, including a home volume that will be created when a job first mounts it.
     package func volume(_ name: String, of user: UserID) -> Volume? {
         let id = VolumeID(name, of: user)
         if let volume = self[id] { return volume }
@@ -61,7 +61,7 @@ package struct VolumeTable: Sendable, Codable, Equatable {
         throw Refusal(.notFound, "There is no storage '\(name.prefix(70))'. See `godwit volume storage list`.")
     }
 
-    /// The volume that a job of a user may mount in this way now.
+    /// Returns the volume for a user's mount, or refuses the mount if the volume's state forbids it.
     package func mountable(_ mount: VolumeMount, by user: UserID) throws(Refusal) -> Volume {
         guard let volume = volume(mount.name, of: user) else { return try existing(VolumeID(mount.name, of: user)) }
         try requireKept(volume)
@@ -165,10 +165,11 @@ package struct VolumeTable: Sendable, Codable, Equatable {
         return volume
     }
 
-    /// Skips the numbers that forgotten volumes may have, so that no new volume takes over such a folder.
+    /// Skips numbers after a recovery, so that no new volume takes over the folder of one whose record was lost.
     package mutating func skipNumbers(_ count: Int) { lastNumber += count }
 
-    /// The folders of all volumes, whatever their storage: two storages may be one folder under two paths.
+    /// The folder names of the volumes of all storages, because two storages may be the same folder under different
+    /// paths.
     package var folderNames: Set<VolumeFolderName> { Set(all.map(\.folderName)) }
 
     /// Makes a record for an existing folder, in place of a volume of that name that has no folder yet.
@@ -254,7 +255,9 @@ package struct VolumeTable: Sendable, Codable, Equatable {
         self[id] = volume.measurement == nil ? nil : volume
     }
 
-    /// Gives a volume to another user, as `OWNER-NAME` if that user has one of its name; returns its new ID.
+    /// Transfers a volume to another user, and returns its new ID.
+    ///
+    /// If its name is taken, it is renamed `OWNER-NAME`.
     package mutating func transfer(_ id: VolumeID, to user: UserID) throws(Refusal) -> VolumeID {
         var moved = try existing(id)
         let names = [id.name, "\(id.owner)-\(id.name)", "volume-\(moved.number)"]
@@ -271,7 +274,7 @@ package struct VolumeTable: Sendable, Codable, Equatable {
     /// Sets or lifts the restriction to sites.
     package mutating func restrict(_ id: VolumeID, to sites: [SiteID]?) { self[id]?.sites = sites }
 
-    /// Takes a node's report.
+    /// Records a node's usage report.
     package mutating func record(_ measurement: Volume.Measurement, of id: VolumeID) {
         var bounded = measurement
         bounded.used = min(max(.zero, measurement.used), Self.quotas.upperBound)

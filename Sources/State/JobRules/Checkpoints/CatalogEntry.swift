@@ -18,7 +18,7 @@ package struct OpenCheckpoint: Sendable, Codable, Equatable {
 package struct RestoreObstacle: Sendable, Codable, Equatable {
     /// A message with the problem and its remedy.
     package var reason: String
-    /// The number of consecutive attempts that it has made fail; at least 1.
+    /// The number of consecutive failed attempts, at least 1.
     package var tries: Int
     /// The kind of obstacle; nil before state version 10.
     package var code: Reason.Code?
@@ -53,7 +53,9 @@ package struct CatalogEntry: Sendable, Codable, Equatable {
         case damaged
         /// Marked for deletion; `checkpointRetired` removes the entry once the files are gone.
         case retiring
-        /// One member's part of a gang's checkpoint, which counts when all members have stored theirs; version 10.
+        /// One member's part of a multi-node job's checkpoint, usable once all members have stored theirs.
+        ///
+        /// Stored since state format 10.
         case partial
     }
 
@@ -70,11 +72,15 @@ package struct CatalogEntry: Sendable, Codable, Equatable {
     package var raw: ByteCount
     /// Bytes on disk.
     package var stored: ByteCount
-    /// The job's CPU time at the checkpoint, to which a restore rolls the ledger back.
+    /// The job's CPU time at the checkpoint, to which a restore resets its progress.
     package var consumed: Duration
-    /// The job's run time at the checkpoint; nil before version 9.
+    /// The job's run time at the checkpoint.
+    ///
+    /// Stored since state format 9.
     var runTime: Duration?
-    /// The models of the GPUs whose state it includes; version 10.
+    /// The models of the GPUs whose state the checkpoint includes.
+    ///
+    /// Stored since state format 10.
     package var gpuModels: [String]?
     /// The iterations that were complete at the checkpoint.
     package var completedIterations: Int
@@ -122,8 +128,8 @@ package struct CatalogEntry: Sendable, Codable, Equatable {
 extension CatalogEntry {
     /// The disk space that a job's generations, in ascending order, take on a node that has them all.
     ///
-    /// A generation shares data only with its predecessor and with the data that the predecessor shares. So only the
-    /// shared bytes of the first entry are not counted as another entry's stored bytes.
+    /// A generation shares only data that its predecessor stores or shares. So the total is all stored bytes, plus the
+    /// shared bytes of the first entry.
     package static func occupied(by entries: [CatalogEntry]) -> ByteCount {
         entries.reduce(entries.first?.shared ?? .zero) { $0 + $1.stored }
     }

@@ -2,7 +2,7 @@ package import JobModel
 import NodeRules
 import StateCore
 
-/// Checkpoints that are on nodes and in no catalog, because the state was restored from an earlier time.
+/// A request to adopt checkpoints that are on nodes but in no catalog, because an older state was restored.
 package struct CheckpointAdoption: Sendable, Codable, Equatable {
     package var job: JobID
     /// One entry for each copy, with the node that has it.
@@ -22,7 +22,9 @@ package struct CheckpointAdoption: Sendable, Codable, Equatable {
 }
 
 extension JobRecord {
-    /// The files of a checkpoint tell neither its iteration nor the state of a gang or a service.
+    /// Whether the checkpoint files alone suffice to resume the job.
+    ///
+    /// They record neither the iteration nor the state of a gang or service.
     fileprivate var canAdoptCheckpoints: Bool {
         role.isRunnable && specification.type.hasSelfContainedCheckpoints && totalIterations == 1
     }
@@ -53,7 +55,7 @@ extension JobTable {
 extension JobChange {
     /// Suspends a job whose checkpoints from before a recovery are gone, since newer ones have probably replaced them.
     ///
-    /// A start from the beginning would put its files back, and the newer checkpoints would no longer fit them.
+    /// Restarting the job would reset its files, which would then no longer match the newer checkpoints.
     mutating func awaitAdoption(after failed: Resumption, because why: String) -> Bool {
         guard let recovered, record.canAdoptCheckpoints, let entry = record.checkpoint(failed.generation),
             entry.state == .damaged, entry.taken < recovered
@@ -82,7 +84,8 @@ extension JobChange {
         if let own = record.goodCheckpoints.last, own.consumed > newest.consumed, own.taken > newest.taken {
             throw refuse("its checkpoint \(own.generation) is further than the unknown ones", discard)
         }
-        // Checkpoints of a run that began after the cluster's restore must not win in the next recovery.
+        // Retire the checkpoints taken since the cluster was restored, so that the job's next recovery does not prefer
+        // them.
         for index in record.catalog.indices where record.catalog[index].taken > newest.taken { retire(index) }
         record.catalog = (record.catalog + entries).sorted { $0.generation < $1.generation }
         record.lastGeneration = max(record.lastGeneration, newest.generation)

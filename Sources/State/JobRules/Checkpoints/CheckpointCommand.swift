@@ -6,13 +6,19 @@ package enum CheckpointCommand: SubsystemCommand {
     case requestCheckpoint(job: JobID, stops: Bool, by: UserID, time: Timestamp)
     /// Restores a generation, or the newest complete one for nil.
     ///
-    /// ``CheckpointGeneration/beginning`` restarts the job; version 7.
+    /// ``CheckpointGeneration/beginning`` restarts the job, and requires state format 7.
     case requestRestore(job: JobID, generation: CheckpointGeneration?, by: UserID, time: Timestamp)
-    /// Records a checkpoint from a tar archive, in a new job or an existing one; version 6.
+    /// Records a checkpoint from a tar archive, in a new job or an existing one.
+    ///
+    /// Requires state format 6.
     indirect case importCheckpoint(CheckpointImport)
-    /// Deletes a checkpoint on all nodes; version 6.
+    /// Deletes a checkpoint on all nodes.
+    ///
+    /// Requires state format 6.
     case removeCheckpoint(CheckpointRemoval)
-    /// Deletes an unneeded checkpoint because a node is short of disk space; version 6.
+    /// Deletes an unneeded checkpoint because a node is short of disk space.
+    ///
+    /// Requires state format 6.
     case releaseCheckpoint(CheckpointRelease)
     /// A restore did not succeed; `isDamaged` says that the images are at fault.
     case restoreFailed(RestoreFailure)
@@ -32,15 +38,23 @@ package enum CheckpointCommand: SubsystemCommand {
     case checkpointRetired(job: JobID, generation: CheckpointGeneration)
     /// Skips a checkpoint that no node can restore, in favour of an older one or a restart.
     ///
-    /// Only leaders of version 6 proposed this. It is kept to replay their logs.
+    /// Only leaders with state format 6 proposed this. It is kept to replay their logs.
     case passOver(job: JobID, generation: CheckpointGeneration, reason: String, time: Timestamp)
-    /// A member of a gang is ready to dump or restore this generation; see ``GangBarrier``. Version 10.
+    /// A member of a gang is ready to dump or restore this generation; see ``GangBarrier``.
+    ///
+    /// Requires state format 10.
     case barrierReached(job: JobID, incarnation: Incarnation, generation: CheckpointGeneration, time: Timestamp)
-    /// A member's machine shuts down: its gang stops with a checkpoint and returns to the queue. Version 10.
+    /// Checkpoints, stops and requeues a gang because a member's machine is shutting down.
+    ///
+    /// Requires state format 10.
     case stopForShutdown(job: JobID, time: Timestamp)
-    /// Files of the job may be wrong; it carries the warning to its end. Version 11.
+    /// Attaches a permanent warning that the job's files may be inconsistent.
+    ///
+    /// Requires state format 11.
     case warnAboutFiles(job: JobID, text: String, time: Timestamp)
-    /// Resumes a job from checkpoints that nodes have found on their disks. Version 11.
+    /// Resumes a job from checkpoints that nodes have found on their disks.
+    ///
+    /// Requires state format 11.
     indirect case adoptCheckpoints(CheckpointAdoption)
 
     /// The commands' names in the replicated log, which must never change.
@@ -52,7 +66,7 @@ package enum CheckpointCommand: SubsystemCommand {
 
     package var requiredVersion: Int {
         if case .importCheckpoint(let imported) = self, var submission = imported.submission {
-            // Version 9 accepts an import with `notify` at any version, and replicas must agree.
+            // Agents with state format 9 ignore `notify` in this check, and all replicas must reach the same result.
             submission.specification.notify = nil
             return max(6, submission.requiredVersion)
         }
@@ -163,11 +177,12 @@ package struct RestoreFailure: Sendable, Codable, Equatable {
     package var isDamaged: Bool
     /// Whether the cause is external and may be temporary, so that the job waits and retries.
     ///
-    /// Version 7; nil is false.
+    /// Nil means false. Stored since state format 7.
     package var isOutside: Bool?
     /// The kind of an outside cause; agents up to 0.4.0 send none.
     ///
-    /// With `checkpointOutdated` the job does not wait, but starts from the beginning; version 11.
+    /// With `checkpointOutdated`, which requires state format 11, the job restarts from the beginning instead of
+    /// waiting.
     package var code: Reason.Code?
     package var time: Timestamp
 

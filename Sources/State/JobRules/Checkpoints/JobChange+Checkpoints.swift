@@ -152,7 +152,7 @@ extension JobChange {
             emit(event)
             return ended(.notStarted(reason: failure.reason))
         }
-        // A drain interrupted the restore, so the checkpoint is not at fault. Earlier versions gave it up.
+        // A drain interrupted the restore, so the checkpoint is not at fault. Earlier state formats abandon it anyway.
         if keepsWaitingRestores, case .move = record.request { return ended(.notStarted(reason: failure.reason)) }
         if failure.code == .checkpointOutdated { return dropOutdatedCheckpoints(because: failure.reason) }
         guard failure.isOutside == true, !record.isReplaceable else {
@@ -177,11 +177,12 @@ extension JobChange {
 
     /// Requeues the job with exponential backoff, because of an external problem.
     ///
-    /// The event is recorded once for each kind of obstacle. The job's message always has the latest.
+    /// The history gets one event for each kind of obstacle, while the job's message always shows the latest failure.
     mutating func requeueWithBackoff(_ reason: String, _ event: JobEvent) {
         let known = record.restoreObstacle
         let code = event.reason?.code
-        // Below version 10, replicas of 0.4.0 must count the same decisions.
+        // Before state format 10 there is no code, so compare messages as 0.4.0 does. All replicas must record the same
+        // events.
         let isNewObstacle =
             known.map { known in
                 known.code.map { $0 != code } ?? !LegacyMessages.areAlike(known.reason, reason)
